@@ -140,48 +140,4 @@ impl Client {
         })
         .await
     }
-
-    /// Lists the quarantined tables: data nodes have replicas of them, but the cluster neither
-    /// lists nor deletes them.
-    pub async fn list_quarantined(&self) -> Result<v1::ListQuarantinedResponse, Error> {
-        self.admin(Kind::Read, |attempt| {
-            let request = attempt.request(v1::ListQuarantinedRequest {});
-            async move { attempt.cluster().list_quarantined(request).await }
-        })
-        .await
-    }
-
-    /// Destroys the quarantined replicas of a table, on one node or on all. This can't be undone.
-    pub async fn drop_quarantined(
-        &self,
-        table_id: &str,
-        node: Option<&str>,
-    ) -> Result<v1::DropQuarantinedResponse, Error> {
-        let message = v1::DropQuarantinedRequest {
-            table_id: table_id.to_owned(),
-            node: node.unwrap_or_default().to_owned(),
-        };
-        self.admin(Kind::Once, |attempt| {
-            let request = attempt.request(message.clone());
-            async move { attempt.cluster().drop_quarantined(request).await }
-        })
-        .await
-    }
-
-    /// Restores a quarantined table, under its own name or a new one.
-    pub async fn keep_quarantined(
-        &self,
-        table_id: &str,
-        name: Option<&str>,
-    ) -> Result<v1::TableDescription, Error> {
-        let message = v1::KeepQuarantinedRequest {
-            table_id: table_id.to_owned(),
-            name: name.unwrap_or_default().to_owned(),
-        };
-        self.admin(Kind::Once, |attempt| {
-            let request = attempt.request(message.clone());
-            async move { attempt.cluster().keep_quarantined(request).await }
-        })
-        .await
-    }
 }

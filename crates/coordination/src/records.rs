@@ -8,8 +8,6 @@
 //! {"format":1,"id":"2f1d0a7c5b3e9486","address":"10.0.0.7:7801","zone":"b"}
 //! ```
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use model::table::InvalidTable;
 use model::{ClusterId, NodeId, TableId, TableName};
@@ -170,20 +168,6 @@ pub struct NameRecord {
 pub struct DeletedRecord {
     /// The table's former name, for operators.
     pub name: TableName,
-    /// Nodes that were forgotten before they confirmed that they destroyed their replicas. They
-    /// have no tombstones. While this set is not empty, the table can't be restored from the
-    /// replicas that such nodes bring back.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub forgotten: BTreeSet<NodeId>,
-}
-
-/// At `/deleted/<table>/<node>`: this node has not yet confirmed. Usually an empty object.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TombstoneRecord {
-    /// As far as the store knows, the table had never become available when it was removed. If it
-    /// received writes nevertheless, the node quarantines them instead of destroying them.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub never_available: bool,
 }
 
 /// A record together with its format number.
@@ -241,29 +225,6 @@ record_in_envelope! {
     RouterRecord: |_, node| matches!(node, Node::Router(_)),
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
-}
-
-impl Record for TombstoneRecord {
-    fn encode(&self) -> Bytes {
-        if *self == Self::default() {
-            return Bytes::new();
-        }
-        to_json(&Envelope {
-            format: FORMAT,
-            body: self,
-        })
-    }
-
-    fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        if data.is_empty() {
-            return Ok(Self::default());
-        }
-        from_json(data)
-    }
-
-    fn belongs_to(&self, node: &Node) -> bool {
-        matches!(node, Node::Tombstone(..))
-    }
 }
 
 impl Record for ClusterRecord {
@@ -371,18 +332,9 @@ mod tests {
             (
                 DeletedRecord {
                     name: "people".parse().unwrap(),
-                    forgotten: BTreeSet::new(),
                 }
                 .encode(),
                 r#"{"format":1,"name":"people"}"#,
-            ),
-            (TombstoneRecord::default().encode(), ""),
-            (
-                TombstoneRecord {
-                    never_available: true,
-                }
-                .encode(),
-                r#"{"format":1,"never_available":true}"#,
             ),
         ];
         for (encoded, json) in cases {
@@ -408,10 +360,6 @@ mod tests {
             format: 1,
         };
         assert_eq!(ClusterRecord::decode("/", &cluster.encode()), Ok(cluster));
-        for never_available in [false, true] {
-            let record = TombstoneRecord { never_available };
-            assert_eq!(TombstoneRecord::decode("/", &record.encode()), Ok(record));
-        }
     }
 
     #[test]

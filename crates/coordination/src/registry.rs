@@ -5,9 +5,9 @@
 //! | every process, first | [`initialise`]: agree on one cluster id and one tree |
 //! | router | [`register_router`], [`read_tables`], [`create_table`], take part in the [`Election`] of the controller |
 //! | data node | [`read_member`], [`change_member`], [`register_live_node`], [`read_tombstones`], [`confirm_destroyed`], [`sweep_tombstones`] |
-//! | controller | [`set_table_state`], [`set_table_placement`], [`remove_table`] |
+//! | controller | [`set_table_state`], [`set_table_placement`], [`remove_table`], [`restore_table`] |
 //! | router, for transactions | [`begin_transaction`], [`decide_transaction`], [`create_cancelled`], [`finish_transaction`] |
-//! | router, on request of an operator | [`forget_node`], [`drain_node`], [`restore_table`], [`condemn_table`] |
+//! | router, on request of an operator | [`forget_node`], [`drain_node`] |
 //!
 //! # How writes work
 //!
@@ -33,9 +33,9 @@ mod forget;
 mod initialise;
 mod ledger;
 mod nodes;
-mod quarantine;
 mod reading;
 mod removal;
+mod restoration;
 mod routers;
 mod state;
 
@@ -52,13 +52,13 @@ pub use ledger::{
 pub use nodes::{
     change_member, drain_node, node_at_address, read_member, register_live_node, register_member,
 };
-pub use quarantine::{Restoration, condemn_table, is_removed, removal_of, restore_table};
 pub use reading::{
-    Found, Listing, Versioned, find_table, is_undone, read_cluster, read_each_table,
+    Found, Listing, Versioned, find_table, is_removed, read_cluster, read_each_table,
     read_live_nodes, read_members, read_routers, read_table, read_tables, read_tombstones,
     tombstones_of,
 };
 pub use removal::{confirm_destroyed, remove_table, sweep_tombstones};
+pub use restoration::{Restoration, restore_table};
 pub use routers::register_router;
 pub use state::{set_table_placement, set_table_settings, set_table_state};
 

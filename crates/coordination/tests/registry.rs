@@ -11,10 +11,10 @@ use bytes::Bytes;
 use coordination::embedded::Embedded;
 use coordination::records::{LiveNodeRecord, MemberRecord, RecordFault};
 use coordination::registry::{
-    Creation, Election, Error, Leadership, Restoration, Versioned, condemn_table,
-    confirm_destroyed, create_table, forget_node, initialise, is_undone, read_cluster,
-    read_live_nodes, read_members, read_table, read_tables, read_tombstones, register_live_node,
-    register_member, remove_table, restore_table, set_table_state, sweep_tombstones, tombstones_of,
+    Creation, Election, Error, Leadership, Restoration, Versioned, confirm_destroyed, create_table,
+    forget_node, initialise, read_cluster, read_live_nodes, read_members, read_table, read_tables,
+    read_tombstones, register_live_node, register_member, remove_table, restore_table,
+    set_table_state, sweep_tombstones, tombstones_of,
 };
 use coordination::tree::Node;
 use coordination::{
@@ -214,7 +214,7 @@ async fn a_table_s_life_leaves_no_residue() {
         }
         // But the tree still records that it may have replicas.
         let noted = read_tombstones(store).await.unwrap();
-        assert_eq!(noted, [(TableId(7), [].into())].into());
+        assert_eq!(noted, [(TableId(7), [NodeId(4)].into())].into());
         confirm_destroyed(store, TableId(7), NodeId(4))
             .await
             .unwrap();
@@ -321,84 +321,11 @@ async fn a_table_is_not_removed_if_a_node_that_was_forgotten_is_back() {
         .await;
         remove(&[2]).await.unwrap();
         let tombstones = read_tombstones(store).await.unwrap();
-        assert_eq!(tombstones, [(TableId(7), [NodeId(1)].into())].into());
+        assert_eq!(tombstones, [(TableId(7), unconfirmed)].into());
         for parent in [Node::Members, Node::Nodes] {
             let children = store.children(&parent.path()).await.unwrap().unwrap();
             assert!(children.len() <= 1, "{children:?}");
         }
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_tombstones_of_an_undone_creation_say_so_until_it_is_dropped_on_purpose() {
-    on_both(|stores| async move {
-        let store = &*stores.ready(0).await;
-        for id in 1..=3 {
-            register_member(store, &member(id)).await.unwrap();
-        }
-        let none = BTreeSet::new();
-        let both = BTreeSet::from([NodeId(2), NodeId(3)]);
-        let undone = async |table, node| is_undone(store, TableId(table), NodeId(node)).await;
-        let mut deleting = Vec::new();
-        for (id, available) in [(7, false), (8, true)] {
-            let mut table = created(store, &table(id, &format!("table-{id}"))).await;
-            if available {
-                let set = set_table_state(store, &table, TableState::Available).await;
-                table = set.unwrap();
-            }
-            let set = set_table_state(store, &table, TableState::Deleting).await;
-            let table = set.unwrap();
-            assert_eq!(table.value.never_available, !available);
-            let read = read_table(store, table.value.id).await.unwrap();
-            assert_eq!(read.as_ref(), Some(&table));
-            remove_table(store, &table, &both, &none).await.unwrap();
-            deleting.push(table.value);
-        }
-        assert_eq!(undone(7, 2).await, Ok(true));
-        assert_eq!(undone(7, 1).await, Ok(false), "it has none");
-        assert_eq!(undone(8, 2).await, Ok(false));
-
-        let version = read_cluster(store).await.unwrap().unwrap().version;
-        let restore = async |table: &Table| restore_table(store, table, version).await.unwrap();
-        assert_eq!(
-            restore(&deleting[0]).await,
-            Restoration::Undone(both.clone())
-        );
-        assert_eq!(
-            restore(&deleting[1]).await,
-            Restoration::Removed(both.clone())
-        );
-
-        let name = "table-7".parse().unwrap();
-        let dropped = condemn_table(store, TableId(7), &name, &[NodeId(2)].into()).await;
-        assert_eq!(dropped, Ok(Some([NodeId(2)].into())));
-        assert_eq!(undone(7, 2).await, Ok(false));
-        assert_eq!(
-            undone(7, 3).await,
-            Ok(true),
-            "what others have was not meant"
-        );
-        let refused = restore(&deleting[0]).await;
-        assert_eq!(refused, Restoration::Removed(both.clone()));
-
-        // Forgotten nodes are not awaited, and nodes may keep replicas of a table whose creation
-        // was undone.
-        let undone_again = created(store, &table(9, "table-9")).await;
-        let set = set_table_state(store, &undone_again, TableState::Deleting).await;
-        let undone_again = set.unwrap();
-        remove_table(store, &undone_again, &both, &none)
-            .await
-            .unwrap();
-        confirm_destroyed(store, TableId(9), NodeId(2))
-            .await
-            .unwrap();
-        forget_node(store, NodeId(3)).await.unwrap();
-        let found = read_tombstones(store).await.unwrap();
-        sweep_tombstones(store, &found).await.unwrap();
-        let version = read_cluster(store).await.unwrap().unwrap().version;
-        let kept = restore_table(store, &undone_again.value, version).await;
-        assert_eq!(kept, Ok(Restoration::Restored));
     })
     .await;
 }
@@ -431,25 +358,11 @@ async fn a_removed_table_that_forgotten_nodes_could_bring_back_is_not_restored()
             register_member(store, &member(id)).await.unwrap();
         }
         let found = read_tombstones(store).await.unwrap();
-        assert_eq!(found, [(TableId(7), [].into())].into());
+        assert_eq!(found, [(TableId(7), [NodeId(1), NodeId(2)].into())].into());
         sweep_tombstones(store, &found).await.unwrap();
         let version = read_cluster(store).await.unwrap().unwrap().version;
-        let restored = restore_table(store, &table(7, "people"), version).await;
-        assert_eq!(restored, Ok(Restoration::Removed([].into())));
-
-        // Once both have destroyed their replicas, nothing of the table is left in the tree.
-        let name = "people".parse().unwrap();
-        for id in [1, 2] {
-            let nodes = [NodeId(id)].into();
-            let condemned = condemn_table(store, TableId(7), &name, &nodes).await;
-            assert_eq!(condemned, Ok(Some(nodes)));
-            let path = Node::Tombstones(TableId(7)).path();
-            assert!(store.get(&path).await.unwrap().is_some());
-            confirm_destroyed(store, TableId(7), NodeId(id))
-                .await
-                .unwrap();
-        }
-        assert_eq!(read_tombstones(store).await.unwrap(), [].into());
+        let restored = restore_table(store, &created.value, version).await;
+        assert_eq!(restored, Ok(Restoration::Removed));
     })
     .await;
 }

@@ -391,7 +391,6 @@ impl Opened {
             tasks: requests,
             stop: stopping.clone(),
             wanted: Wanted::default(),
-            undone: std::collections::BTreeSet::new(),
             members: std::collections::BTreeMap::new(),
             epoch_begun: None,
         };

@@ -113,12 +113,6 @@ pub enum Command {
     DrainNode(commands::drain_node::Args),
     /// Remove a data node that will never return
     ForgetNode(commands::forget_node::Args),
-    /// List replicas whose tables are missing in ZooKeeper
-    ListQuarantined(commands::Columns),
-    /// Permanently destroy quarantined replicas
-    DropQuarantined(commands::drop_quarantined::Args),
-    /// Restore a quarantined table with its data
-    KeepQuarantined(commands::keep_quarantined::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),
 }

@@ -107,14 +107,5 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::ForgetNode(args) => Context::run(&cli.client, async |context| {
             commands::forget_node::run(&args, &context).await
         }),
-        Command::ListQuarantined(columns) => Context::run(&cli.client, async |context| {
-            commands::list_quarantined::run(&columns, &context).await
-        }),
-        Command::DropQuarantined(args) => Context::run(&cli.client, async |context| {
-            commands::drop_quarantined::run(&args, &context).await
-        }),
-        Command::KeepQuarantined(args) => Context::run(&cli.client, async |context| {
-            commands::keep_quarantined::run(&args, &context).await
-        }),
     }
 }

@@ -8,7 +8,6 @@ pub mod json;
 pub mod line;
 pub mod list;
 pub mod nodes;
-pub mod quarantine;
 pub mod status;
 mod table;
 pub(crate) mod units;

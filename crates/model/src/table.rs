@@ -103,6 +103,22 @@ pub struct Shard {
 }
 
 impl Shard {
+    /// A shard whose replicas were never replaced.
+    pub fn new(number: u32, range: HashRange, nodes: Vec<NodeId>) -> Self {
+        Self {
+            number,
+            range,
+            nodes,
+            version: 0,
+            incoming: None,
+        }
+    }
+
+    /// The number of replicas that the shard needs to serve.
+    pub fn majority(&self) -> usize {
+        self.nodes.len() / 2 + 1
+    }
+
     /// All nodes that may have a replica.
     pub fn holders(&self) -> Vec<NodeId> {
         self.nodes.iter().copied().chain(self.incoming).collect()
@@ -147,10 +163,6 @@ pub struct Table {
     pub name: TableName,
     /// The table's position in its lifecycle.
     pub state: TableState,
-    /// The table went directly from `creating` to `deleting`, so according to the coordination
-    /// store it never served data. If the coordination store was restored from an older backup,
-    /// this may be wrong.
-    pub never_available: bool,
     /// The key attributes, and what else its owner has chosen.
     pub settings: TableSettings,
     /// Replicas of each shard: 3 or 5 (1 only in a cluster of one node).
@@ -198,19 +210,12 @@ impl Table {
             id,
             name,
             state: TableState::Creating,
-            never_available: false,
             settings: TableSettings::default(),
             replicas: nodes.first().map_or(0, Vec::len) as u32,
             created_millis: 0,
             shards: (0..)
                 .zip(ranges.into_iter().zip(nodes))
-                .map(|(number, (range, nodes))| Shard {
-                    number,
-                    range,
-                    nodes,
-                    version: 0,
-                    incoming: None,
-                })
+                .map(|(number, (range, nodes))| Shard::new(number, range, nodes))
                 .collect(),
             former: BTreeSet::new(),
         }

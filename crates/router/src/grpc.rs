@@ -8,19 +8,15 @@ pub(crate) mod delete;
 pub(crate) mod delete_table;
 pub(crate) mod describe_table;
 pub(crate) mod drain_node;
-pub(crate) mod drop_quarantined;
 mod dynamodb;
 pub(crate) mod forget_node;
 pub(crate) mod get;
 mod ids;
-pub(crate) mod keep_quarantined;
 pub(crate) mod list_nodes;
-pub(crate) mod list_quarantined;
 pub(crate) mod list_tables;
 mod operate;
 mod plain;
 pub(crate) mod put;
-pub(crate) mod quarantined;
 pub(crate) mod scan;
 pub(crate) mod server;
 pub(crate) mod status;
@@ -237,36 +233,6 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
         call::admin(request, |message, deadline| {
             drain_node::drain_node(&self.database, message, deadline)
-        })
-        .await
-    }
-
-    async fn list_quarantined(
-        &self,
-        request: Request<v1::ListQuarantinedRequest>,
-    ) -> Result<Response<v1::ListQuarantinedResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            list_quarantined::list_quarantined(&self.database, message, deadline)
-        })
-        .await
-    }
-
-    async fn drop_quarantined(
-        &self,
-        request: Request<v1::DropQuarantinedRequest>,
-    ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            drop_quarantined::drop_quarantined(&self.database, message, deadline)
-        })
-        .await
-    }
-
-    async fn keep_quarantined(
-        &self,
-        request: Request<v1::KeepQuarantinedRequest>,
-    ) -> Result<Response<v1::TableDescription>, Status> {
-        call::admin(request, |message, deadline| {
-            keep_quarantined::keep_quarantined(&self.database, message, deadline)
         })
         .await
     }

@@ -85,9 +85,6 @@ pub struct Timing {
     pub eventual_attempt_timeout: Duration,
     /// How long to retry when no replica can be reached.
     pub unreachable_patience: Duration,
-    /// How long the shards of a new table may take to elect their leaders. After that the creation
-    /// fails.
-    pub creating_timeout: Duration,
     /// Interval between checks of a table that is being created: initial and maximum.
     pub creating_poll: (Duration, Duration),
     /// How long an attempt to seal a shard of a deleted table may take.
@@ -161,7 +158,6 @@ impl Default for Timing {
             attempt_timeout: millis(500),
             eventual_attempt_timeout: millis(100),
             unreachable_patience: millis(1000),
-            creating_timeout: millis(60_000),
             creating_poll: (millis(50), millis(500)),
             seal_timeout: millis(3000),
             destroy_timeout: millis(5000),

@@ -8,5 +8,6 @@ pub(crate) mod delete;
 pub(crate) mod describe;
 pub(crate) mod list;
 pub(crate) mod progress;
+pub(crate) mod quarantined;
 pub(crate) mod settings;
 pub(crate) mod verify;

@@ -103,11 +103,6 @@ impl ShardMeta {
         }
     }
 
-    /// Whether any client's write was ever applied, including deletes that found no item.
-    pub fn was_written(&self) -> bool {
-        self.last_lsn > Lsn::default() || self.max_delete_timestamp > Timestamp::ZERO
-    }
-
     /// Updates `items`, `bytes` and `content` for one change: the item under `key` was `old` and
     /// becomes `new`, where `None` means absent. `key` is the [`crate::keys::item_part`] of the
     /// stored key, and `old` and `new` are encoded items.
@@ -218,9 +213,8 @@ pub struct ReplicaRecord {
     pub hashes: (u64, u64),
     /// When the replica was created, in milliseconds since the Unix epoch by the node's clock.
     pub created_millis: u64,
-    /// Whether the node has seen the table as `available` since then. In that case clients may have
-    /// used it, even if a coordination store restored from an older backup says otherwise.
-    pub was_available: bool,
+    /// Has no meaning any more. It keeps the later fields in their places on disk.
+    pub reserved: bool,
     /// Why the replica must not run any more: its content differed from that of the majority.
     pub condemned: Option<String>,
     /// The replica's id in its Raft group. 0 for the id of the node, which the replicas have that

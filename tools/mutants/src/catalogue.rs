@@ -646,11 +646,6 @@ catalogue! {
         caught_by: "a table is unreachable from every router once its deletion was confirmed",
         needs: "a router and a majority of a shard's nodes that are cut off from the coordination store and from the controller",
     }
-    UndoDestroysData "undo-destroys-data" {
-        mistake: "A creation that is undone destroys what was written to the table.",
-        caught_by: "data that were written are still there after a creation was undone",
-        needs: "a coordination store that is restored from a backup of a moment when the table was being created",
-    }
     SealSkipped "seal-skipped" {
         mistake: "A table's replicas are destroyed without a seal in the logs of its shards.",
         caught_by: "a table is unreachable from every router once its deletion was confirmed",
@@ -744,15 +739,10 @@ catalogue! {
         seen_in: "TiDB, YugabyteDB (Jepsen)",
     }
 
-    ListedIsDropped "listed-is-dropped" {
-        mistake: "Replicas that are quarantined are dropped without a look whether their table is listed.",
-        caught_by: "a listed table is not dropped",
-        needs: "a table that is listed again, and a node that has not heard of it",
-    }
-    KeepUnfenced "keep-unfenced" {
-        mistake: "A lost table is listed again without a check that it was not dropped since its nodes were asked.",
-        caught_by: "a table that was dropped is never listed again",
-        needs: "a table that is kept and dropped at the same time",
+    RelistUnfenced "relist-unfenced" {
+        mistake: "A lost table is listed again without a check that it was not deleted since its nodes were asked.",
+        caught_by: "a table whose deletion was decided never comes back",
+        needs: "a table that is listed again and deleted, and writes to ZooKeeper that land late",
     }
     AliveIsForgotten "alive-is-forgotten" {
         mistake: "A data node is forgotten without a look whether it is alive.",

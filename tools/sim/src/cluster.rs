@@ -63,10 +63,10 @@ pub enum Death {
 /// The commands of an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
-    /// Keeps a quarantined table.
-    Keep,
-    /// Drops a quarantined table.
-    Drop,
+    /// Removes a table's records, and waits until the controller has listed it again.
+    Lose,
+    /// Does the same with another table, and then deletes it.
+    LoseAndDelete,
     /// Forgets a node that is not alive.
     Forget,
 }
@@ -344,10 +344,12 @@ impl Cluster {
         self.operate(move |store, table, exit| operator::hide(store, table, hidden, exit))
     }
 
-    /// Sets the first table's record back to "being created", so that the creation is undone. The
-    /// table is listed again later. Returns false as `hide_table` does.
-    pub fn undo_table(&mut self) -> bool {
-        self.operate(operator::undo)
+    /// Sets the first table's record back to "being created". Returns false as `hide_table` does.
+    pub fn reset_table(&mut self) -> bool {
+        self.operate(|store, mut table, exit| {
+            table.state = TableState::Creating;
+            operator::restore(store, table, exit)
+        })
     }
 
     fn operate<F: Future<Output = ()> + Send + 'static>(
@@ -403,16 +405,16 @@ impl Cluster {
                 let Some(client) = commands::client(routers, environment) else {
                     return;
                 };
-                let desk = commands::Desk {
+                let operator = commands::Operator {
                     client,
                     coordination,
                     ensemble,
                     invariants,
                 };
                 match command {
-                    Command::Keep => commands::lose_and_keep(desk, table, exit).await,
-                    Command::Drop => commands::lose_and_drop(desk, chance, exit).await,
-                    Command::Forget => commands::forget(desk, node, exit).await,
+                    Command::Lose => commands::lose(operator, table, exit).await,
+                    Command::LoseAndDelete => commands::lose_and_delete(operator, exit).await,
+                    Command::Forget => commands::forget(operator, node, exit).await,
                 }
             });
         }

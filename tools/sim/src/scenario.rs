@@ -172,9 +172,9 @@ fn everything() -> Scenario {
         // harmless only with correct clocks, or tokens forgotten by a clock that is far ahead.
         Kind::LoseLog
         | Kind::HideTable
-        | Kind::UndoTable
-        | Kind::KeepTable
-        | Kind::DropTable
+        | Kind::ResetTable
+        | Kind::LoseTable
+        | Kind::LoseAndDelete
         | Kind::ForgetNode
         | Kind::LoseEntries
         | Kind::RouterHour

@@ -91,7 +91,6 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("tombstones-forgotten", "no-orphans", "tables", "1"),
     ("creation-unfenced", "deletion-is-final", "churn", "1"),
     ("seal-given-up", "tables-as-confirmed", "churn", "1"),
-    ("undo-destroys-data", "serves-again", "old-backup", "2"),
     ("timestamp-falls-on-delete", "timestamps-never-fall", "transactions", "1"),
     ("own-prepare-a-conflict", "conflicts-have-a-cause", "apart", "4"),
     ("decide-without-window", "decided-once", "lost-entries", "4"),

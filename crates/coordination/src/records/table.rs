@@ -21,7 +21,6 @@
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |
 //! | `incoming` | only while replicas are being replaced: the shard and the new node, both by position |
 //! | `former` | only while nodes may still have replicas that were replaced: these nodes |
-//! | `never_available` | only while a table that was deleted in state `creating` is being removed |
 
 use std::collections::BTreeSet;
 
@@ -38,8 +37,6 @@ struct Encoded {
     id: TableId,
     name: TableName,
     state: TableState,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    never_available: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     settings: TableSettings,
     replicas: u32,
@@ -115,7 +112,6 @@ impl From<&Table> for Encoded {
             id: table.id,
             name: table.name.clone(),
             state: table.state,
-            never_available: table.never_available,
             settings: table.settings.clone(),
             replicas: table.replicas,
             created_millis: table.created_millis,
@@ -182,7 +178,6 @@ impl TryFrom<Encoded> for Table {
             id: encoded.id,
             name: encoded.name,
             state: encoded.state,
-            never_available: encoded.never_available,
             settings: encoded.settings,
             replicas: encoded.replicas,
             created_millis: encoded.created_millis,
@@ -274,18 +269,6 @@ mod tests {
             std::str::from_utf8(&table.encode()).unwrap(),
             r#"{"format":1,"id":"00000000000000aa","name":"people","state":"available","replicas":3,"created_millis":1700000000000,"nodes":["0000000000000001","0000000000000002","0000000000000003","0000000000000004"],"shards":[[0,1,2],[1,2,3]]}"#
         );
-    }
-
-    #[test]
-    fn a_table_that_was_never_available_says_so_and_one_that_does_not_say_was() {
-        let mut table = table(1, 3, 6);
-        let plain = table.encode();
-        assert!(!Table::decode("/", &plain).unwrap().never_available);
-        table.never_available = true;
-        let marked = table.encode();
-        let text = std::str::from_utf8(&marked).unwrap();
-        assert!(text.contains(r#""never_available":true"#), "{text}");
-        assert_eq!(Table::decode("/", &marked), Ok(table));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use model::{NodeId, RouterId, Table, TableId, TableName};
 use super::Error;
 use crate::records::{
     ClusterRecord, LiveNodeRecord, MemberRecord, NameRecord, Record, RecordError, RouterRecord,
-    TombstoneRecord, decode_at,
+    decode_at,
 };
 use crate::tree::{Node, UnknownPath};
 use crate::{Coordination, Znode, path};
@@ -171,16 +171,10 @@ pub async fn tombstones_of(
     Ok(of_node.map(|(table, _)| table).collect())
 }
 
-/// Whether this node's tombstone belongs to a table that was never available, as far as the store
-/// knew. The node then destroys only replicas without data. False if there is no tombstone.
-pub async fn is_undone(
-    store: &dyn Coordination,
-    table: TableId,
-    node: NodeId,
-) -> Result<bool, Error> {
-    let record: Option<Versioned<TombstoneRecord>> =
-        read(store, &Node::Tombstone(table, node)).await?;
-    Ok(record.is_some_and(|record| record.value.never_available))
+/// Whether the tree records that the table was deleted. The record remains until all nodes have
+/// destroyed their replicas.
+pub async fn is_removed(store: &dyn Coordination, table: TableId) -> Result<bool, Error> {
+    Ok(store.get(&Node::Tombstones(table).path()).await?.is_some())
 }
 
 /// The nodes with a tombstone below a removed table. Empty if the table is not there.

@@ -1,9 +1,7 @@
 //! Removing a table, and the tombstones of nodes that have not yet destroyed their replicas.
 //!
-//! Only members get tombstones. A forgotten node will not return to confirm; if it does, it
-//! quarantines its replicas of the table. To prevent that the table is restored from such replicas,
-//! `/deleted/<table>` lists the forgotten nodes, and remains as long as the list is not empty. It
-//! exists only for tables that such a node could bring back.
+//! A forgotten node keeps its tombstones. If it returns after all, it destroys its replicas, and the
+//! table is not restored from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,13 +9,17 @@ use model::{NodeId, Table, TableId, TableState};
 
 use super::Error;
 use super::attempts::Attempts;
-use super::quarantine::{absent, new_tombstones};
-use super::reading::{Versioned, members_of, read, read_cluster, read_table};
-use crate::records::{DeletedRecord, NameRecord, Record as _, TombstoneRecord};
+use super::reading::{
+    Versioned, is_removed, members_of, read, read_cluster, read_table, tombstones,
+};
+use super::restoration::absent;
+use crate::records::{DeletedRecord, NameRecord, Record as _};
 use crate::tree::Node;
-use crate::{ANY_VERSION, Coordination, Operation};
+use crate::{ANY_VERSION, Coordination, CreateMode, Operation};
 
-/// Removes a table that is being deleted. One `multi` deletes the record and the name, and creates
+/// Removes a table that is being deleted or created.
+///
+/// One `multi` deletes the record and the name, and creates
 /// a tombstone for each node that has not confirmed that it destroyed its replicas. It also writes
 /// `/cluster` unchanged, to increase its version; see [`create_table`](super::create_table).
 ///
@@ -32,7 +34,7 @@ pub async fn remove_table(
     unconfirmed: &BTreeSet<NodeId>,
     forgotten: &BTreeSet<NodeId>,
 ) -> Result<(), Error> {
-    if table.value.state != TableState::Deleting {
+    if table.value.state == TableState::Available {
         return Err(Error::Backwards {
             from: table.value.state,
             to: TableState::Deleting,
@@ -92,11 +94,21 @@ async fn removal(
     {
         operations.push(Operation::delete(name_node.path(), holder.version));
     }
-    let members = members_of(store, unconfirmed).await?;
-    let record = TombstoneRecord {
-        never_available: table.value.never_available,
-    };
-    operations.extend(new_tombstones(store, *id, name, record, &members, unconfirmed).await?);
+    if !unconfirmed.is_empty() && !is_removed(store, *id).await? {
+        let (parent, record) = (
+            Node::Tombstones(*id).path(),
+            DeletedRecord { name: name.clone() },
+        );
+        operations.push(Operation::create(
+            parent,
+            record.encode(),
+            CreateMode::Persistent,
+        ));
+    }
+    for node in unconfirmed - &tombstones(store, *id).await? {
+        let tombstone = Node::Tombstone(*id, node).path();
+        operations.push(Operation::create(tombstone, "", CreateMode::Persistent));
+    }
     for &node in forgotten {
         operations.extend(absent(&Node::Member(node)));
         operations.extend(absent(&Node::Live(node)));
@@ -105,8 +117,7 @@ async fn removal(
 }
 
 /// Records that a node has destroyed all its replicas of a removed table. Deletes the node's
-/// tombstone and removes the node from the list of forgotten nodes. Deletes the parent too if it
-/// has no other tombstones and lists no forgotten nodes. Succeeds if the tombstone is gone already.
+/// tombstone, and the parent with the last one. Succeeds if the tombstone is gone already.
 pub async fn confirm_destroyed(
     store: &dyn Coordination,
     table: TableId,
@@ -114,47 +125,7 @@ pub async fn confirm_destroyed(
 ) -> Result<(), Error> {
     // Paths with ids are never reused, so a late delete finds nothing.
     delete_if_present(store, &Node::Tombstone(table, node)).await?;
-    clear_parent(store, table, Some(node)).await
-}
-
-/// Deletes the parent if no tombstones are left and it lists no forgotten nodes. First removes
-/// `confirmed` from that list.
-async fn clear_parent(
-    store: &dyn Coordination,
-    table: TableId,
-    confirmed: Option<NodeId>,
-) -> Result<(), Error> {
-    let parent = Node::Tombstones(table);
-    let path = parent.path();
-    let mut attempts = Attempts::new();
-    loop {
-        let found = match read::<DeletedRecord>(store, &parent).await {
-            Ok(Some(found)) => found,
-            Ok(None) => return Ok(()),
-            // The record is unreadable, so the list of forgotten nodes is lost.
-            Err(Error::Record(_)) => return delete_if_present(store, &parent).await,
-            Err(error) => return Err(attempts.honest_read(error)),
-        };
-        let mut record = found.value;
-        let noted = confirmed.is_some_and(|node| record.forgotten.remove(&node));
-        let empty = record.forgotten.is_empty();
-        let mut written = Ok(());
-        if empty {
-            written = store.delete(&path, found.version).await;
-        }
-        // Other nodes have not confirmed yet.
-        let stays = !empty || matches!(written, Err(crate::Error::NotEmpty { .. }));
-        if stays && noted {
-            let set = store.set(&path, record.encode(), found.version).await;
-            written = set.map(drop);
-        } else if stays {
-            return Ok(());
-        }
-        match written {
-            Ok(()) | Err(crate::Error::NoNode { .. }) => return Ok(()),
-            Err(error) => attempts.look(store, error).await?,
-        }
-    }
+    delete_if_present(store, &Node::Tombstones(table)).await
 }
 
 /// Deletes parents without tombstones, from the result of [`read_tombstones`]. Such a parent
@@ -168,7 +139,7 @@ pub async fn sweep_tombstones(
     found: &BTreeMap<TableId, BTreeSet<NodeId>>,
 ) -> Result<(), Error> {
     for (table, _) in found.iter().filter(|(_, nodes)| nodes.is_empty()) {
-        clear_parent(store, *table, None).await?;
+        delete_if_present(store, &Node::Tombstones(*table)).await?;
     }
     Ok(())
 }

@@ -13,8 +13,7 @@ use crate::tree::Node;
 use crate::{ANY_VERSION, Coordination};
 
 /// Changes the state of a table that the caller has read, and returns the table with its new
-/// version. A table that goes from `creating` to `deleting` is marked as [never
-/// available](Table::never_available).
+/// version.
 ///
 /// Fails with [`Error::Changed`] if another process has since removed the table or moved it to a
 /// different state. Succeeds if another process has moved it to the same state.
@@ -31,7 +30,6 @@ pub async fn set_table_state(
     }
     let value = Table {
         state,
-        never_available: (table.value.state, state) == (TableState::Creating, TableState::Deleting),
         ..table.value.clone()
     };
     replace(store, table, value).await

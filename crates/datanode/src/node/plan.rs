@@ -13,7 +13,6 @@
 //! | listed as `deleting`, with a place for this node | – | – | start | – |
 //! | listed, but its record is unreadable | – | – | start if not started yet, otherwise unchanged | – |
 //! | tombstoned | confirm | destroy, confirm | destroy, confirm | confirm |
-//! | tombstoned or `deleting` as a table that was never available, but clients have used it | confirm | destroy, confirm | quarantine, confirm | confirm |
 //! | neither listed nor tombstoned | – | report | quarantine | – |
 //!
 //! A shard's log decides who its members are, and the list may be older. So a replica runs as long as its
@@ -41,9 +40,6 @@ pub(super) struct Wanted {
     pub(super) unreadable: BTreeSet<TableId>,
     /// Removed tables for which this node has a tombstone.
     pub(super) tombstones: BTreeSet<TableId>,
-    /// Tables whose replicas must not be destroyed. They are `deleting` or have a tombstone here as
-    /// tables that were never available, but this node's replicas show that clients used them.
-    pub(super) spared: BTreeSet<TableId>,
 }
 
 /// The state of a shard's replica on this node.
@@ -104,17 +100,12 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
     for (&shard, &standing) in held {
         let absent = mutant!(AbsenceDestroys) && !wanted.tables.contains_key(&shard.table);
         let tombstoned = absent || wanted.tombstones.contains(&shard.table);
-        let spared = wanted.spared.contains(&shard.table);
         let listed = listed.get(&shard);
         match standing {
             Standing::Destroyed => {}
             Standing::HalfDestroyed => {
                 plan.destroy.insert(shard);
             }
-            Standing::Running if spared => {
-                plan.quarantine.insert(shard);
-            }
-            Standing::Dormant | Standing::Quarantined if spared => {}
             _ if tombstoned => {
                 plan.destroy.insert(shard);
             }
@@ -289,32 +280,6 @@ mod tests {
             plan(ME, &listed(), &held(Standing::Destroyed)),
             Plan::default()
         );
-    }
-
-    /// The store was restored from a backup that was made while the table was being created. Data
-    /// that was written since must stay.
-    #[test]
-    fn what_was_used_is_quarantined_when_its_creation_is_undone() {
-        let mut deleting = listed();
-        for table in deleting.tables.values_mut() {
-            table.state = TableState::Deleting;
-            table.never_available = true;
-        }
-        for mut wanted in [deleting, tombstoned()] {
-            wanted.spared = [TableId(7)].into();
-            let of = |standing| plan(ME, &wanted, &held(standing));
-            let running = of(Standing::Running);
-            assert_eq!(running.quarantine, [shard(0)].into());
-            for standing in [Standing::Running, Standing::Dormant, Standing::Quarantined] {
-                let plan = of(standing);
-                assert!(plan.destroy.is_empty() && plan.start.is_empty());
-                assert_eq!(plan.confirm, wanted.tombstones, "nobody waits for it");
-            }
-        }
-        let mut wanted = tombstoned();
-        wanted.spared = [TableId(7)].into();
-        let plan = plan(ME, &wanted, &held(Standing::HalfMade));
-        assert_eq!(plan.destroy, [shard(0)].into(), "it has never taken part");
     }
 
     #[cfg(feature = "mutants")]

@@ -1,4 +1,4 @@
-//! The quarantined replicas of a node, for operators who decide what to do with them.
+//! The quarantined replicas of a node, for the controller, which lists their tables again.
 //!
 //! A replica's record describes its table: the name, the number of shards, and this shard's hashes
 //! and nodes. So the nodes together can describe a table that the coordination store does not know.
@@ -121,7 +121,7 @@ mod tests {
                 table_shards: 2,
                 hashes: (3, 4),
                 created_millis: 5,
-                was_available: true,
+                reserved: true,
                 condemned: None,
                 replica: 0,
                 version: 0,

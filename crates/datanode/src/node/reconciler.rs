@@ -68,8 +68,6 @@ pub(super) struct Reconciler {
     pub(super) tasks: mpsc::Receiver<Task>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) wanted: Wanted,
-    /// Tombstoned tables that were never available, as far as the store knew.
-    pub(super) undone: BTreeSet<TableId>,
     /// The addresses of all nodes.
     pub(super) members: BTreeMap<NodeId, String>,
     /// When this process began its latest epoch; `None` before the first one. Once it is set, this
@@ -523,10 +521,10 @@ impl Reconciler {
         let ours = found
             .iter()
             .filter(|(_, nodes)| nodes.contains(&self.member.id));
-        let ours: Vec<TableId> = ours.map(|(table, _)| *table).collect();
-        self.wanted.tombstones.clear();
-        for table in ours {
-            self.read_tombstone(store, table).await?;
+        self.wanted.tombstones = ours.map(|(table, _)| *table).collect();
+        // The watch may report the removal of these tables only after the tombstones are confirmed.
+        for table in &self.wanted.tombstones {
+            self.wanted.tables.remove(table);
         }
         let confirm = self.compare().await?;
         for table in confirm {
@@ -538,68 +536,13 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Reads one of this node's tombstones, and whether its table was ever available.
-    async fn read_tombstone(
-        &mut self,
-        store: &dyn Coordination,
-        table: TableId,
-    ) -> Result<(), End> {
-        let undone = if self.replicas.of_table(table).is_empty() {
-            false
-        } else {
-            match registry::is_undone(store, table, self.member.id).await {
-                Ok(undone) => undone,
-                Err(registry::Error::Record(error)) => {
-                    tracing::warn!(
-                        %error,
-                        "can't read the tombstone of a deleted table: delete it, or empty it to \
-                         have the replicas destroyed"
-                    );
-                    return Ok(());
-                }
-                Err(error) => return Err(error.into()),
-            }
-        };
-        self.wanted.tombstones.insert(table);
-        if undone {
-            self.undone.insert(table);
-        } else {
-            self.undone.remove(&table);
-        }
-        Ok(())
-    }
-
     /// Compares what the node holds with the last known state of the store, and carries out the
     /// differences. Returns the tables to confirm as destroyed.
     async fn compare(&mut self) -> Result<BTreeSet<TableId>, End> {
-        // If this fails because of the disk, the replicas also notice it and stop for their own
-        // reasons.
-        let spared = self.spared().await.map_err(End::Lost)?;
-        for table in spared.difference(&self.wanted.spared) {
-            tracing::error!(
-                %table,
-                "the creation of this table was undone, but the table has been in use: its \
-                 replicas are quarantined, not destroyed; see `minidynamo list-quarantined`"
-            );
-        }
-        self.wanted.spared = spared;
         let plan = plan(self.member.id, &self.wanted, &self.replicas.standings());
         let done = self.replicas.carry_out(&plan, &self.wanted.tables).await;
         done.map_err(End::Lost)?;
         Ok(plan.confirm)
-    }
-
-    /// Returns the tables that are to be removed as never available, although clients have used
-    /// them.
-    async fn spared(&mut self) -> Result<BTreeSet<TableId>, String> {
-        self.undone
-            .retain(|table| self.wanted.tombstones.contains(table));
-        let deleting = self.wanted.tables.values();
-        let deleting = deleting
-            .filter(|table| table.state == TableState::Deleting && table.never_available)
-            .map(|table| table.id);
-        let undone: BTreeSet<TableId> = deleting.chain(self.undone.iter().copied()).collect();
-        self.replicas.used(undone).await
     }
 
     /// Executes a request. The caller may be gone when it is answered.
@@ -652,15 +595,13 @@ impl Reconciler {
         table: TableId,
     ) -> Result<bool, End> {
         store.sync(&Node::Table(table).path()).await?;
-        let undone = match registry::read_table(store, table).await? {
+        match registry::read_table(store, table).await? {
             Some(record) if record.value.state == TableState::Deleting => {
-                let undone = record.value.never_available;
                 // Store the record that was just read, because the known one may be older. A
                 // replica that was created later because of the old one might never get a
                 // tombstone.
                 self.wanted.unreadable.remove(&table);
                 self.wanted.tables.insert(table, record.value);
-                undone
             }
             Some(_) => return Ok(false),
             None => {
@@ -668,21 +609,10 @@ impl Reconciler {
                 if !ours.contains(&table) {
                     return Ok(false);
                 }
-                self.read_tombstone(store, table).await?;
-                if !self.wanted.tombstones.contains(&table) {
-                    return Ok(false);
-                }
-                self.undone.contains(&table)
-            }
-        };
-        let mut rest = self.replicas.of_table(table);
-        if undone {
-            self.compare().await?;
-            rest = self.replicas.of_table(table);
-            if self.wanted.spared.contains(&table) {
-                rest = &rest - &self.replicas.kept_out_of(table);
+                self.wanted.tables.remove(&table);
             }
         }
+        let rest = self.replicas.of_table(table);
         self.replicas.destroy(&rest).await.map_err(End::Lost)?;
         Ok(true)
     }

@@ -331,7 +331,7 @@ mod tests {
             table_shards: 1,
             hashes: (0, u64::MAX),
             created_millis: 0,
-            was_available: false,
+            reserved: false,
             condemned: None,
             replica: 0,
             version: 0,

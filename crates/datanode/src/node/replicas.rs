@@ -15,12 +15,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use environment::{Clock, Offload};
-use model::{NodeId, ShardId, Table, TableId, TableState};
+use model::{NodeId, ShardId, Table, TableId};
 use raft::{HardState, Index, Replica, ReplicaId, Restored, Term};
 use storage::keys::Key;
 use storage::log::Record;
 use storage::meta::{ReplicaRecord, ReplicaState};
-use storage::snapshot::{destroy_shard, load_meta, meta_of, select_generation};
+use storage::snapshot::{destroy_shard, meta_of, select_generation};
 use storage::state::{Batch, StateStore};
 use tokio::sync::oneshot;
 
@@ -135,81 +135,6 @@ impl Replicas {
             .collect()
     }
 
-    /// The shards of a table whose replicas are quarantined or were not started.
-    pub(super) fn kept_out_of(&self, table: TableId) -> BTreeSet<ShardId> {
-        let held = self.held.iter().filter(|(shard, _)| shard.table == table);
-        held.filter(|(_, held)| held.is_kept_out())
-            .map(|(s, _)| *s)
-            .collect()
-    }
-
-    /// Returns which of the tables clients may have used. That is the case if this node has seen
-    /// the table available or a replica has applied a write. An unreadable replica counts as
-    /// written.
-    pub(super) async fn used(
-        &self,
-        tables: BTreeSet<TableId>,
-    ) -> Result<BTreeSet<TableId>, String> {
-        let mut used = BTreeSet::new();
-        let mut unclear = Vec::new();
-        for (&shard, held) in &self.held {
-            if !tables.contains(&shard.table) || mutant!(UndoDestroysData) {
-                continue;
-            }
-            match held.standing {
-                Standing::HalfMade
-                | Standing::HalfDestroyed
-                | Standing::Destroyed
-                | Standing::Expected => {}
-                _ if held.record.was_available => {
-                    used.insert(shard.table);
-                }
-                _ => unclear.push(shard),
-            }
-        }
-        if !unclear.is_empty() {
-            let written = self.blocking(move |store| {
-                let view = store.view();
-                let written = |shard: &ShardId| match load_meta(&*view, *shard) {
-                    Ok(Some((_, meta))) => meta.was_written(),
-                    Ok(None) => false,
-                    Err(_) => true,
-                };
-                Ok(unclear.into_iter().filter(written).collect::<Vec<_>>())
-            });
-            used.extend(written.await?.into_iter().map(|shard| shard.table));
-        }
-        Ok(used)
-    }
-
-    /// Records which tables were available while their replicas were here.
-    async fn note_available(&mut self, tables: &BTreeMap<TableId, Table>) -> Result<(), String> {
-        let available = |shard: &ShardId| {
-            let table = tables.get(&shard.table);
-            table.is_some_and(|table| table.state == TableState::Available)
-        };
-        let new = |held: &Held| held.standing == Standing::Running && !held.record.was_available;
-        let held = self.held.iter();
-        let records: BTreeMap<ShardId, ReplicaRecord> = held
-            .filter(|(shard, held)| new(held) && available(shard))
-            .map(|(&shard, held)| {
-                let mut record = held.record.clone();
-                record.was_available = true;
-                (shard, record)
-            })
-            .collect();
-        if records.is_empty() {
-            return Ok(());
-        }
-        self.save(&records).await?;
-        for (shard, record) in records {
-            if let Some(held) = self.held.get_mut(&shard) {
-                held.record = record;
-            }
-        }
-        Ok(())
-    }
-
     /// Carries out a plan. After an error, the next plan contains the remaining actions.
     pub(super) async fn carry_out(
         &mut self,
@@ -225,7 +150,7 @@ impl Replicas {
             self.keep_out(shard);
         }
         self.hands.quarantined.set(self.kept_out(&plan.half_made));
-        self.note_available(tables).await
+        Ok(())
     }
 
     /// Returns the replicas that are quarantined or were not started, and the given half-made ones.
@@ -279,7 +204,7 @@ impl Replicas {
         tracing::warn!(
             %shard,
             table = %held.record.table_name,
-            "a replica is quarantined: its table is not listed, or its creation was undone"
+            "a replica is quarantined: its table is not listed"
         );
         self.hands.workers.send(
             shard,
@@ -349,7 +274,7 @@ impl Replicas {
             table_shards: table.shards.len() as u32,
             hashes: (placed.range.first, placed.range.last),
             created_millis: self.hands.clock.now().wall_millis,
-            was_available: false,
+            reserved: false,
             condemned: None,
             replica: 0,
             version: 0,

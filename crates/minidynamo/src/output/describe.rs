@@ -199,7 +199,6 @@ fn trouble(replica: &ReplicaDescription) -> Option<&'static str> {
         ReplicaState::Unspecified | ReplicaState::Unreachable => Some("UNREACHABLE"),
         ReplicaState::Absent => Some("ABSENT"),
         ReplicaState::Stopped => Some("STOPPED"),
-        ReplicaState::Lost => Some("LOST"),
         ReplicaState::Behind => Some("BEHIND"),
     }
 }
@@ -327,13 +326,16 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_replica_of_a_forgotten_node_is_lost() {
+    fn a_node_without_an_address_is_named_by_its_id() {
         let mut description = example();
         let lost = &mut description.shards[0].replicas[2];
-        lost.set_state(ReplicaState::Lost);
+        lost.set_state(ReplicaState::Unreachable);
         lost.address.clear();
         let text = table(&description, false);
-        assert!(text.contains("\ndata node c LOST in shard 0\n"), "{text}");
+        assert!(
+            text.contains("\ndata node c UNREACHABLE in shard 0\n"),
+            "{text}"
+        );
     }
 
     #[test]

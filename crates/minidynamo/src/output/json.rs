@@ -16,7 +16,7 @@ use super::list;
 
 mod operators;
 
-pub use operators::{drained, dropped, forgotten, nodes, quarantined};
+pub use operators::{drained, forgotten, nodes};
 
 /// A line for a key that was read. If there is no item, `found` is false and the line ends there.
 pub fn item(table: &str, key: &[u8], item: Option<&Item>) -> String {
@@ -384,7 +384,6 @@ impl<'a> From<&'a v1::ReplicaDescription> for Replica<'a> {
                 v1::ReplicaState::Leader => "leader",
                 v1::ReplicaState::Candidate => "candidate",
                 v1::ReplicaState::Stopped => "stopped",
-                v1::ReplicaState::Lost => "lost",
                 v1::ReplicaState::Behind => "behind",
             },
             applied_index: replica.applied_index,

@@ -89,9 +89,7 @@ pub(super) fn remarks(nodes: &[NodeStatus]) -> String {
         }
         if node.quarantined > 0 {
             let replicas = units::count(node.quarantined, "replica");
-            remarks.push(format!(
-                "data node {address} has {replicas} QUARANTINED: see list-quarantined\n"
-            ));
+            remarks.push(format!("data node {address} has {replicas} QUARANTINED\n"));
         }
     }
     remarks.concat()
@@ -125,7 +123,7 @@ pub fn forgotten(node: &str, done: &ForgetNodeResponse) -> String {
     if done.tombstones > 0 {
         let tables = units::count(done.tombstones, "deleted table");
         parts.push(format!(
-            "if it returns all the same, what it has of {tables} will be quarantined"
+            "if it returns all the same, what it has of {tables} will be destroyed"
         ));
     }
     parts.join("; ") + "\n"
@@ -186,7 +184,7 @@ DATA NODE  ADDRESS      ZONE  STATE      SINCE (UTC)       REPLICAS
 2          127.0.0.1:2  b     DOWN                               12
 3                             FORGOTTEN                           4
 
-data node 127.0.0.1:1 has 2 replicas QUARANTINED: see list-quarantined
+data node 127.0.0.1:1 has 2 replicas QUARANTINED
 "
         );
         let status = nodes[0].status.as_mut().unwrap();
@@ -219,7 +217,7 @@ data node 127.0.0.1:1 has 2 replicas QUARANTINED: see list-quarantined
         assert_eq!(
             forgotten("3", &done),
             "data node 3 is forgotten; 4 replicas lost with it, see describe-table and status; if it returns all the \
-             same, what it has of 1 deleted table will be quarantined\n"
+             same, what it has of 1 deleted table will be destroyed\n"
         );
         done.already = true;
         assert!(forgotten("3", &done).contains("forgotten before; 4 replicas"));

@@ -318,7 +318,7 @@ table people NO_QUORUM in shards 4-5: 1 of 3 replicas answers
         );
         let reasons = "\
 data node 127.0.0.1:1: the disk is full
-data node 127.0.0.1:1 has 2 replicas QUARANTINED: see list-quarantined
+data node 127.0.0.1:1 has 2 replicas QUARANTINED
 ";
         assert!(text.ends_with(reasons), "{text}");
     }

@@ -55,20 +55,15 @@ async fn lose(cluster: &Cluster, name: &str) -> String {
     id
 }
 
-/// Waits until this many replicas are in quarantine, and returns the list.
-async fn quarantined(cluster: &Cluster, replicas: u64) -> Value {
-    eventually("replicas are kept out", WITHIN, || async {
-        let listed = json(cluster, &["list-quarantined"]).await;
-        let nodes = listed["tables"].as_array().unwrap().iter();
-        let nodes = nodes.flat_map(|table| table["nodes"].as_array().unwrap());
-        let found: u64 = nodes.map(|node| node["replicas"].as_u64().unwrap()).sum();
-        if found == replicas {
-            Ok(listed)
-        } else {
-            Err(format!("{found} of {replicas}: {listed}"))
-        }
+/// Waits until this many replicas are in quarantine.
+async fn quarantined(cluster: &Cluster, replicas: u64) {
+    eventually("replicas are quarantined", WITHIN, || async {
+        let status = json(cluster, &["status"]).await;
+        (status["quarantined_replicas"] == replicas)
+            .then_some(())
+            .ok_or(status)
     })
-    .await
+    .await;
 }
 
 /// Waits until this many data nodes are registered.
@@ -106,13 +101,8 @@ async fn a_table_that_zookeeper_has_lost_is_listed_again_with_its_data() {
     listed(&cluster, "people", &id).await;
     is_whole(&cluster, "people").await;
     cluster.kv(0).put("people", "key0", "value").await.unwrap();
-    // Running the command by hand as well changes nothing.
-    cluster.cli().ok(&["keep-quarantined", &id]).await;
-    run(&cluster, &["drop-quarantined", &id])
-        .await
-        .assert_failed(4, "delete-table");
 
-    // One of three nodes is not enough, and the error says so. Stop the nodes cleanly: a single
+    // One of three nodes is not enough, and `status` says so. Stop the nodes cleanly: a single
     // node can't know whether its last entries are committed.
     for node in &mut cluster.nodes {
         node.terminate().await;
@@ -120,28 +110,15 @@ async fn a_table_that_zookeeper_has_lost_is_listed_again_with_its_data() {
     live(&cluster, 0).await;
     lose(&cluster, "people").await;
     cluster.nodes[0].start().await;
-    let found = quarantined(&cluster, 4).await;
-    let table = &found["tables"][0];
-    assert_eq!(
-        (&table["id"], &table["name"]),
-        (&(*id).into(), &"people".into())
+    quarantined(&cluster, 4).await;
+    let status = cluster.cli().ok(&["status"]).await;
+    assert!(
+        status.contains(&id) && status.contains("stays in quarantine"),
+        "{status}"
     );
-    assert_eq!(
-        (&table["shards"], &table["found_shards"]),
-        (&4.into(), &4.into())
-    );
-    assert_eq!(table["items"], KEYS);
-    let status = json(&cluster, &["status"]).await;
-    assert_eq!(status["quarantined_replicas"], 4);
     run(&cluster, &["get", "people", "key0"])
         .await
         .assert_failed(7, "TABLE_NOT_FOUND");
-    run(&cluster, &["keep-quarantined", "people"])
-        .await
-        .assert_failed(2, "table_id");
-    run(&cluster, &["keep-quarantined", &id])
-        .await
-        .assert_failed(1, "shard 0 (1 of 3)");
     // Another table has the old name now.
     let others = json(&cluster, &["describe-table", "others"]).await;
     let others: TableId = others["id"].as_str().unwrap().parse().unwrap();
@@ -159,64 +136,6 @@ async fn a_table_that_zookeeper_has_lost_is_listed_again_with_its_data() {
     session.close().await;
     assert_settled(&cluster, &[&found, "others"]).await;
     assert_nothing_left(&mut cluster, &[&found, "others"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_dropped_by_command_is_destroyed_and_never_rebuilt() {
-    let mut cluster = ClusterOptions::new(3, 1).start().await;
-    cluster.tables(0).create("people", 2, 3).await.unwrap();
-    fill(&cluster, "people").await;
-    let nodes = cluster.node_ids().await;
-    let first = nodes.iter().find(|(_, index)| **index == 0);
-    let first = first.unwrap().0.to_string();
-    // With one of three nodes, the table can't be listed again.
-    for node in [1, 2] {
-        cluster.nodes[node].kill();
-    }
-    live(&cluster, 1).await;
-    let id = lose(&cluster, "people").await;
-    quarantined(&cluster, 2).await;
-    let dropped = json(&cluster, &["drop-quarantined", &id, "--node", &first]).await;
-    assert_eq!(dropped["destroyed"], serde_json::json!([first]));
-    quarantined(&cluster, 0).await;
-    run(&cluster, &["drop-quarantined", &id, "--node", &first])
-        .await
-        .assert_failed(7, "TABLE_NOT_FOUND");
-    // The other two nodes are a majority of each shard.
-    for node in [1, 2] {
-        cluster.nodes[node].start().await;
-    }
-    listed(&cluster, "people", &id).await;
-    for n in 0..KEYS {
-        let read = cluster.kv(0).get("people", format!("key{n}")).await;
-        assert_eq!(read.unwrap().as_deref(), Some("value"), "key{n}");
-    }
-    cluster.nodes[0].kill();
-    cluster.nodes[0].start().await;
-    let text = cluster.cli().ok(&["describe-table", "people"]).await;
-    assert!(text.contains("2 of 2 shards UNDER-REPLICATED"), "{text}");
-    assert!(text.contains(" ABSENT in shards 0-1\n"), "{text}");
-
-    cluster.nodes[2].kill();
-    live(&cluster, 2).await;
-    lose(&cluster, "people").await;
-    quarantined(&cluster, 2).await;
-    let dropped = json(&cluster, &["drop-quarantined", &id]).await;
-    assert_eq!(dropped["destroyed"].as_array().unwrap().len(), 1);
-    assert_eq!(dropped["waiting"].as_array().unwrap().len(), 1);
-    run(&cluster, &["keep-quarantined", &id])
-        .await
-        .assert_failed(7, "TABLE_NOT_FOUND");
-    cluster.nodes[2].start().await;
-    quarantined(&cluster, 0).await;
-    let nothing = run(&cluster, &["list-quarantined"]).await;
-    assert_eq!((nothing.code, nothing.stdout.as_str()), (0, ""));
-    assert!(
-        nothing.stderr.contains("nothing is quarantined"),
-        "{nothing:?}"
-    );
-    cluster.tables(0).create("people", 2, 3).await.unwrap();
-    assert_nothing_left(&mut cluster, &["people"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -267,25 +186,15 @@ async fn a_node_is_forgotten_by_command_and_may_return_all_the_same() {
     let lost = row(&cluster).await;
     assert_eq!((&lost["member"], &lost["lost"]), (&false.into(), &4.into()));
     let text = cluster.cli().ok(&["describe-table", "people"]).await;
-    assert!(text.contains(" LOST in shards 0-3: "), "{text}");
+    assert!(text.contains(" UNREACHABLE in shards 0-3: "), "{text}");
     let status = json(&cluster, &["status"]).await;
     assert_eq!(status["under_replicated_shards"], 4);
     assert_eq!(status["tables_by_state"]["available"], 1);
     fill(&cluster, "people").await;
 
-    // The node returns and is a member again. Its replicas were never destroyed, so it keeps them
-    // in quarantine.
+    // The node returns and is a member again. It destroys what it has of the deleted table.
     cluster.nodes[0].start().await;
     is_whole(&cluster, "people").await;
-    let listed = quarantined(&cluster, 2).await;
-    assert_eq!(listed["tables"][0]["name"], "gone");
-    let obstacle = listed["tables"][0]["obstacle"].as_str().unwrap();
-    assert!(obstacle.contains("deleted on purpose"), "{obstacle}");
-    let id = listed["tables"][0]["id"].as_str().unwrap();
-    run(&cluster, &["keep-quarantined", id])
-        .await
-        .assert_failed(4, "on purpose");
-    cluster.cli().ok(&["drop-quarantined", id]).await;
     quarantined(&cluster, 0).await;
     assert_settled(&cluster, &["people"]).await;
     assert_nothing_left(&mut cluster, &["people"]).await;
@@ -362,86 +271,31 @@ async fn a_deletion_waits_for_nodes_that_could_still_serve_until_they_are_forgot
     let waits: Vec<_> = waits.filter(|node| node["tombstones"] == 1).collect();
     assert_eq!(waits.len(), 1, "{list}");
     assert_eq!(waits[0]["id"], *down[1]);
-    // The forgotten node returns anyway, but its replicas serve no requests.
+    // The forgotten node returns anyway, and destroys its replicas too.
     for node in [1, 2] {
         cluster.nodes[node].start().await;
     }
-    let listed = quarantined(&cluster, 2).await;
-    let id = listed["tables"][0]["id"].as_str().unwrap();
-    cluster.cli().ok(&["drop-quarantined", id]).await;
     assert_nothing_left(&mut cluster, &[]).await;
-}
-
-/// Sets a table's record to the state in a backup that was taken during the table's creation, or to
-/// the state after that creation was undone.
-async fn restored(cluster: &Cluster, name: &str, state: TableState) {
-    let session = cluster.zookeeper.session(&cluster.chroot).await;
-    let name: TableName = name.parse().unwrap();
-    let listed = coordination::registry::find_table(&*session, &name).await;
-    let mut table = listed.unwrap().unwrap();
-    table.value.state = state;
-    table.value.never_available = state == TableState::Deleting;
-    let path = Node::Table(table.value.id).path();
-    let set = session.set(&path, table.value.encode(), table.version);
-    set.await.unwrap();
-    session.close().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_creation_that_is_undone_by_an_old_backup_costs_no_data() {
+async fn a_table_with_items_is_sealed_although_an_old_backup_lists_it_as_being_created() {
     let mut cluster = ClusterOptions::new(3, 1).start().await;
-    // Most of the shards have no items.
-    cluster.tables(0).create("people", 30, 3).await.unwrap();
+    cluster.tables(0).create("people", 2, 3).await.unwrap();
     fill(&cluster, "people").await;
-    for node in &mut cluster.nodes {
-        node.kill();
+    for node in [1, 2] {
+        cluster.nodes[node].terminate().await;
     }
-    live(&cluster, 0).await;
-    restored(&cluster, "people", TableState::Creating).await;
-    // According to the record, the table has never served a request. So the deletion waits for no
-    // node.
-    cluster.cli().ok(&["delete-table", "people"]).await;
-    for node in [0, 1] {
-        cluster.nodes[node].start().await;
-    }
-    let listed = quarantined(&cluster, 60).await;
-    let table = &listed["tables"][0];
-    assert_eq!(table["name"], "people");
-    assert_eq!(table["found_shards"], 30);
-    let id = table["id"].as_str().unwrap();
-    assert!(cluster.nodes[0].stderr().contains("list-quarantined"));
-    let missing = run(&cluster, &["keep-quarantined", id]).await;
-    missing.assert_failed(
-        1,
-        "has not reported yet whether it has data of it: start it",
-    );
-    cluster.nodes[2].start().await;
-    quarantined(&cluster, 90).await;
-    let kept = eventually("it is kept", WITHIN, || async {
-        let kept = run(&cluster, &["keep-quarantined", id]).await;
-        if kept.code == 0 {
-            Ok(kept)
-        } else {
-            Err(kept.stderr)
-        }
-    })
-    .await;
-    assert!(kept.stdout.contains("table people: available"), "{kept:?}");
-    is_whole(&cluster, "people").await;
-    assert_settled(&cluster, &["people"]).await;
-
-    // First while everything runs, and then permanently.
-    restored(&cluster, "people", TableState::Deleting).await;
-    no_table(&cluster).await;
-    quarantined(&cluster, 90).await;
-    eventually("it is dropped", WITHIN, || async {
-        let dropped = run(&cluster, &["drop-quarantined", id]).await;
-        if dropped.code == 0 {
-            Ok(())
-        } else {
-            Err(dropped.stderr)
-        }
-    })
-    .await;
-    assert_nothing_left(&mut cluster, &[]).await;
+    let session = cluster.session().await;
+    let listed = coordination::registry::find_table(&*session, &"people".parse().unwrap()).await;
+    let mut table = listed.unwrap().unwrap();
+    table.value.state = TableState::Creating;
+    let path = Node::Table(table.value.id).path();
+    session
+        .set(&path, table.value.encode(), table.version)
+        .await
+        .unwrap();
+    session.close().await;
+    let late = run(&cluster, &["delete-table", "people", "--timeout", "3s"]).await;
+    late.assert_failed(1, "is being deleted");
 }

@@ -13,13 +13,11 @@
 //! another router, which is cut off from the coordination store, may reach nodes that this
 //! controller can't reach. The deletion continues, and its caller gets no answer, until every shard
 //! is finished.
-//!
-//! A table that was never available has never served a request, so its shards need no seals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{NodeId, ShardId, Table, TableId};
+use model::{NodeId, ShardId, TableId};
 
 use super::machine::{Effect, Known, Patience};
 use crate::directory::{TableEntry, nodes_of};
@@ -114,7 +112,11 @@ impl Deletion {
             .map(|(id, shard)| (id.number, shard.holders()))
             .collect();
         let nodes = &nodes_of(table) | &table.former;
-        let unsealed: BTreeSet<u32> = replicas.keys().copied().filter(|_| seals(table)).collect();
+        let unsealed: BTreeSet<u32> = replicas
+            .keys()
+            .copied()
+            .filter(|_| !mutant!(SealSkipped))
+            .collect();
         Self {
             table: table.id,
             version: entry.version,
@@ -343,11 +345,6 @@ impl Deletion {
             nodes: nodes.copied().collect(),
         })
     }
-}
-
-/// Whether the shards of this table have to be sealed.
-fn seals(table: &Table) -> bool {
-    !table.never_available && !mutant!(SealSkipped)
 }
 
 impl Seals {

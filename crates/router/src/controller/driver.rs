@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Reason;
-use api::internal::DestroyRequest;
 use api::v1::ReplicaState;
 use coordination::registry::{self, Election};
 use model::{Command, NodeId, ShardId, TableId, TableState};
@@ -68,7 +67,6 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
 async fn lead(database: &Arc<Database>, session: &Arc<Session>) {
     let timing = &database.options.timing;
     let mut machine = Machine::new(Patience {
-        creating_timeout: timing.creating_timeout,
         creating_poll: timing.creating_poll,
         destroy_timeout: timing.destroy_timeout,
     });
@@ -151,14 +149,10 @@ impl Hands {
             Effect::Seal { .. } => None,
             Effect::Poll { table, node } => Some(self.poll(table, node).await),
             Effect::Destroy { table, node } => Some(self.destroy(table, node).await),
-            Effect::SetState {
-                table,
-                version,
-                state,
-            } => {
+            Effect::MakeAvailable { table, version } => {
                 let entry = self.entry(table, version);
                 let set = match &entry {
-                    Some(entry) => self.set_state(entry, state).await,
+                    Some(entry) => self.make_available(entry).await,
                     None => false,
                 };
                 (!set).then_some(Event::WriteFailed { table })
@@ -193,24 +187,11 @@ impl Hands {
         entry.filter(|entry| entry.version == version)
     }
 
-    async fn set_state(&self, entry: &TableEntry, to: TableState) -> bool {
+    async fn make_available(&self, entry: &TableEntry) -> bool {
         let name = &entry.value.name;
-        match registry::set_table_state(&*self.session.store, entry, to).await {
-            Ok(_) if to == TableState::Deleting => {
-                warn!(
-                    table = %name,
-                    id = %entry.value.id,
-                    "not every shard of the new table got a leader in time: undoing its creation"
-                );
-                true
-            }
+        match registry::set_table_state(&*self.session.store, entry, TableState::Available).await {
             Ok(_) => {
-                info!(
-                    table = %name,
-                    id = %entry.value.id,
-                    state = %to,
-                    "the table's state has changed"
-                );
+                info!(table = %name, id = %entry.value.id, "the table is available");
                 true
             }
             Err(error) => {
@@ -307,27 +288,11 @@ impl Hands {
     }
 
     async fn destroy(&self, table: TableId, node: NodeId) -> Event {
-        let failed = Event::DestroyFailed { table, node };
-        // Check the node's identity: another node at the same address would confirm that it holds
-        // nothing.
-        if let Err(reason) = self
-            .database
-            .data_nodes
-            .describe(node, Some(table), true)
-            .await
-        {
-            debug!(%table, %node, %reason, "a data node can't destroy its replicas now");
-            return failed;
-        }
-        let timeout = self.database.options.timing.destroy_timeout;
-        let ask =
-            async |mut client: rpc::Client| client.destroy(DestroyRequest { table: table.0 }).await;
-        match self.database.data_nodes.pool.call(node, timeout, ask).await {
-            Ok(answer) if answer.destroyed => Event::Destroyed { table, node },
-            Ok(_) => failed,
-            Err(status) => {
-                debug!(%table, %node, reason = status.message(), "a data node did not destroy its replicas");
-                failed
+        match self.database.data_nodes.destroy(node, table).await {
+            Ok(()) => Event::Destroyed { table, node },
+            Err(reason) => {
+                debug!(%table, %node, reason, "a data node did not destroy its replicas");
+                Event::DestroyFailed { table, node }
             }
         }
     }

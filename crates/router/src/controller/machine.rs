@@ -6,7 +6,6 @@
 //! | state | the drive | result |
 //! |---|---|---|
 //! | `creating` | polls the table's nodes for the shards that they lead | once every shard has had a leader: set `available` |
-//! | `creating` for too long | | set `deleting` |
 //! | `deleting` | see [`deletion`](super::deletion): seals every shard, and has every live node destroy its replicas | removes the table's record, and leaves tombstones for nodes that have not confirmed |
 //!
 //! The next controller needs none of this state. It reads the table's state from the store and
@@ -28,7 +27,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The controller's timeouts, see [`crate::Timing`].
 #[derive(Debug, Clone)]
 pub(crate) struct Patience {
-    pub(crate) creating_timeout: Duration,
     pub(crate) creating_poll: (Duration, Duration),
     pub(crate) destroy_timeout: Duration,
 }
@@ -80,12 +78,8 @@ pub(crate) enum Event {
 pub(crate) enum Effect {
     /// Ask a node which shards of a table it leads.
     Poll { table: TableId, node: NodeId },
-    /// Set a table's state, if it still has this version.
-    SetState {
-        table: TableId,
-        version: i32,
-        state: TableState,
-    },
+    /// Make a table available, if it still has this version.
+    MakeAvailable { table: TableId, version: i32 },
     /// Commit a seal entry to a shard's Raft log.
     Seal { shard: ShardId },
     /// Have a node destroy its replicas of a table.
@@ -119,8 +113,6 @@ pub(crate) struct Machine {
 #[derive(Debug)]
 struct Drive {
     entry: Arc<TableEntry>,
-    /// When this controller first saw the table in this state.
-    since: Duration,
     stage: Stage,
 }
 
@@ -204,14 +196,7 @@ impl Machine {
             if !unchanged {
                 self.end(id);
                 let stage = self.first_stage(now, &entry);
-                self.drives.insert(
-                    id,
-                    Drive {
-                        entry,
-                        since: now,
-                        stage,
-                    },
-                );
+                self.drives.insert(id, Drive { entry, stage });
             }
         }
         let gone: Vec<TableId> = self
@@ -228,7 +213,12 @@ impl Machine {
     fn first_stage(&self, now: Duration, entry: &TableEntry) -> Stage {
         match entry.value.state {
             TableState::Creating | TableState::Available => Stage::Creating {
-                leaderless: (0..entry.value.shards.len() as u32).collect(),
+                leaderless: entry
+                    .value
+                    .shards
+                    .iter()
+                    .map(|shard| shard.number)
+                    .collect(),
                 asked: BTreeSet::new(),
                 poll_at: now,
                 interval: self.patience.creating_poll.0,
@@ -292,14 +282,7 @@ impl Machine {
 impl Drive {
     fn wake_at(&self, patience: &Patience) -> Option<Duration> {
         match &self.stage {
-            Stage::Creating { asked, poll_at, .. } => {
-                let end = self.since + patience.creating_timeout;
-                Some(if asked.is_empty() {
-                    end.min(*poll_at)
-                } else {
-                    end
-                })
-            }
+            Stage::Creating { asked, poll_at, .. } => asked.is_empty().then_some(*poll_at),
             Stage::Deleting(deletion) => deletion.wake_at(patience),
             Stage::Writing { retry_at, .. } => *retry_at,
         }
@@ -322,18 +305,15 @@ impl Drive {
                 poll_at,
                 ..
             } => {
-                let next = if leaderless.is_empty() || mutant!(AvailableWithoutLeaders) {
-                    TableState::Available
-                } else if now >= self.since + patience.creating_timeout {
-                    TableState::Deleting
-                } else {
+                if !leaderless.is_empty() && !mutant!(AvailableWithoutLeaders) {
                     if asked.is_empty() && now >= *poll_at {
                         *asked = nodes_of(&self.entry.value);
                         effects.extend(asked.iter().map(|&node| Effect::Poll { table, node }));
                     }
                     return;
-                };
-                let write = set_state(&self.entry, next);
+                }
+                let version = self.entry.version;
+                let write = Effect::MakeAvailable { table, version };
                 effects.push(write.clone());
                 self.stage = Stage::Writing {
                     write,
@@ -353,14 +333,6 @@ impl Drive {
 
 fn stage_of(drives: &mut BTreeMap<TableId, Drive>, table: TableId) -> Option<&mut Stage> {
     drives.get_mut(&table).map(|drive| &mut drive.stage)
-}
-
-fn set_state(entry: &TableEntry, state: TableState) -> Effect {
-    Effect::SetState {
-        table: entry.value.id,
-        version: entry.version,
-        state,
-    }
 }
 
 #[cfg(test)]

@@ -86,7 +86,6 @@ impl Script {
     fn new() -> Self {
         let millis = Duration::from_millis;
         let patience = Patience {
-            creating_timeout: millis(60_000),
             creating_poll: (millis(100), millis(200)),
             destroy_timeout: millis(5000),
         };
@@ -119,7 +118,7 @@ fn short(effect: &Effect) -> String {
     let node = |node: &NodeId| format!("{:x}", node.0);
     match effect {
         Effect::Poll { node: n, .. } => format!("poll {}", node(n)),
-        Effect::SetState { version, state, .. } => format!("set {state} if {version}"),
+        Effect::MakeAvailable { version, .. } => format!("set available if {version}"),
         Effect::Seal { shard } => format!("seal {}", shard.number),
         Effect::Destroy { node: n, .. } => format!("destroy {}", node(n)),
         Effect::Remove {
@@ -182,19 +181,14 @@ fn an_available_table_costs_nothing() {
 }
 
 #[test]
-fn a_table_that_gets_no_leaders_is_given_up() {
+fn a_table_waits_for_its_leaders_however_long_they_take() {
     let creating = entry(TABLE, 1, TableState::Creating, 0);
-    let mut deleting = entry(TABLE, 1, TableState::Deleting, 1);
-    Arc::make_mut(&mut deleting).value.never_available = true;
-    let mut script = Script::new();
-    script
+    Script::new()
         .at(0, known(&[&creating], &[A]))
-        .at(5, polled(A, &[]))
         .trace(&["0 poll a", "0 poll b", "0 poll c"])
-        .at(60_000, Event::Time)
-        .trace(&["60000 set deleting if 0"])
-        .at(60_010, known(&[&deleting], &[A]))
-        .trace(&["60010 destroy a"]);
+        .at(9_000_000, Event::Time)
+        .at(9_000_001, polled(B, &[0]))
+        .trace(&["9000001 set available if 0"]);
 }
 
 #[test]
@@ -413,18 +407,6 @@ fn a_live_node_that_can_not_destroy_is_asked_for_ever_while_a_shard_needs_it() {
             "60800 destroy b",
             "60900 remove if 1, tombstones [c]",
         ]);
-}
-
-/// It has never served a request. If it was placed on dead nodes, no operator has to clean up.
-#[test]
-fn a_table_that_was_never_available_needs_no_seals() {
-    let mut table = entry(TABLE, 2, TableState::Deleting, 1);
-    Arc::make_mut(&mut table).value.never_available = true;
-    Script::new()
-        .at(0, known_of(&[&table], &[A], &[A, B, C]))
-        .trace(&["0 destroy a"])
-        .at(10, destroyed(A))
-        .trace(&["10 remove if 1, tombstones [b c]"]);
 }
 
 #[test]

@@ -14,21 +14,18 @@
 
 use std::time::Duration;
 
-use api::Reason;
+use coordination::registry::{self, Restoration};
 use model::{TableId, TableName, limits};
-use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::pace::Pace;
 use crate::database::Database;
-use crate::grpc::keep_quarantined::keep;
-use crate::grpc::quarantined::{survey, table_of};
+use crate::directory::read;
 use crate::session::Session;
+use crate::tables::quarantined::{by_table, table_of};
 
 /// Maximum pause between two checks.
 const LAST_LOOK: Duration = Duration::from_mins(1);
-/// Timeout for listing one table.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session) {
@@ -36,48 +33,46 @@ pub(super) async fn run(database: &Database, session: &Session) {
     let mut pace = Pace::new(&database.directory, first_pause, LAST_LOOK);
     loop {
         pace.wait().await;
-        look(database, session).await;
+        if let Err(error) = look(database, session).await {
+            debug!(%error, "can't list lost tables again now");
+        }
         pace.rest(false);
     }
 }
 
-async fn look(database: &Database, session: &Session) {
+async fn look(database: &Database, session: &Session) -> Result<(), registry::Error> {
     let live = database.directory.snapshot().live.clone();
     let totals = database.data_nodes.totals(&live).await;
     if !totals.iter().any(|total| total.quarantined > 0) {
-        return;
+        return Ok(());
     }
-    let found = match survey(database, session, None).await {
-        Ok(found) => found,
-        Err(error) => return debug!(%error, "can't look for lost tables"),
+    let store = &*session.store;
+    read::sync(store).await?;
+    // Read the version before the nodes are asked. If a table is removed after that, their answers
+    // are no longer valid, and the write fails.
+    let Some(cluster) = registry::read_cluster(store).await? else {
+        return Ok(());
     };
-    for (&id, replicas) in &found.tables {
-        if found.removed.contains_key(&id) {
+    let answers = database.data_nodes.describe_all(live.clone(), None).await;
+    for (id, replicas) in by_table(&answers) {
+        // `status` tells operators why a table can't be listed.
+        let Ok(mut table) = table_of(id, &replicas, &live) else {
             continue;
+        };
+        let mut restored = registry::restore_table(store, &table, cluster.version).await;
+        if let Ok(Restoration::NameTaken(_)) = restored
+            && let Some(other) = other_name(&table.name, id)
+        {
+            table.name = other;
+            restored = registry::restore_table(store, &table, cluster.version).await;
         }
-        match table_of(id, None, replicas, &found.live) {
-            Ok(table) => list(database, session, id, &table.name).await,
-            Err(error) => debug!(%id, %error, "a lost table can't be listed again yet"),
+        if restored == Ok(Restoration::Restored) {
+            warn!(table = %table.name, %id, "ZooKeeper had lost this table: listed it again");
+        } else {
+            debug!(table = %table.name, %id, ?restored, "a lost table was not listed again");
         }
     }
-}
-
-async fn list(database: &Database, session: &Session, id: TableId, name: &TableName) {
-    let mut listed = timeout(PATIENCE, keep(database, session, id, None)).await;
-    let taken = |error: &api::Error| error.reason == Reason::TableAlreadyExists;
-    if matches!(&listed, Ok(Err(error)) if taken(error))
-        && let Some(other) = other_name(name, id)
-    {
-        listed = timeout(PATIENCE, keep(database, session, id, Some(&other))).await;
-    }
-    match listed {
-        Ok(Ok(table)) => {
-            let name = &table.value.name;
-            warn!(table = %name, %id, "ZooKeeper had lost this table: listed it again");
-        }
-        Ok(Err(error)) => warn!(table = %name, %id, %error, "a lost table can't be listed again"),
-        Err(_) => debug!(table = %name, %id, "ZooKeeper does not answer in time"),
-    }
+    Ok(())
 }
 
 /// Another name for a table whose name is taken.

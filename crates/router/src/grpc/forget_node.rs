@@ -2,7 +2,7 @@
 
 use api::v1::{ForgetNodeRequest, ForgetNodeResponse};
 use api::{Error, Reason};
-use coordination::registry::{self, Error as RegistryError, Forgotten};
+use coordination::registry::{self, Error as RegistryError};
 use model::NodeId;
 use tokio::time::{Instant, timeout_at};
 
@@ -39,7 +39,7 @@ async fn forget(session: &Session, node: NodeId) -> Result<ForgetNodeResponse, E
     let lost_replicas: u32 = lost.sum();
     let forgotten = registry::forget_node(store, node).await;
     let forgotten = forgotten.map_err(|error| refused(node, error))?;
-    let already = forgotten == Forgotten::default();
+    let already = !forgotten.member;
     if already && lost_replicas == 0 {
         let message = format!(
             "there is no data node {node}, and no table has a place for one: see list-nodes"

@@ -21,6 +21,7 @@ use crate::database::Database;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::session::Session;
 use crate::tables::progress::is_whole;
+use crate::tables::quarantined::{by_table, table_of};
 
 pub(crate) async fn status(
     database: &Database,
@@ -54,7 +55,8 @@ pub(crate) async fn status(
         .flatten()
         .flat_map(|answer| &answer.replicas);
     let cluster_id = database.sessions.cluster();
-    let notices = notices(database, &tables, &cluster);
+    let mut notices = notices(database, &tables, &cluster);
+    notices.extend(unlisted(&snapshot, &answers));
     Ok(StatusResponse {
         cluster_id: cluster_id.map(ToString::to_string).unwrap_or_default(),
         routers: cluster.routers,
@@ -99,6 +101,19 @@ fn notices(database: &Database, tables: &[&Table], cluster: &Processes) -> Vec<S
     let held_back = too_many_away(away.count(), cluster.members.len());
     let notices = database.notices().into_iter();
     notices.chain(progress).chain(held_back).collect()
+}
+
+/// Says why tables with quarantined replicas are not listed again.
+fn unlisted(snapshot: &Snapshot, answers: &Answers) -> impl Iterator<Item = String> {
+    let tables = by_table(answers).into_iter();
+    let lost = tables.filter(|(id, _)| snapshot.by_id(*id).is_none());
+    lost.filter_map(|(id, replicas)| {
+        let obstacle = table_of(id, &replicas, &snapshot.live).err()?;
+        let name = &replicas.first()?.1.table_name;
+        Some(format!(
+            "Table {name} ({id}) is missing in ZooKeeper and stays in quarantine: {obstacle}."
+        ))
+    })
 }
 
 /// The cluster's processes according to the coordination store.

@@ -15,7 +15,7 @@ use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::database::Database;
-use crate::directory::{TableEntry, read, unavailable};
+use crate::directory::{TableEntry, nodes_of, read, unavailable};
 use crate::placement::{self, Candidate};
 use crate::session::Session;
 
@@ -121,8 +121,8 @@ async fn record(database: &Database, session: &Session, table: &NewTable) -> Res
 /// record was removed by hand.
 fn held_by_no_table(name: &TableName, owner: TableId) -> Error {
     let message = format!(
-        "the name {name} belongs to table {owner}, whose record ZooKeeper has lost: list it again \
-         with keep-quarantined, or remove the znode /names/{name}"
+        "the name {name} belongs to table {owner}, whose record ZooKeeper has lost: start its data \
+         nodes, or remove the znode /names/{name}"
     );
     Error::new(Reason::TableAlreadyExists, message).with("table", name)
 }
@@ -185,28 +185,34 @@ pub(crate) async fn available(
         match entry.map(|entry| (entry.value.state, entry)) {
             Some((TableState::Available, entry)) => return Ok(entry),
             Some((TableState::Creating, _)) => known = true,
-            Some((TableState::Deleting, _)) => return Err(given_up(name)),
-            None if known => return Err(given_up(name)),
+            Some((TableState::Deleting, _)) => return Err(deleted(name)),
+            None if known => return Err(deleted(name)),
             None => {}
         }
         if timeout_at(deadline, changes.changed()).await.is_err() {
-            return Err(Error::new(
-                Reason::TableNotReady,
-                format!("table {name} is still being created: describe it to see how far it is"),
-            )
-            .with("table", name));
+            return Err(takes_long(database, name, id));
         }
     }
 }
 
-fn given_up(name: &TableName) -> Error {
-    Error::new(
-        Reason::TooFewNodes,
+fn takes_long(database: &Database, name: &TableName, id: TableId) -> Error {
+    let snapshot = database.directory.snapshot();
+    let nodes = snapshot.by_id(id).map(|entry| nodes_of(&entry.value));
+    let missing = &nodes.unwrap_or_default() - &snapshot.live;
+    let missing: Vec<_> = missing.iter().map(ToString::to_string).collect();
+    let advice = if missing.is_empty() {
+        "describe it to see how far it is".to_owned()
+    } else {
         format!(
-            "the creation of table {name} was undone: not all its shards got a leader in time, or \
-             the table was deleted meanwhile; check that enough data nodes are alive, then create \
-             it again"
-        ),
-    )
-    .with("table", name)
+            "start data node {}, or delete the table",
+            missing.join(", ")
+        )
+    };
+    let message = format!("table {name} is still being created: {advice}");
+    Error::new(Reason::TableNotReady, message).with("table", name)
+}
+
+fn deleted(name: &TableName) -> Error {
+    let message = format!("table {name} was deleted before it became available");
+    Error::new(Reason::TableNotFound, message).with("table", name)
 }

@@ -1,16 +1,20 @@
 //! Deletes a table: sets it to `deleting`, which can't be undone. Then waits until the controller
 //! has removed it.
+//!
+//! A table that is still being created has served no client. It needs no seals, and is removed at once.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
+use futures::future::join_all;
 use model::{TableId, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::{describe, progress};
 use crate::database::Database;
-use crate::directory::{nodes_of, not_found, read, unavailable};
+use crate::directory::{TableEntry, nodes_of, not_found, read, unavailable};
 use crate::session::Session;
 
 /// Time reserved at the end of the deadline, to find out what the deletion waits for.
@@ -39,7 +43,7 @@ pub(crate) async fn begin(
     deadline: Instant,
 ) -> Result<TableId, Error> {
     let session = database.sessions.connected()?;
-    let condemned = timeout_at(deadline, condemn(&session, name)).await;
+    let condemned = timeout_at(deadline, condemn(database, &session, name)).await;
     condemned.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm the deletion of table {name} in time"
@@ -47,7 +51,11 @@ pub(crate) async fn begin(
     })
 }
 
-async fn condemn(session: &Session, name: &TableName) -> Result<TableId, Error> {
+async fn condemn(
+    database: &Database,
+    session: &Session,
+    name: &TableName,
+) -> Result<TableId, Error> {
     let store = &*session.store;
     read::sync(store).await.map_err(unavailable)?;
     loop {
@@ -65,8 +73,15 @@ async fn condemn(session: &Session, name: &TableName) -> Result<TableId, Error> 
             );
             return Err(Error::invalid("name", message).with("table", name));
         }
-        match registry::set_table_state(store, &table, TableState::Deleting).await {
-            Ok(table) => return Ok(table.value.id),
+        let begun = if is_unused(database, &table).await {
+            remove(database, session, &table).await
+        } else {
+            registry::set_table_state(store, &table, TableState::Deleting)
+                .await
+                .map(drop)
+        };
+        match begun {
+            Ok(()) => return Ok(table.value.id),
             // The controller has made the table available, or another caller has started the
             // deletion. Try again.
             Err(RegistryError::Changed { .. }) => {}
@@ -74,6 +89,26 @@ async fn condemn(session: &Session, name: &TableName) -> Result<TableId, Error> 
             Err(error) => return Err(unavailable(error)),
         }
     }
+}
+
+/// Whether a table is being created and has no items. With items it is in use, and ZooKeeper was
+/// restored from an old backup.
+async fn is_unused(database: &Database, table: &TableEntry) -> bool {
+    table.value.state == TableState::Creating && describe::size(database, table).await.0 == 0
+}
+
+/// Replaces a table's record by tombstones, and waits for the live nodes to destroy their replicas.
+async fn remove(
+    database: &Database,
+    session: &Session,
+    table: &TableEntry,
+) -> Result<(), RegistryError> {
+    let nodes = nodes_of(&table.value);
+    registry::remove_table(&*session.store, table, &nodes, &BTreeSet::new()).await?;
+    let live = &nodes & &database.directory.snapshot().live;
+    let destroy = |node| database.data_nodes.destroy(node, table.value.id);
+    join_all(live.into_iter().map(destroy)).await;
+    Ok(())
 }
 
 /// Waits until the table is removed.

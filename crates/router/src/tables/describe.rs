@@ -64,7 +64,6 @@ pub(crate) async fn describe(database: &Database, entry: &TableEntry) -> TableDe
                 status,
             );
             if lost.contains(&node) {
-                replica.set_state(ReplicaState::Lost);
                 "its data node was forgotten".clone_into(&mut replica.detail);
             }
             replica

@@ -62,7 +62,7 @@ struct Unfinished {
 }
 
 /// Applies the same rule as the controller. One sealed replica proves that the shard is sealed,
-/// because replicas apply only committed entries. A table that was never available needs no seals.
+/// because replicas apply only committed entries.
 fn unfinished(
     table: &Table,
     answers: &Answers,
@@ -70,7 +70,7 @@ fn unfinished(
     lost: &BTreeSet<NodeId>,
 ) -> Unfinished {
     let mut unfinished = Unfinished::default();
-    for (id, shard) in table.shard_ids().filter(|_| !table.never_available) {
+    for (id, shard) in table.shard_ids() {
         let status = |node: &NodeId| statuses.get(&(*node, id.number));
         let sealed = |node: &NodeId| status(node).is_some_and(|status| status.sealed);
         let answers = |node: &NodeId| answers.get(node).is_some_and(Result::is_ok);
@@ -107,8 +107,7 @@ pub(crate) fn is_whole(state: ReplicaState) -> bool {
         ReplicaState::Unspecified
         | ReplicaState::Unreachable
         | ReplicaState::Absent
-        | ReplicaState::Stopped
-        | ReplicaState::Lost => false,
+        | ReplicaState::Stopped => false,
     }
 }
 
@@ -213,9 +212,7 @@ mod tests {
         let judge = |table: &Table, lost| {
             super::progress(table, &answers, &statuses, &BTreeSet::new(), &lost).unwrap()
         };
-        let mut table = table(TableState::Deleting);
+        let table = table(TableState::Deleting);
         assert_eq!(judge(&table, [NodeId(3)].into()).sealed_shards, 2);
-        table.never_available = true;
-        assert_eq!(judge(&table, BTreeSet::new()).sealed_shards, 2);
     }
 }

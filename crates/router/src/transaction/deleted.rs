@@ -7,7 +7,7 @@
 //!
 //! | found after a barrier | conclusion |
 //! |---|---|
-//! | a record in state `deleting` | deleted. Unclear if the table was never available, because its data is kept |
+//! | a record in state `deleting` | deleted |
 //! | another record | exists |
 //! | no record, but a note of the deletion | deleted |
 //! | no record, and no node has a replica | deleted, if too few nodes are silent to hold a majority of a shard |
@@ -88,7 +88,6 @@ impl Transactions {
 /// The standing of a table with this record.
 fn of_record(table: &Table) -> Standing {
     match table.state {
-        TableState::Deleting if table.never_available => Standing::Unclear,
         TableState::Deleting => Standing::Deleted,
         TableState::Creating | TableState::Available => Standing::Listed,
     }

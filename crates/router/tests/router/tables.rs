@@ -153,29 +153,6 @@ async fn lists_come_in_pages_by_name() {
 }
 
 #[tokio::test]
-async fn a_table_without_leaders_is_given_up_and_leaves_nothing() {
-    let cluster = Cluster::start(3).await;
-    cluster.peers.cut(true);
-    let mut options = cluster.options();
-    options.timing.creating_timeout = SECOND / 2;
-    let client = Client::start(options).await;
-    let status = client.create("people", 2).await.unwrap_err();
-    let error = error(&status);
-    assert_eq!(error.reason, Reason::TooFewNodes);
-    assert!(error.message.contains("was undone"), "{error}");
-    eventually("the table is gone", async || {
-        client.list("", 0).await.unwrap().tables.is_empty()
-    })
-    .await;
-    cluster.peers.cut(false);
-    // Half a second can be too short again.
-    eventually("the table is created", async || {
-        client.create("people", 2).await.is_ok()
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn a_deletion_goes_on_under_another_controller() {
     let cluster = Cluster::start(3).await;
     let one = cluster.router().await;
@@ -331,37 +308,39 @@ async fn a_deletion_that_no_majority_has_heard_of_waits_until_a_node_returns() {
     assert_eq!(nodes, [cluster.nodes[0].id]);
 }
 
-/// The table has never served a request, so the deletion need not wait for its nodes.
 #[tokio::test]
-async fn a_creation_whose_nodes_died_is_undone_without_them() {
+async fn a_creation_whose_nodes_died_waits_for_them_or_is_deleted_without_them() {
     let mut cluster = Cluster::start(3).await;
     cluster.peers.cut(true);
-    let mut options = cluster.options();
-    options.timing.creating_timeout = SECOND / 2;
-    let client = Client::start(options).await;
-    let creation = client.create("people", 2);
+    let client = cluster.router().await;
+    let create = |name| client.create_with(name, 2, 3, 5 * SECOND);
     let killed = async {
         eventually("the nodes have replicas", async || {
             let held = cluster.describe_nodes(None).await;
-            held.iter().all(|node| node.replica_count == 2)
+            held.iter().all(|node| node.replica_count == 4)
         })
         .await;
         for node in [0, 1] {
             cluster.nodes[node].stop().await;
         }
     };
-    let (created, ()) = tokio::join!(creation, killed);
-    assert_eq!(reason(created), Reason::TooFewNodes);
-    eventually("the table is gone", async || {
-        client.list("", 0).await.unwrap().tables.is_empty()
+    let (created, _, ()) = tokio::join!(create("people"), create("unwanted"), killed);
+    let late = error(&created.unwrap_err());
+    assert_eq!(late.reason, Reason::TableNotReady);
+    assert!(
+        late.message.contains(&cluster.nodes[0].id.to_string()),
+        "{late}"
+    );
+    client.drop_table("unwanted").await.unwrap();
+    cluster.peers.cut(false);
+    cluster.nodes[0].restart().await;
+    eventually("the other table is available", async || {
+        client.put("people", "k", "v").await.is_ok()
     })
     .await;
-    let store = cluster.store.session();
-    for (table, nodes) in registry::read_tombstones(&*store).await.unwrap() {
-        assert_eq!(nodes.len(), 2);
-        for node in nodes {
-            let undone = registry::is_undone(&*store, table, node).await;
-            assert!(undone.unwrap(), "what was written to it would be kept");
-        }
-    }
+    let held = cluster.describe_nodes(None).await;
+    assert!(
+        held.iter()
+            .all(|node| (node.replica_count, node.quarantined) == (2, 0))
+    );
 }

@@ -35,7 +35,7 @@ fn replica() -> ReplicaRecord {
         table_shards: 4,
         hashes: (5, 6),
         created_millis: 2,
-        was_available: true,
+        reserved: true,
         condemned: None,
         replica: 7,
         version: 8,
@@ -140,27 +140,6 @@ fn records_of_the_format_before_are_read() {
     assert_eq!(ShardMeta::decode(&older(meta.encode(), 1)), Ok(meta));
     let read = ReplicaRecord::decode(&older(replica.encode(), 2));
     assert_eq!(read, Ok(replica));
-}
-
-#[test]
-fn a_write_of_a_client_leaves_a_trace_even_if_nothing_is_left_of_it() {
-    let mut meta = ShardMeta::new(vec![NodeId(1)]);
-    meta.applied_index = 7;
-    meta.clock_millis = 9;
-    meta.sealed = true;
-    assert!(
-        !meta.was_written(),
-        "leaders, checkpoints and seals are none"
-    );
-    let put = ShardMeta {
-        last_lsn: Lsn(1),
-        ..meta.clone()
-    };
-    let delete = ShardMeta {
-        max_delete_timestamp: Timestamp(1),
-        ..meta
-    };
-    assert!(put.was_written() && delete.was_written());
 }
 
 #[test]

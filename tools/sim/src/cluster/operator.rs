@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::records::Record as _;
-use coordination::registry::{self, Restoration};
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Connect, CreateMode, Error, Operation};
-use model::{Table, TableState};
+use model::Table;
 
 use crate::host::Exit;
 
@@ -46,52 +45,18 @@ pub(super) async fn hide(
     exit.with("the table is listed again");
 }
 
-/// Sets a table's record back to "being created", as in an old backup. A user then deletes the
-/// table, and the nodes quarantine its data. Once the table is gone, the operator keeps it.
-pub(super) async fn undo(coordination: Arc<dyn Connect>, table: Table, exit: Exit) {
-    let undone = until_it_works(|| make_undone(&*coordination, &table)).await;
-    if !undone {
-        return exit.with("the table was deleted");
-    }
-    while !until_it_works(|| keep(&*coordination, &table)).await {
-        tokio::time::sleep(PAUSE).await;
-    }
-    exit.with("the table is kept");
-}
-
-/// Returns true if the table is now being removed as one that was never available, false if it is
-/// being removed for another reason.
-async fn make_undone(coordination: &dyn Connect, table: &Table) -> Result<bool, registry::Error> {
-    let store = coordination.connect().await?;
-    store.sync(&Node::Table(table.id).path()).await?;
-    let Some(mut listed) = registry::read_table(&*store, table.id).await? else {
-        return Ok(false);
-    };
-    if listed.value.state == TableState::Available {
-        listed.value.state = TableState::Creating;
-        let path = Node::Table(table.id).path();
-        let set = store.set(&path, listed.value.encode(), listed.version);
-        listed.version = set.await?;
-    }
-    if listed.value.state == TableState::Creating {
-        listed = registry::set_table_state(&*store, &listed, TableState::Deleting).await?;
-    }
-    store.close().await;
-    Ok(listed.value.never_available)
-}
-
-/// Returns false if the table can't be listed again yet.
-async fn keep(coordination: &dyn Connect, table: &Table) -> Result<bool, registry::Error> {
-    let store = coordination.connect().await?;
-    store.sync(&Node::Table(table.id).path()).await?;
-    let cluster = registry::read_cluster(&*store).await?;
-    let kept = match cluster {
-        Some(cluster) => registry::restore_table(&*store, table, cluster.version).await?,
-        None => return Ok(false),
-    };
-    store.close().await;
-    // The controller may have listed the table already.
-    Ok(matches!(kept, Restoration::Restored | Restoration::Listed))
+/// Writes an earlier record of a table, as an operator does who restores an old backup.
+pub(super) async fn restore(coordination: Arc<dyn Connect>, table: Table, exit: Exit) {
+    let (path, record) = (Node::Table(table.id).path(), table.encode());
+    until_it_works(|| async {
+        let store = coordination.connect().await?;
+        store.set(&path, record.clone(), ANY_VERSION).await?;
+        store.close().await;
+        Ok::<_, Error>(())
+    })
+    .await;
+    tokio::time::sleep(LATE).await;
+    exit.with("the old record is restored");
 }
 
 /// Removes a table's records. An attempt whose answer was lost may remove them once more a little

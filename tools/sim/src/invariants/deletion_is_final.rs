@@ -1,6 +1,4 @@
-//! A deleted table never comes back: its states only move forward. There is one exception. If an
-//! old record makes an available table look unfinished, its creation is undone. No user asked for
-//! that deletion, so an operator may keep the table.
+//! A deleted table never comes back: its states only move forward.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +10,6 @@ use crate::cluster::tables_of;
 
 #[derive(Default)]
 pub(super) struct DeletionIsFinal {
-    /// Tables that were seen as available.
-    available: BTreeSet<TableId>,
     /// Tables that were seen as deleted.
     condemned: BTreeSet<TableId>,
 }
@@ -25,13 +21,8 @@ impl Invariant for DeletionIsFinal {
 
     fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
         for table in tables_of(tree)? {
-            if table.state == TableState::Available {
-                self.available.insert(table.id);
-            }
             if table.state == TableState::Deleting {
-                if !(table.never_available && self.available.contains(&table.id)) {
-                    self.condemned.insert(table.id);
-                }
+                self.condemned.insert(table.id);
             } else if self.condemned.contains(&table.id) {
                 return Err(format!(
                     "table {} was being deleted and is {} again",

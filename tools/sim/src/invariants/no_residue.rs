@@ -1,10 +1,8 @@
 //! No residue (T3): in a settled cluster, ZooKeeper holds no table that is being created or
-//! deleted, and no tombstones. Notes about forgotten nodes may stay. Each name refers to a table of
-//! that name.
+//! deleted, and no tombstones. Each name refers to a table of that name.
 
 use std::collections::BTreeSet;
 
-use coordination::records::{DeletedRecord, decode_at};
 use coordination::tree::Node;
 use model::TableState;
 
@@ -33,20 +31,9 @@ impl Invariant for NoResidue {
                 "at rest there are {names:?}, and tables for {expected:?}"
             ));
         }
-        let mut left = rest
-            .tree
-            .iter()
-            .filter(|(path, _)| path.starts_with("/deleted/"));
-        match left.find(|(path, znode)| !is_note(path, &znode.data)) {
-            Some((path, _)) => Err(format!("at rest {path} is left in the coordination store")),
+        match rest.tree.keys().find(|path| path.starts_with("/deleted/")) {
+            Some(path) => Err(format!("at rest {path} is left in the coordination store")),
             None => Ok(()),
         }
     }
-}
-
-/// Whether a tombstone is a note about nodes that were forgotten before they confirmed the
-/// deletion. Such notes stay.
-fn is_note(path: &str, data: &[u8]) -> bool {
-    let record = Node::parse(path).map(|node| decode_at::<DeletedRecord>(&node, data));
-    record.is_ok_and(|record| record.is_ok_and(|record| !record.forgotten.is_empty()))
 }

@@ -130,9 +130,9 @@ impl Nemesis {
                 let millis = self.rng.between(200, 6_000);
                 cluster.hide_table(millis)
             }
-            Kind::UndoTable => cluster.undo_table(),
-            Kind::KeepTable => cluster.command(Command::Keep, self.rng.number()),
-            Kind::DropTable => cluster.command(Command::Drop, self.rng.number()),
+            Kind::ResetTable => cluster.reset_table(),
+            Kind::LoseTable => cluster.command(Command::Lose, self.rng.number()),
+            Kind::LoseAndDelete => cluster.command(Command::LoseAndDelete, self.rng.number()),
             Kind::ForgetNode => cluster.command(Command::Forget, self.rng.number()),
             Kind::StopCoordination => {
                 let begun = changes(cluster, "outage", |cluster| cluster.ensemble.outage(true));

@@ -142,13 +142,12 @@ kinds! {
     /// from an old backup.
     HideTable = "table not listed",
     /// The record of the table that all clients use is set back to "being created", as in an old
-    /// backup, and the creation is undone. Later an operator lists the table again, as
-    /// `keep-quarantined` does.
-    UndoTable = "creation undone",
-    /// ZooKeeper loses the table that all clients use, and an operator keeps it.
-    KeepTable = "table lost and kept",
-    /// ZooKeeper loses the operator's own table, and the operator drops it.
-    DropTable = "table lost and dropped",
+    /// backup.
+    ResetTable = "table being created again",
+    /// ZooKeeper loses the table that all clients use, and the controller lists it again.
+    LoseTable = "table lost",
+    /// ZooKeeper loses the operator's own table, which is deleted once it is listed again.
+    LoseAndDelete = "table lost and deleted",
     /// An operator tries to forget a node.
     ForgetNode = "node forgotten",
     /// ZooKeeper has no majority.

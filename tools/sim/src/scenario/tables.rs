@@ -94,7 +94,7 @@ pub(super) fn old_backup() -> Scenario {
     Scenario {
         faults: vec![
             (Kind::HideTable, 4),
-            (Kind::UndoTable, 4),
+            (Kind::ResetTable, 4),
             (Kind::KillNode, 2),
             (Kind::KillRouter, 2),
             (Kind::CutCoordination, 2),
@@ -104,7 +104,7 @@ pub(super) fn old_backup() -> Scenario {
         fault_millis: 1_500,
         ..base(
             "old-backup",
-            "a coordination store in which a table is missing for a while, or being created once more and undone",
+            "a coordination store in which a table is missing for a while, or being created once more",
         )
     }
 }
@@ -113,8 +113,8 @@ pub(super) fn operators() -> Scenario {
     Scenario {
         nodes: 4,
         faults: vec![
-            (Kind::KeepTable, 3),
-            (Kind::DropTable, 5),
+            (Kind::LoseTable, 3),
+            (Kind::LoseAndDelete, 5),
             (Kind::LateWrites, 4),
             (Kind::ForgetNode, 3),
             (Kind::KillNode, 3),
@@ -127,7 +127,7 @@ pub(super) fn operators() -> Scenario {
         fault_millis: 1_200,
         ..base(
             "operators",
-            "tables that are lost and kept or dropped, nodes that are forgotten, by an operator's commands",
+            "tables that are lost and deleted, nodes that are forgotten, by an operator's commands",
         )
     }
 }

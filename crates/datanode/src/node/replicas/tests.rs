@@ -1,7 +1,6 @@
 use std::path::Path;
 
 use environment::Environment;
-use model::TableState;
 use raft::Membership;
 use storage::disk::SimDisk;
 use storage::log::{Log, LogOptions};
@@ -95,58 +94,6 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
     replicas.hands.runtime.stop();
 }
 
-/// Whether clients may have used the table, according to this node's replicas.
-async fn used(replicas: &Replicas) -> bool {
-    let used = replicas.used([TABLE].into()).await.unwrap();
-    used.contains(&TABLE)
-}
-
-async fn keep(replicas: &mut Replicas, wanted: &Wanted) {
-    let plan = plan(OWN, wanted, &replicas.standings());
-    replicas.carry_out(&plan, &wanted.tables).await.unwrap();
-}
-
-#[tokio::test]
-async fn a_table_that_was_seen_available_was_used_also_after_a_restart() {
-    let store = MemoryStore::new();
-    let mut replicas = replicas(&store);
-    let mut listed = listed();
-    keep(&mut replicas, &listed).await;
-    assert!(!used(&replicas).await);
-    for table in listed.tables.values_mut() {
-        table.state = TableState::Available;
-    }
-    keep(&mut replicas, &listed).await;
-    assert!(used(&replicas).await);
-    let key = Key::Replica(ShardId {
-        table: TABLE,
-        number: 0,
-    });
-    let record = store.get(&key.encode()).unwrap().unwrap();
-    assert!(ReplicaRecord::decode(&record).unwrap().was_available);
-    replicas.hands.runtime.stop();
-}
-
-/// The node was cut off from the coordination store when the table became available, but served it
-/// nevertheless.
-#[tokio::test]
-async fn a_table_that_was_written_to_was_used() {
-    let store = MemoryStore::new();
-    let mut replicas = replicas(&store);
-    keep(&mut replicas, &listed()).await;
-    let shard = ShardId {
-        table: TABLE,
-        number: 0,
-    };
-    let (generation, mut meta) = load_meta(&*store.view(), shard).unwrap().unwrap();
-    meta.max_delete_timestamp = model::Timestamp(1);
-    let mut batch = Batch::new();
-    batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
-    store.write(batch).unwrap();
-    assert!(used(&replicas).await);
-    replicas.hands.runtime.stop();
-}
-
 /// Receives a snapshot of a group with these members into a generation that is not in use.
 fn received(store: &MemoryStore, shard: ShardId, members: &[u64], version: u64) -> u32 {
     let membership = Membership {
@@ -216,9 +163,5 @@ fn the_mutants_are_noticed() {
     assert!(is_noticed(
         Mutant::FirstSnapshotBeforeEntry,
         only_a_snapshot_that_knows_an_expected_replica_creates_it
-    ));
-    assert!(is_noticed(
-        Mutant::UndoDestroysData,
-        a_table_that_was_written_to_was_used
     ));
 }

@@ -88,76 +88,6 @@ pub fn drained(node: &str, draining: bool, replicas: u32) -> String {
     })
 }
 
-/// The quarantined tables. `obstacle` says why a table can't be kept. It is missing if the table
-/// can be kept.
-pub fn quarantined(quarantined: &v1::ListQuarantinedResponse) -> String {
-    #[derive(Serialize)]
-    struct Document<'a> {
-        tables: Vec<Table<'a>>,
-        silent_nodes: &'a [String],
-    }
-    #[derive(Serialize)]
-    struct Table<'a> {
-        id: &'a str,
-        name: &'a str,
-        shards: u32,
-        found_shards: u32,
-        items: u64,
-        bytes: u64,
-        nodes: Vec<Node<'a>>,
-        #[serde(skip_serializing_if = "str::is_empty")]
-        obstacle: &'a str,
-    }
-    #[derive(Serialize)]
-    struct Node<'a> {
-        id: &'a str,
-        address: &'a str,
-        replicas: u32,
-        items: u64,
-        bytes: u64,
-    }
-    fn describe(node: &v1::QuarantinedNode) -> Node<'_> {
-        Node {
-            id: &node.id,
-            address: &node.address,
-            replicas: node.replicas,
-            items: node.items,
-            bytes: node.bytes,
-        }
-    }
-    let tables = quarantined.tables.iter().map(|table| Table {
-        id: &table.id,
-        name: &table.name,
-        shards: table.shards,
-        found_shards: table.found_shards,
-        items: table.items,
-        bytes: table.bytes,
-        nodes: table.nodes.iter().map(describe).collect(),
-        obstacle: &table.obstacle,
-    });
-    render(&Document {
-        tables: tables.collect(),
-        silent_nodes: &quarantined.silent,
-    })
-}
-
-/// Which nodes have destroyed their quarantined replicas of a table, and which have not yet.
-pub fn dropped(table: &str, done: &v1::DropQuarantinedResponse) -> String {
-    #[derive(Serialize)]
-    struct Document<'a> {
-        table_id: &'a str,
-        destroyed: &'a [String],
-        waiting: &'a [String],
-        forgotten: &'a [String],
-    }
-    render(&Document {
-        table_id: table,
-        destroyed: &done.destroyed,
-        waiting: &done.waiting,
-        forgotten: &done.forgotten,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -180,31 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_quarantined_is_one_document() {
-        let mut example = output::quarantine::tests::example();
-        example.tables.truncate(1);
-        example.tables[0].nodes.truncate(1);
-        assert_eq!(
-            quarantined(&example),
-            concat!(
-                r#"{"tables":[{"id":"00000000000000ab","name":"people","shards":4,"found_shards":4,"#,
-                r#""items":10,"bytes":512,"nodes":[{"id":"1","address":"127.0.0.1:1","replicas":4,"#,
-                r#""items":10,"bytes":512}]}],"silent_nodes":["3"]}"#
-            )
-        );
-    }
-
-    #[test]
     fn what_was_done_is_one_document() {
-        let done = v1::DropQuarantinedResponse {
-            destroyed: vec!["1".to_owned()],
-            waiting: vec![],
-            forgotten: vec![],
-        };
-        assert_eq!(
-            dropped("ab", &done),
-            r#"{"table_id":"ab","destroyed":["1"],"waiting":[],"forgotten":[]}"#
-        );
         assert_eq!(
             forgotten("1", &v1::ForgetNodeResponse::default()),
             r#"{"node":"1","lost_replicas":0,"tombstones":0,"already":false}"#

@@ -79,7 +79,6 @@ pub fn timing() -> Timing {
         attempt_timeout: millis(250),
         eventual_attempt_timeout: millis(100),
         unreachable_patience: millis(300),
-        creating_timeout: millis(10_000),
         creating_poll: (millis(10), millis(50)),
         seal_timeout: millis(1000),
         destroy_timeout: millis(1000),

@@ -1,0 +1,265 @@
+//! Reconstructs a table that ZooKeeper has lost from its quarantined replicas.
+//!
+//! | found | can the table be listed again? |
+//! |---|---|
+//! | for each shard, a working replica on a majority of its nodes, and these nodes are alive | yes |
+//! | fewer replicas of some shard | no: the missing replicas may have writes that these don't have |
+//! | a sealed replica | no: the table was being deleted |
+//! | replicas that contradict each other | no |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::internal::QuarantinedReplica;
+use model::{HashRange, NodeId, Shard, Table, TableId, TableState, codec};
+
+use crate::data_nodes::describe::{Answers, placed};
+
+/// Quarantined replicas with their nodes.
+pub(crate) type Replicas = Vec<(NodeId, QuarantinedReplica)>;
+
+/// The quarantined replicas of each table.
+pub(crate) fn by_table(answers: &Answers) -> BTreeMap<TableId, Replicas> {
+    let mut tables: BTreeMap<TableId, Replicas> = BTreeMap::new();
+    for (&node, answer) in answers {
+        for replica in answer
+            .iter()
+            .flat_map(|answer| &answer.quarantined_replicas)
+        {
+            tables
+                .entry(TableId(replica.table))
+                .or_default()
+                .push((node, replica.clone()));
+        }
+    }
+    tables
+}
+
+/// Reconstructs a table. The error tells an operator why that is not possible.
+pub(crate) fn table_of(
+    id: TableId,
+    replicas: &Replicas,
+    live: &BTreeSet<NodeId>,
+) -> Result<Table, String> {
+    let (_, first) = replicas.first().ok_or("it has no replicas")?;
+    for (node, replica) in replicas {
+        if (&replica.table_name, replica.table_shards) != (&first.table_name, first.table_shards) {
+            return Err(contradiction(*node));
+        }
+        if replica.sealed {
+            return Err("it was being deleted".to_owned());
+        }
+    }
+    let shards: Vec<Shard> = shards_of(replicas, live).collect::<Result<_, _>>()?;
+    if shards.len() < first.table_shards as usize {
+        return Err(too_few(&format!(
+            "only {} of {} shards have a replica",
+            shards.len(),
+            first.table_shards
+        )));
+    }
+    let created = replicas.iter().map(|(_, replica)| replica.created_millis);
+    let table = Table {
+        id,
+        name: first
+            .table_name
+            .parse()
+            .map_err(|error| format!("{error}"))?,
+        state: TableState::Available,
+        settings: codec::decode(&first.table_settings).map_err(|error| error.to_string())?,
+        replicas: shards.first().map_or(0, |shard| shard.nodes.len() as u32),
+        created_millis: created.min().unwrap_or_default(),
+        shards,
+        former: BTreeSet::new(),
+    };
+    table.validate().map_err(|error| error.to_string())?;
+    Ok(table)
+}
+
+/// Reconstructs the shard of each hash range that has replicas, in the order of the ranges.
+pub(crate) fn shards_of(
+    replicas: &Replicas,
+    live: &BTreeSet<NodeId>,
+) -> impl Iterator<Item = Result<Shard, String>> {
+    let mut ranges: BTreeMap<u64, Vec<Found>> = BTreeMap::new();
+    for (node, replica) in replicas {
+        ranges.entry(replica.first_hash).or_default().push(Found {
+            node: *node,
+            works: replica.fault.is_empty() && live.contains(node),
+            shard: known_to(replica),
+        });
+    }
+    ranges.into_values().map(|found| latest(&found))
+}
+
+/// A replica, and its shard as far as it knows.
+struct Found {
+    node: NodeId,
+    works: bool,
+    shard: Shard,
+}
+
+fn known_to(replica: &QuarantinedReplica) -> Shard {
+    let range = HashRange {
+        first: replica.first_hash,
+        last: replica.last_hash,
+    };
+    let nodes = replica.voters.iter().copied().map(NodeId).collect();
+    let shard = Shard::new(replica.shard, range, nodes);
+    match &replica.configuration {
+        Some(group) => placed(&shard, group),
+        None => shard,
+    }
+}
+
+/// The shard with its latest members. A replica that was away does not know them.
+fn latest(found: &[Found]) -> Result<Shard, String> {
+    let shards = found.iter().map(|one| &one.shard);
+    let latest = shards
+        .clone()
+        .max_by_key(|shard| shard.version)
+        .ok_or("a shard has no replicas")?;
+    let contradicts = |shard: &Shard| {
+        shard.range != latest.range || shard.version == latest.version && shard != latest
+    };
+    if let Some(other) = found.iter().find(|one| contradicts(&one.shard)) {
+        return Err(contradiction(other.node));
+    }
+    let (number, all) = (latest.number, latest.nodes.len());
+    let counts =
+        |one: &&Found| one.works && one.shard.number == number && latest.nodes.contains(&one.node);
+    let working = found.iter().filter(counts).count();
+    if working < latest.majority() {
+        return Err(too_few(&format!(
+            "shard {number} has only {working} of {all} replicas"
+        )));
+    }
+    Ok(latest.clone())
+}
+
+fn contradiction(node: NodeId) -> String {
+    format!("the replicas on data node {node} contradict the others")
+}
+
+fn too_few(found: &str) -> String {
+    format!("{found}; start the data nodes that have the others")
+}
+
+#[cfg(test)]
+mod tests {
+    use api::internal::{Configuration, Member};
+
+    use model::TableSettings;
+
+    use super::*;
+
+    const ID: TableId = TableId(7);
+
+    fn replica(shard: u32) -> QuarantinedReplica {
+        let range = HashRange::divide(2)[shard as usize];
+        QuarantinedReplica {
+            table: ID.0,
+            shard,
+            table_name: "people".to_owned(),
+            table_shards: 2,
+            table_settings: codec::encode_to(&TableSettings::default(), Vec::new()).into(),
+            first_hash: range.first,
+            last_hash: range.last,
+            voters: vec![1, 2, 3],
+            created_millis: 9,
+            items: 2,
+            ..QuarantinedReplica::default()
+        }
+    }
+
+    /// Two shards, both on nodes 1 and 2.
+    fn found() -> Replicas {
+        let places = [(1, 0), (1, 1), (2, 0), (2, 1)];
+        places
+            .map(|(node, shard)| (NodeId(node), replica(shard)))
+            .into()
+    }
+
+    fn judge(replicas: &Replicas) -> Result<Table, String> {
+        let live = [NodeId(1), NodeId(2), NodeId(3)].into();
+        table_of(ID, replicas, &live)
+    }
+
+    fn refused(change: impl Fn(&mut Replicas)) -> String {
+        let mut found = found();
+        change(&mut found);
+        judge(&found).unwrap_err()
+    }
+
+    fn all(found: &mut Replicas, change: fn(&mut QuarantinedReplica)) {
+        for (_, replica) in found {
+            change(replica);
+        }
+    }
+
+    #[test]
+    fn a_majority_of_each_shard_says_what_the_table_was() {
+        let table = judge(&found()).unwrap();
+        assert_eq!((table.id, table.name.as_str()), (ID, "people"));
+        assert_eq!(table.state, TableState::Available);
+        assert_eq!((table.replicas, table.created_millis), (3, 9));
+        assert_eq!(table.shards[1].nodes, [NodeId(1), NodeId(2), NodeId(3)]);
+    }
+
+    #[test]
+    fn every_member_of_a_group_that_was_changing_keeps_its_place() {
+        let member = |node| Member {
+            replica: node,
+            node,
+        };
+        let group = Configuration {
+            version: 4,
+            voters: [1, 2, 3].map(member).into(),
+            outgoing: Vec::new(),
+            learner: Some(member(9)),
+        };
+        let mut found = found();
+        found[0].1.configuration = Some(group.clone());
+        let shard = &judge(&found).unwrap().shards[0];
+        assert_eq!((shard.version, shard.incoming), (4, Some(NodeId(9))));
+        let joint = Configuration {
+            voters: [9, 2, 3].map(member).into(),
+            outgoing: group.voters,
+            learner: None,
+            ..group
+        };
+        found[0].1.configuration = Some(joint);
+        let shard = &judge(&found).unwrap().shards[0];
+        assert_eq!(shard.holders(), [1, 2, 3, 9].map(NodeId));
+    }
+
+    #[test]
+    fn less_than_a_majority_is_refused_by_the_shard_s_name() {
+        let error = refused(|found| drop(found.pop()));
+        assert!(error.contains("shard 1 has only 1 of 3"), "{error}");
+        let error = refused(|found| found.retain(|(_, r)| r.shard == 0));
+        assert!(error.contains("only 1 of 2 shards"), "{error}");
+        let error = refused(|found| found[0].1.fault = "no state".to_owned());
+        assert!(error.contains("shard 0 has only 1 of 3"), "{error}");
+        // A node that answers but is not registered does not count as alive.
+        let error = table_of(ID, &found(), &[NodeId(1)].into()).unwrap_err();
+        assert!(error.contains("shard 0 has only 1 of 3"), "{error}");
+    }
+
+    #[test]
+    fn what_was_being_deleted_or_makes_no_sense_is_refused() {
+        let sealed = refused(|found| found[0].1.sealed = true);
+        assert!(sealed.contains("being deleted"), "{sealed}");
+        let changes: [fn(&mut Replicas); 6] = [
+            |found| found[3].1.table_name = "others".to_owned(),
+            |found| found[3].1.table_shards = 3,
+            |found| found[3].1.voters = vec![1, 2, 4],
+            |found| found[3].1.first_hash += 1,
+            |found| all(found, |r| r.table_shards = u32::MAX),
+            |found| all(found, |r| r.first_hash = 1),
+        ];
+        for change in changes {
+            refused(change);
+        }
+        assert!(judge(&Vec::new()).is_err());
+    }
+}
