@@ -28,7 +28,7 @@ use environment::{
 };
 use model::{NodeId, ShardId, limits};
 use storage::Fault;
-use storage::log::Log;
+use storage::log::{Log, LogOptions};
 use storage::state::{StateStore, StoreError};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -219,8 +219,12 @@ fn open(
     // Persist the store first, because what is read from it may only be in the page cache. If the
     // log turns out to be behind the store, the log restarts after the store's state.
     store.persist().map_err(|error| unusable(error.into()))?;
-    let (log, groups) = Log::open(options.storage.disk(), &data_dir.log(), options.log.clone())
+    let log = LogOptions { skip_unreadable: !failed.may_pass(Fault::Refused), ..options.log.clone() };
+let (log, groups) = Log::open(options.storage.disk(), &data_dir.log(), log)
         .map_err(|error| unusable(error.into()))?;
+    for (shard, damage) in log.damaged() {
+        tracing::error!(%shard, damage, "a replica has lost its log: the controller will replace it");
+    }
     let found = recovery::recover(
         data_dir.node(),
         &options.tuning,

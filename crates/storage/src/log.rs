@@ -28,6 +28,7 @@
 //! | `terms`, `usage`, `group`, `index` | the state in memory: the position of each record, not its content |
 //! | `admit`, `writer`, `forward` | writing: checks, batches and syncs, and copying records out of old segments |
 //! | `scan`, `recover` | recovery: distinguishing torn from damaged data, replay, making the tail durable |
+//! | `directory`, `salvage` | limiting damage to the groups whose records it hit |
 //! | `reader` | reading entries for lagging followers |
 //!
 //! # Guarantees
@@ -37,8 +38,8 @@
 //!   if all earlier batches survive. So term and vote can be in the same batch as the data that
 //!   depends on them.
 //! * After the first failed write or sync the log accepts no further writes ([`LogError::Failed`]).
-//! * Damaged data is reported with its position, and is never repaired or returned. `scan` explains
-//!   how the log distinguishes it from the torn end that a crash leaves.
+//! * Damaged data is never returned. [`Log::open`] forgets the groups whose records were hit, and
+//!   reports them. `scan` explains how the log distinguishes damage from the torn end of a crash.
 //! * Everything that [`Log::open`] returns is durable, even if it was only in the page cache
 //!   before. Recovery copies the part of the log that is not known to be synced into a new segment,
 //!   syncs it, and then renames it into place.
@@ -66,6 +67,7 @@
 
 mod admit;
 mod batch;
+mod directory;
 mod error;
 mod files;
 mod forward;
@@ -74,6 +76,7 @@ mod index;
 mod reader;
 mod record;
 mod recover;
+mod salvage;
 mod scan;
 mod segment;
 mod terms;
@@ -175,6 +178,9 @@ pub struct LogOptions {
     /// Included in every checksum, so that logs of different nodes can't be confused. For example,
     /// the node's id. Each segment stores the salt that it was written with.
     pub salt: u64,
+    /// Whether [`Log::open`] treats single pages that the disk can't read as damaged. Otherwise it
+    /// fails, because the error may pass.
+    pub skip_unreadable: bool,
 }
 
 impl Default for LogOptions {
@@ -183,7 +189,7 @@ impl Default for LogOptions {
             segment_bytes: 64 << 20,
             spare_segments: 2,
             memory_tail_bytes: 256 << 10,
-            salt: 0,
+            salt: 0, skip_unreadable: false,
         }
     }
 }

@@ -250,6 +250,11 @@ catalogue! {
         needs: "power cuts that tear batches of several sectors, values of a few hundred bytes",
         seen_in: "etcd #6378",
     }
+    DamagedBatchSkipped "damaged-batch-skipped" {
+        mistake: "Recovery skips a damaged batch of the log, and its groups go on without their entries and votes in it.",
+        caught_by: "what a replica acknowledged is durable",
+        needs: "a bad sector in the log",
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         caught_by: "a node can't start: its log is damaged; confirmed writes are lost",

@@ -5,7 +5,7 @@
 //! | record | log | state | result |
 //! |---|---|---|---|
 //! | hosted | exists | exists | the replica continues |
-//! | hosted | missing | | stopped: its votes could contradict earlier ones |
+//! | hosted | missing, also after damage | | stopped: its votes could contradict earlier ones |
 //! | hosted | | missing | stopped |
 //! | hosted, and condemned because its content was wrong | | | stopped |
 //! | building | | | created again, because it has never taken part |

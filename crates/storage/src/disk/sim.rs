@@ -53,6 +53,8 @@ struct State {
     fail_at: Option<u64>,
     cut_power_at: Option<u64>,
     capacity: Option<u64>,
+    /// A file and an offset in it that can't be read.
+    bad_sector: Option<(u64, u64)>,
 }
 
 #[derive(Clone)]
@@ -257,6 +259,13 @@ impl SimDisk {
         state.file(id)?.flip(offset as usize, 1 << (bit % 8));
         Ok(())
     }
+
+    /// Lets every read fail that includes this byte of a file.
+    pub fn make_unreadable(&self, path: &Path, offset: u64) -> io::Result<()> {
+        let mut state = self.state();
+        state.bad_sector = Some((state.find(path)?, offset));
+        Ok(())
+    }
 }
 
 impl Disk for SimDisk {
@@ -361,7 +370,12 @@ impl Drop for SimFile {
 
 impl DiskFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        Ok(self.disk.state().file(self.id)?.read(buffer, offset))
+        let mut state = self.disk.state();
+        let wanted = offset..offset + buffer.len() as u64;
+        if state.bad_sector.is_some_and(|(file, at)| file == self.id && wanted.contains(&at)) {
+            return Err(io::Error::other("the disk can't read this sector"));
+        }
+        Ok(state.file(self.id)?.read(buffer, offset))
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

@@ -158,9 +158,7 @@ impl Files {
             segment: Arc::new(Segment {
                 header,
                 seal: Seal::new(header.salt, number),
-                file,
-                capacity,
-            }),
+                file, capacity, skip_unreadable: false }),
             end: DATA_START,
             written: written.clamp(DATA_START, capacity),
         };

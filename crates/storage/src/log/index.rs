@@ -10,7 +10,8 @@ use std::sync::Arc;
 use model::ShardId;
 
 use super::group::{Group, Place};
-use super::record::{Body, View};
+use super::record::{BatchId, Body, View};
+use super::directory::Unlisted;
 use super::segment::Segment;
 use super::usage::Usage;
 
@@ -20,14 +21,16 @@ pub(super) struct Index {
     pub(super) groups: BTreeMap<ShardId, Group>,
     /// The segments in use, by number.
     pub(super) segments: BTreeMap<u64, Arc<Segment>>,
+    pub(super) unlisted: Unlisted,
     usage: Usage,
 }
 
 impl Index {
-    /// Applies a record at `offset` of a segment.
-    pub(super) fn apply(&mut self, segment: u64, offset: u64, view: &View<'_>) {
-        let place = Place {
-            segment,
+    /// Applies a record at `offset` of its segment.
+    pub(super) fn apply(&mut self, batch: BatchId, offset: u64, view: &View<'_>) {
+        self.unlisted.note(batch, offset, view);
+        if matches!(view.body, Body::Directory(..)) { return; }
+        let place = Place { segment: batch.segment,
             offset,
             len: view.len as u32,
         };

@@ -12,6 +12,7 @@
 //! | 3 purge, 4 reset | index `u64`, term `u64` |
 //! | 5 forget | nothing |
 //! | 7 state | 1 if there is a hard state `u8`, the body of 2, the body of 3 |
+//! | 8 [directory](super::directory), of no group | segment `u64`, batch `u64`, then per record: offset `u32`, group |
 //!
 //! Numbers are little-endian. `check` covers everything after it and is seeded with the position
 //! (see [`Seal`]). The log itself writes types 6 and 7. They are copies from an
@@ -38,9 +39,17 @@ const RESET: u8 = 4;
 const FORGET: u8 = 5;
 const KEEP: u8 = 6;
 const STATE: u8 = 7;
+const DIRECTORY: u8 = 8;
 
 pub(super) type Point = (u64, u64);
 pub(super) type Hard = (u64, Option<u64>);
+
+/// A batch in a segment. Recovery can copy a batch into another segment under the same number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BatchId {
+    pub(super) segment: u64,
+    pub(super) number: u64,
+}
 
 /// Ties checksums to one use of one segment, and to the position in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +90,8 @@ pub(super) enum Body<'a> {
     Keep(Entries<'a>),
     /// The group already had this hard state and point when this record was written.
     State(Option<Hard>, Point),
+    /// The records of an earlier batch, for [`listed`].
+    Directory(BatchId, &'a [u8]),
 }
 
 /// The entries of a record: contiguous and checked for validity.
@@ -223,6 +234,10 @@ fn parse_body(kind: u8, body: &[u8]) -> Option<Body<'_>> {
             let (point, rest) = take_point(rest)?;
             (Body::State((*has_hard != 0).then_some(hard), point), rest)
         }
+        DIRECTORY => {
+            let ((segment, number), records) = take_point(body)?;
+            (Body::Directory(BatchId { segment, number }, records), &body[..0])
+        }
         _ => return None,
     };
     rest.is_empty().then_some(parsed)
@@ -286,6 +301,28 @@ pub(super) fn encode_state(buffer: &mut Vec<u8>, group: ShardId, hard: Option<Ha
         put_hard(b, hard.unwrap_or_default());
         put_point(b, point);
     });
+}
+
+/// Appends a *directory* record.
+pub(super) fn encode_directory(buffer: &mut Vec<u8>, batch: BatchId, records: &[(u64, ShardId)]) {
+    let no_group = ShardId::from_bytes([0; ShardId::ENCODED_LEN]);
+    write_record(buffer, DIRECTORY, no_group, |b| {
+        put_point(b, (batch.segment, batch.number));
+        for (offset, group) in records {
+            b.extend_from_slice(&(*offset as u32).to_le_bytes());
+            b.extend_from_slice(&group.to_bytes());
+        }
+    });
+}
+
+/// The offsets and groups in a *directory* record.
+pub(super) fn listed(mut records: &[u8]) -> impl Iterator<Item = (u64, ShardId)> {
+    std::iter::from_fn(move || {
+        let (offset, rest) = take_u32(records)?;
+        let (group, rest) = rest.split_first_chunk()?;
+        records = rest;
+        Some((u64::from(offset), ShardId::from_bytes(*group)))
+    })
 }
 
 fn write_record(buffer: &mut Vec<u8>, kind: u8, group: ShardId, body: impl FnOnce(&mut Vec<u8>)) {

@@ -5,7 +5,7 @@
 //! 2. Each segment is read from its first batch on. All but the newest must be complete. In the
 //!    newest, the first unreadable batch is the end of the log, unless later data shows that this
 //!    batch was durable.
-//! 3. The records are replayed into the index.
+//! 3. The records are replayed into the index. [`salvage`](super::salvage) handles damaged batches.
 //! 4. The batches after the last one known to be synced may exist only in the page cache. After a
 //!    failed sync they can look intact and still be lost in the next power cut. So they are copied
 //!    into a new segment with their old numbers. The new segment's header says that the previous
@@ -27,8 +27,11 @@ use super::files::{Active, Files};
 use super::group::Group;
 use super::index::Index;
 use super::reader::read_entries;
+use super::record::Body;
+use super::salvage::{self, Salvage};
+use super::writer::append;
 use super::scan::Scanner;
-use super::segment::{self, DATA_START, Segment, SegmentHeader};
+use super::segment::{self, DATA_START, FORMAT, Segment, SegmentHeader};
 use super::{Log, LogEntry, LogError, LogOptions, RecoveredGroup};
 use crate::disk::Disk;
 
@@ -37,12 +40,13 @@ const MAX_TAILS_BYTES: usize = 64 << 20;
 
 impl Log {
     /// Opens the log in a directory, which is created if necessary, and returns the state of each
-    /// group. All of it is durable when this returns.
+    /// group. All of it is durable when this returns. Groups with damaged records are missing, see
+    /// [`Log::damaged`].
     ///
     /// # Errors
     ///
-    /// [`LogError::Damaged`] and [`LogError::NewerFormat`] report the unreadable data, and nothing
-    /// was changed. After [`LogError::Io`] the caller may try again.
+    /// [`LogError::Damaged`] and [`LogError::NewerFormat`] report a whole segment that is missing or
+    /// unreadable. After [`LogError::Io`] the caller may try again.
     pub fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -53,7 +57,7 @@ impl Log {
         let recovery = Recovery {
             files,
             index: Index::default(),
-            builder: Builder::default(),
+            builder: Builder::default(), salvage: Salvage::default(),
         };
         let log = match numbers.last() {
             None => recovery.first_start()?,
@@ -78,6 +82,10 @@ struct Ending {
     last: u64,
     /// The last batch that is known to be durable.
     synced: u64,
+    /// The offset of the batch after it.
+    tail_start: u64,
+    /// The groups with records in the segment.
+    groups: BTreeSet<ShardId>,
     /// Total size of the later batches.
     tail_bytes: u64,
     /// Whether the segment looks as if it was never written.
@@ -88,12 +96,13 @@ struct Recovery {
     files: Files,
     index: Index,
     builder: Builder,
+salvage: Salvage,
 }
 
 impl Recovery {
     fn first_start(mut self) -> Result<Log, LogError> {
         self.remove_leftovers(0)?;
-        let header = SegmentHeader {
+        let header = SegmentHeader { format: FORMAT,
             segment: 1,
             first_batch: 1,
             oldest: 1,
@@ -108,23 +117,26 @@ impl Recovery {
         let whole: Vec<_> = self.index.segments.values().cloned().collect();
         for pair in whole.windows(2) {
             if let [segment, next] = pair {
-                self.replay_whole(segment, &next.header)?;
+                self.replay(segment, next.header.first_batch)?;
             }
         }
-        let ending = read_ending(&last)?;
-        self.replay_until(&last, ending.synced)?;
+        let mut ending = read_ending(&last)?;
+        self.replay(&last, ending.synced + 1)?;
+        let mut repair = Builder::default();
+        let damaged = std::mem::take(&mut self.salvage).settle(&self.index, std::mem::take(&mut ending.groups), &mut repair);
+        let last_batch = ending.last + u64::from(!repair.is_empty());
 
         // The following steps change files because of the newest header, so its name must be
         // durable first.
         self.sync_dir()?;
         self.remove_leftovers(last.header.oldest)?;
-        let active = if ending.untouched {
+        let active = if ending.untouched && repair.is_empty() && last.header.format == FORMAT {
             Self::reuse(last)?
         } else {
-            self.copy_tail(&last, &ending)?
+            self.copy_tail(&last, &ending, repair)?
         };
         self.check_gaps(active.segment.number())?;
-        Ok(self.into_log(active, ending.last))
+        Ok(Log { damaged, ..self.into_log(active, last_batch) })
     }
 
     fn into_log(mut self, active: Active, last_batch: u64) -> Log {
@@ -139,7 +151,7 @@ impl Recovery {
             synced: last_batch,
             collector: None,
             forwarded_bytes: 0,
-            failed: false,
+            failed: false, damaged: BTreeMap::new(),
         }
     }
 
@@ -150,7 +162,11 @@ impl Recovery {
         newest: u64,
     ) -> Result<Arc<Segment>, LogError> {
         let (disk, dir) = (&*self.files.disk, &*self.files.dir);
-        let last = Arc::new(Segment::open(disk, dir, newest)?);
+        // Replaying segments that are already released does no harm, as long as none is left out.
+        let present = (1..=newest).rev().take_while(|number| numbers.contains(number));
+        let first = present.last().unwrap_or(newest);
+        let open = |number| Segment::open(disk, dir, &self.files.options, number, first);
+        let last = Arc::new(open(newest)?);
         let oldest = last.header.oldest;
         if oldest > newest {
             return Err(LogError::damaged(newest, 0, "the oldest segment is newer"));
@@ -159,59 +175,50 @@ impl Recovery {
             if !numbers.contains(&number) {
                 return Err(LogError::damaged(number, 0, "the file is missing"));
             }
-            let segment = Arc::new(Segment::open(disk, dir, number)?);
+            let segment = Arc::new(open(number)?);
             self.index.segments.insert(number, segment);
         }
         self.index.segments.insert(newest, Arc::clone(&last));
         Ok(last)
     }
 
-    /// Replays a segment that has a successor. It must contain all batches up to the successor's
-    /// first one.
-    fn replay_whole(&mut self, segment: &Segment, next: &SegmentHeader) -> Result<(), LogError> {
+    /// Replays a segment's batches before batch `end`. All of them were durable.
+    fn replay(&mut self, segment: &Segment, end: u64) -> Result<(), LogError> {
         let mut scanner = Scanner::new(segment);
-        while scanner.next < next.first_batch {
-            let Some(batch) = scanner.next_batch()? else {
-                return Err(scanner.missing(&format!(
-                    "segment {} begins with batch {}",
-                    next.segment, next.first_batch
-                )));
-            };
-            for (offset, view) in &batch.views {
-                self.index.apply(segment.number(), *offset, view);
+        let mut directories = BTreeMap::new();
+        while scanner.next < end {
+            let number = scanner.next;
+            if let Some(batch) = scanner.next_batch()? {
+                for (offset, view) in &batch.views {
+                    self.salvage.apply(&mut self.index, segment.batch(number), *offset, view);
+                }
+                continue;
             }
+            let damage = scanner.missing("it was synced").to_string();
+            scanner.skip_damage(end)?;
+            if directories.is_empty() {
+                directories = salvage::directories(&self.index, segment.number())?;
+            }
+            let lost = number..scanner.next;
+            self.salvage.rescue(&mut self.index, segment, &directories, lost, &damage)?;
         }
         Ok(())
     }
 
-    /// Replays the batches of the newest segment up to this one.
-    fn replay_until(&mut self, segment: &Segment, last: u64) -> Result<(), LogError> {
-        let mut scanner = Scanner::new(segment);
-        while scanner.next <= last {
-            let Some(batch) = scanner.next_batch()? else {
-                return Err(scanner.missing("it was readable a moment ago"));
-            };
-            for (offset, view) in &batch.views {
-                self.index.apply(segment.number(), *offset, view);
-            }
-        }
-        Ok(())
-    }
-
-    /// Copies the batches after the last synced one into a new segment.
-    fn copy_tail(&mut self, last: &Segment, ending: &Ending) -> Result<Active, LogError> {
+    /// Copies the batches after the last synced one into a new segment, followed by `repair`.
+    fn copy_tail(&mut self, last: &Segment, ending: &Ending, mut repair: Builder) -> Result<Active, LogError> {
         let number = last.number() + 1;
         let oldest = self.index.oldest_needed().unwrap_or(number);
-        let header = SegmentHeader {
+        let header = SegmentHeader { format: FORMAT,
             segment: number,
             first_batch: ending.synced + 1,
             oldest,
             salt: self.files.options.salt,
         };
         let mut scanner = Scanner::new(last);
-        while scanner.next <= ending.synced && scanner.next_batch()?.is_some() {}
+(scanner.next, scanner.offset) = (ending.synced + 1, ending.tail_start);
         let (builder, index) = (&mut self.builder, &mut self.index);
-        let active = self.files.create(header, ending.tail_bytes, |active| {
+        let active = self.files.create(header, ending.tail_bytes + repair.len() + SECTOR, |active| {
             while scanner.next <= ending.last {
                 let number = scanner.next;
                 let Some(batch) = scanner.next_batch()? else {
@@ -219,19 +226,18 @@ impl Recovery {
                 };
                 builder.clear();
                 builder.push_raw(batch.records);
-                let (seal, offset) = (active.segment.seal, active.end);
-                let (header, bytes) = builder.finish(number, ending.synced, seal, offset);
-                active.write(bytes, header.stride())?;
-                for (place, view) in &batch.views {
-                    let place = place - batch.offset + offset;
-                    index.apply(active.segment.number(), place, view);
-                }
+                append(active, builder, (number, ending.synced), || &mut *index)?;
+            }
+            let mut next = ending.last + 1;
+            if !repair.is_empty() {
+                append(active, &mut repair, (next, ending.synced), || &mut *index)?;
+                next += 1;
             }
             // This mark becomes true once the segment has its name.
-            if ending.last > ending.synced {
-                active.mark(ending.last + 1, ending.last)?;
+            if next > ending.synced + 1 {
+                active.mark(next, next - 1)?;
             }
-            Ok(())
+Ok(())
         })?;
         let freed = self.index.take_free(oldest);
         for segment in freed {
@@ -291,16 +297,29 @@ impl Recovery {
 fn read_ending(segment: &Segment) -> Result<Ending, LogError> {
     let mut scanner = Scanner::new(segment);
     let mut ends = BTreeMap::new();
-    while scanner.next_batch()?.is_some() {
+    let (mut groups, mut found) = (BTreeSet::new(), false);
+    loop {
+        if let Some(batch) = scanner.next_batch()? {
+            let views = batch.views.iter().map(|(_, view)| view);
+            let own = views.filter(|view| !matches!(view.body, Body::Directory(..)));
+            groups.extend(own.map(|view| view.group));
+        } else {
+            if scanner.synced < scanner.next {
+                found |= scanner.search_rest()?;
+            }
+            if scanner.synced < scanner.next {
+                break;
+            }
+            scanner.skip_damage(scanner.synced + 1)?;
+        }
         ends.insert(scanner.next - 1, scanner.offset);
     }
-    let found = scanner.check_end()?;
-    let (last, synced) = (scanner.next - 1, scanner.synced);
+let (last, synced) = (scanner.next - 1, scanner.synced);
     let tail_start = ends.get(&synced).copied().unwrap_or(DATA_START);
     Ok(Ending {
         last,
         synced,
-        tail_bytes: scanner.offset - tail_start + SECTOR,
+        tail_start, groups, tail_bytes: scanner.offset - tail_start + SECTOR,
         untouched: ends.is_empty() && !found,
     })
 }

@@ -19,18 +19,20 @@
 //! torn. Only a second sync could prevent this.
 
 use super::LogError;
-use super::batch::{self, HEADER_LEN, Header, SECTOR};
-use super::record::View;
+use super::batch::{self, HEADER_LEN, Header, PAGE, SECTOR};
+use super::record::{self, View};
 use super::segment::{DATA_START, Segment};
-use crate::disk::DiskFile;
 
 const CHUNK: usize = 1 << 20;
+/// If more pages of a chunk can't be read, the whole disk is failing.
+const MAX_BAD_PAGES: usize = 16;
 
 /// A part of a file in memory that moves forward during reading.
 struct Window<'a> {
-    file: &'a dyn DiskFile,
-    file_len: u64,
-    buffer: Vec<u8>,
+    segment: &'a Segment,
+    /// The offset after the last page that the disk could not read.
+    unreadable: u64,
+buffer: Vec<u8>,
     start: u64,
 }
 
@@ -39,21 +41,43 @@ impl Window<'_> {
     fn get(&mut self, offset: u64, len: usize) -> std::io::Result<&[u8]> {
         let end = self.start + self.buffer.len() as u64;
         if offset < self.start || offset + len as u64 > end {
-            let rest = self.file_len.saturating_sub(offset) as usize;
+            let rest = self.segment.capacity.saturating_sub(offset) as usize;
             self.buffer.resize(len.max(CHUNK).min(rest), 0);
-            let count = self.file.read_at(&mut self.buffer, offset)?;
+            let count = match self.segment.file.read_at(&mut self.buffer, offset) {
+                Err(_) if self.segment.skip_unreadable => self.read_pages(offset)?,
+                count => count?,
+            };
             self.buffer.truncate(count);
             self.start = offset;
         }
         let at = ((offset - self.start) as usize).min(self.buffer.len());
         Ok(&self.buffer[at..self.buffer.len().min(at + len)])
     }
+
+    /// Fills the buffer page by page, with zeros for pages that the disk can't read.
+    fn read_pages(&mut self, offset: u64) -> std::io::Result<usize> {
+        let (mut at, mut bad) = (0, 0);
+        while at < self.buffer.len() {
+            let start = offset + at as u64;
+            let end = (start + 1).next_multiple_of(PAGE);
+            let until = self.buffer.len().min((end - offset) as usize);
+            let page = &mut self.buffer[at..until];
+            if let Err(error) = self.segment.file.read_at(page, start) {
+                bad += 1;
+                if bad > MAX_BAD_PAGES {
+                    return Err(error);
+                }
+                page.fill(0);
+                self.unreadable = self.unreadable.max(end);
+            }
+            at = until;
+        }
+        Ok(at)
+    }
 }
 
 /// A batch in a segment.
 pub(super) struct Batch<'a> {
-    /// The start of the batch in the segment.
-    pub(super) offset: u64,
     /// The encoded records.
     pub(super) records: &'a [u8],
     /// The decoded records with their offsets in the segment.
@@ -79,8 +103,7 @@ impl<'a> Scanner<'a> {
         Self {
             segment,
             window: Window {
-                file: &*segment.file,
-                file_len: segment.capacity,
+                segment, unreadable: 0,
                 buffer: Vec::new(),
                 start: 0,
             },
@@ -125,9 +148,7 @@ impl<'a> Scanner<'a> {
             Ok(views) => {
                 self.offset += header.stride();
                 self.next += 1;
-                Ok(Some(Batch {
-                    offset,
-                    records,
+                Ok(Some(Batch { records,
                     views,
                 }))
             }
@@ -138,23 +159,44 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Called after the last batch of the last segment. Searches all data after it, and fails if a
-    /// missing batch had been durable. Returns whether this segment has any valid data there.
-    pub(super) fn check_end(&mut self) -> Result<bool, LogError> {
-        let mut offset = self.offset;
+    /// The record at this offset, unless it is damaged.
+    pub(super) fn record_at(&mut self, offset: u64) -> Result<Option<View<'_>>, LogError> {
+        let head = self.window.get(offset, record::HEADER_LEN);
+        let len = record::total_len(head.map_err(self.segment.context("read"))?);
+        let bytes = self.window.get(offset, len.unwrap_or_default());
+        let bytes = bytes.map_err(self.segment.context("read"))?;
+        Ok(record::parse(bytes, self.segment.seal, offset).ok())
+    }
+
+    /// Continues with the first header after an unreadable batch. Without one up to batch `end`,
+    /// the rest of the segment is skipped, and `end` is the next batch.
+    pub(super) fn skip_damage(&mut self, end: u64) -> Result<(), LogError> {
+        while self.offset < self.segment.capacity {
+            let header = self.header_at(self.offset)?;
+            if let Some(header) = header.filter(|found| found.batch > self.next && found.batch <= end) {
+                self.next = header.batch;
+                return Ok(());
+            }
+            self.offset += SECTOR;
+        }
+        self.next = end;
+        Ok(())
+    }
+
+    /// Called at an unreadable batch of the last segment. Searches all data after it for proof that
+    /// the batch was durable, and raises `synced`. Returns whether there is any valid header.
+    pub(super) fn search_rest(&mut self) -> Result<bool, LogError> {
+        let is_marked = self.header_at(self.offset)?.is_some_and(|header| header.is_mark);
         let mut found = false;
-        while offset < self.segment.capacity {
+        for offset in (self.offset..self.segment.capacity).step_by(SECTOR as usize) {
             if let Some(header) = self.header_at(offset)? {
                 self.synced = self.synced.max(header.synced);
                 found = true;
             }
-            offset += SECTOR;
         }
-        if self.synced >= self.next {
-            return Err(self.missing(&format!(
-                "everything up to batch {} was synced",
-                self.synced
-            )));
+        // The proof may be in a page that the disk can't read.
+        if self.window.unreadable > self.offset && self.offset < self.segment.capacity && !is_marked {
+            self.synced = self.synced.max(self.next);
         }
         Ok(found)
     }

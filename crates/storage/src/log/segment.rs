@@ -25,13 +25,14 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::LogError;
-use super::batch::PAGE;
-use super::record::Seal;
+use super::{LogError, LogOptions};
+use super::batch::{Header, PAGE};
+use super::record::{BatchId, Seal};
 use crate::disk::{Disk, DiskFile};
 
-/// The format that this version writes, which is also the newest one that it can read.
-pub(super) const FORMAT: u32 = 1;
+/// The format that this version writes, which is also the newest one that it can read. Format 1 has
+/// no directories.
+pub(super) const FORMAT: u32 = 2;
 /// The start of the first batch.
 pub(super) const DATA_START: u64 = PAGE;
 
@@ -41,6 +42,7 @@ const HEADER_LEN: usize = 56;
 /// The header in a segment's first page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
+ pub(super) format: u32,
     pub(super) segment: u64,
     pub(super) first_batch: u64,
     pub(super) oldest: u64,
@@ -52,7 +54,7 @@ impl SegmentHeader {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(PAGE as usize);
         bytes.extend_from_slice(&MAGIC);
-        bytes.extend_from_slice(&FORMAT.to_le_bytes());
+        bytes.extend_from_slice(&self.format.to_le_bytes());
         let check = xxh3_64(&bytes) as u32;
         bytes.extend_from_slice(&check.to_le_bytes());
         for number in [self.segment, self.first_batch, self.oldest, self.salt] {
@@ -77,7 +79,7 @@ impl SegmentHeader {
             return Err(damaged("the segment doesn't begin like one"));
         }
         match u32_at(8) {
-            FORMAT => {}
+            1..=FORMAT => {}
             found if found > FORMAT => {
                 return Err(LogError::NewerFormat {
                     segment,
@@ -93,7 +95,7 @@ impl SegmentHeader {
             ));
         }
         let header = Self {
-            segment: u64_at(16),
+            format: u32_at(8), segment: u64_at(16),
             first_batch: u64_at(24),
             oldest: u64_at(32),
             salt: u64_at(40),
@@ -113,6 +115,8 @@ pub(super) struct Segment {
     pub(super) file: Arc<dyn DiskFile>,
     /// Length of the file in bytes.
     pub(super) capacity: u64,
+    /// See [`LogOptions::skip_unreadable`].
+    pub(super) skip_unreadable: bool,
 }
 
 impl Segment {
@@ -120,21 +124,35 @@ impl Segment {
         self.header.segment
     }
 
-    /// Opens a segment file and reads its header.
-    pub(super) fn open(disk: &dyn Disk, dir: &Path, segment: u64) -> Result<Self, LogError> {
+    pub(super) fn batch(&self, number: u64) -> BatchId {
+        BatchId { segment: self.number(), number }
+    }
+
+    /// Opens a segment file and reads its header. If only the header is damaged, the first batch
+    /// and `oldest` replace it.
+    pub(super) fn open(disk: &dyn Disk, dir: &Path, options: &LogOptions, segment: u64, oldest: u64) -> Result<Self, LogError> {
         let path = path(dir, segment);
         let context = |verb: &str| LogError::io(format!("{verb} {}", path.display()));
         let file = disk.open(&path).map_err(context("open"))?;
-        let mut page = [0; HEADER_LEN];
-        let count = file.read_at(&mut page, 0).map_err(context("read"))?;
-        let header = SegmentHeader::decode(&page[..count], segment)?;
+        let read = |offset| {
+            let mut bytes = vec![0; HEADER_LEN];
+            let count = file.read_at(&mut bytes, offset).map_err(context("read"))?;
+            bytes.truncate(count);
+            Ok(bytes)
+        };
+        let LogOptions { salt, skip_unreadable, .. } = *options;
+        let header = match read(0).and_then(|bytes| SegmentHeader::decode(&bytes, segment)) {
+            Ok(header) => header,
+            Err(error @ LogError::NewerFormat { .. }) => return Err(error),
+            Err(error @ LogError::Io { .. }) if !skip_unreadable => return Err(error),
+            Err(error) => {
+                let first = Header::decode(&read(DATA_START)?, Seal::new(salt, segment), DATA_START);
+                let first_batch = first.ok_or(error)?.batch;
+                SegmentHeader { format: FORMAT, segment, first_batch, oldest, salt }
+            }
+        };
         let capacity = file.len().map_err(context("get the length of"))?;
-        Ok(Self {
-            header,
-            seal: Seal::new(header.salt, segment),
-            file,
-            capacity,
-        })
+        Ok(Self { header, seal: Seal::new(header.salt, segment), file, capacity, skip_unreadable })
     }
 
     /// Adds the failed operation to an error, for `map_err`.
@@ -169,7 +187,7 @@ pub(super) fn is_unfinished(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    const HEADER: SegmentHeader = SegmentHeader {
+    const HEADER: SegmentHeader = SegmentHeader { format: FORMAT,
         segment: 7,
         first_batch: 100,
         oldest: 3,
@@ -197,14 +215,14 @@ mod tests {
     #[test]
     fn a_newer_format_is_named() {
         let mut bytes = HEADER.encode();
-        bytes[8..12].copy_from_slice(&2u32.to_le_bytes());
+        bytes[8..12].copy_from_slice(&3u32.to_le_bytes());
         let check = xxh3_64(&bytes[..12]) as u32;
         bytes[12..16].copy_from_slice(&check.to_le_bytes());
         // The rest may have any content in a future format.
         bytes[16..].fill(0xff);
         assert_eq!(
             SegmentHeader::decode(&bytes, 7).unwrap_err().to_string(),
-            "segment 7 of the log has format 2, this version supports formats up to 1"
+            "segment 7 of the log has format 3, this version supports formats up to 2"
         );
     }
 

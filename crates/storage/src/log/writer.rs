@@ -1,8 +1,11 @@
 //! Writes batches with one write each, and makes all batches since the last sync durable with one
 //! sync.
 
+use std::collections::BTreeMap;
+use std::ops::DerefMut;
 use std::sync::Arc;
 
+use model::ShardId;
 use parking_lot::RwLock;
 
 use super::admit::admit;
@@ -11,7 +14,7 @@ use super::files::{Active, Files};
 use super::forward::{Collector, Portion};
 use super::index::Index;
 use super::reader::LogReader;
-use super::segment::SegmentHeader;
+use super::segment::{FORMAT, SegmentHeader};
 use super::{LogError, LogStats, Record};
 
 /// The minimum and maximum of copied data per batch, in bytes.
@@ -33,6 +36,7 @@ pub struct Log {
     pub(super) forwarded_bytes: u64,
     /// Whether a write or a sync has failed.
     pub(super) failed: bool,
+    pub(super) damaged: BTreeMap<ShardId, String>,
 }
 
 impl Log {
@@ -63,25 +67,14 @@ impl Log {
         if self.builder.is_empty() {
             return Ok(());
         }
+        let (segment, offset) = (self.active.segment.number(), self.active.end);
+        self.index.read().unlisted.add_to(&mut self.builder, segment, offset);
         if !self.active.has_room(self.builder.len()) {
             self.roll(self.builder.len())?;
         }
-        let (seal, offset) = (self.active.segment.seal, self.active.end);
-        let (header, bytes) = self
-            .builder
-            .finish(self.next_batch, self.synced, seal, offset);
-        self.active.write(bytes, header.stride())?;
+        let numbers = (self.next_batch, self.synced);
+        append(&mut self.active, &mut self.builder, numbers, || self.index.write())?;
         self.next_batch += 1;
-
-        let number = self.active.segment.number();
-        let mut index = self.index.write();
-        for record in batch::split(self.builder.records(&header), offset) {
-            let applied = record.and_then(|(place, bytes)| {
-                index.apply(number, place, &super::record::view(bytes)?);
-                Ok(())
-            });
-            applied.map_err(|malformed| LogError::damaged(number, offset, malformed))?;
-        }
         Ok(())
     }
 
@@ -148,6 +141,12 @@ impl Log {
         }
     }
 
+    /// The groups that [`Log::open`] has forgotten because their records were damaged, each with a
+    /// description of the damage.
+    pub fn damaged(&self) -> &BTreeMap<ShardId, String> {
+        &self.damaged
+    }
+
     /// The current sizes.
     pub fn stats(&self) -> LogStats {
         let index = self.index.read();
@@ -179,7 +178,7 @@ impl Log {
         }
         let number = self.active.segment.number() + 1;
         let oldest = self.index.read().oldest_needed().unwrap_or(number);
-        let header = SegmentHeader {
+        let header = SegmentHeader { format: FORMAT,
             segment: number,
             first_batch: self.next_batch,
             oldest,
@@ -199,4 +198,24 @@ impl Log {
         }
         Ok(())
     }
+}
+
+/// Writes a batch at the end of a segment, and then applies it to the index. `synced` is the number
+/// of the last durable batch.
+pub(super) fn append<I: DerefMut<Target = Index>>(
+    active: &mut Active,
+    builder: &mut Builder,
+    (number, synced): (u64, u64),
+    index: impl FnOnce() -> I,
+) -> Result<(), LogError> {
+    let (batch, offset) = (active.segment.batch(number), active.end);
+    let (header, bytes) = builder.finish(number, synced, active.segment.seal, offset);
+    active.write(bytes, header.stride())?;
+    let mut index = index();
+    let applied = batch::split(builder.records(&header), offset).try_for_each(|record| {
+        let (place, bytes) = record?;
+        index.apply(batch, place, &super::record::view(bytes)?);
+        Ok(())
+    });
+    applied.map_err(|malformed: &str| LogError::damaged(batch.segment, offset, malformed))
 }

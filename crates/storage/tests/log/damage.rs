@@ -2,13 +2,14 @@
 //! data is never returned.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use proptest::prelude::*;
 use storage::disk::{Disk, SimDisk};
-use storage::log::{LogError, Read, Record};
+use storage::log::{Log, LogError, LogOptions, Read, Record};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::harness::{Harness, Op, dir, open, script, segment_path};
+use crate::harness::{Harness, Op, dir, open, script, segment_path, small};
 use crate::model::{Model, append, group};
 
 /// The start of a segment's first batch, and the length of a batch of less than 512 bytes.
@@ -48,20 +49,15 @@ fn known_bug_14_a_torn_end_recovers_cleanly_and_damage_in_the_middle_is_refused(
                 let (disk, states) = five_batches(synced);
                 flip_batch(&disk, batch, byte);
                 let place = format!("{synced} synced, batch {batch}, byte {byte}");
-                match open(&disk) {
+                let (log, found) = open(&disk).unwrap();
+                if batch > synced {
                     // A hole in unsynced data is a torn end, so the data after it is dropped too.
-                    Ok((_, found)) => {
-                        assert!(batch > synced, "{place}: damage passed for a torn end");
-                        assert_eq!(found, states[batch as usize - 1], "{place}");
-                    }
-                    Err(LogError::Damaged {
-                        segment, offset, ..
-                    }) => {
-                        assert!(batch <= synced, "{place}: a torn end passed for damage");
-                        assert_eq!(segment, 1, "{place}");
-                        assert_eq!(offset, DATA_START + (batch - 1) * STRIDE, "{place}");
-                    }
-                    Err(other) => panic!("{place}: {other}"),
+                    assert_eq!(found, states[batch as usize - 1], "{place}");
+                    assert!(log.damaged().is_empty(), "{place}");
+                } else {
+                    assert_eq!(found, Model::default(), "{place}");
+                    let at = format!("segment 1 at byte {}", DATA_START + (batch - 1) * STRIDE);
+                    assert!(log.damaged()[&group(0)].contains(&at), "{place}");
                 }
             }
         }
@@ -111,11 +107,11 @@ fn what_a_torn_end_left_behind_never_joins_what_is_written_after_it() {
 fn a_flipped_bit_in_the_last_synced_batch_does_not_pass_for_a_torn_end() {
     let (disk, _) = five_batches(5);
     flip_batch(&disk, 5, 100);
-    let message = open(&disk).err().unwrap().to_string();
+    let (log, _) = open(&disk).unwrap();
     assert_eq!(
-        message,
+log.damaged()[&group(0)],
         "the log is damaged in segment 1 at byte 6144: batch 5 can't be read: a record's checksum \
-         doesn't match; everything up to batch 5 was synced"
+         doesn't match; it was synced"
     );
 }
 
@@ -153,9 +149,17 @@ fn closed_log() -> (SimDisk, Model, Vec<(u64, u64)>) {
     (disk, model, files)
 }
 
+/// The content without the groups that the log reports as damaged.
+fn spared(model: &Model, log: &Log) -> Model {
+    let mut model = model.clone();
+    model.groups.retain(|id, _| !log.damaged().contains_key(id));
+    model
+}
+
 #[test]
 pub(crate) fn a_flipped_bit_anywhere_is_refused_or_without_effect() {
     let (disk, model, files) = closed_log();
+    let newest = files[files.len() - 1].0;
     let (mut refused, mut harmless) = (0, 0);
     for (number, len) in files {
         // Every 29th byte, which covers every field of some header, and each sector many times.
@@ -163,16 +167,12 @@ pub(crate) fn a_flipped_bit_anywhere_is_refused_or_without_effect() {
             let copy = disk.copy();
             let bit = (offset % 8) as u8;
             copy.flip_bit(&segment_path(number), offset, bit).unwrap();
-            match open(&copy) {
-                Ok((_, found)) => {
-                    assert_eq!(found, model, "segment {number}, byte {offset}");
-                    harmless += 1;
-                }
-                Err(LogError::Damaged { segment, .. }) => {
-                    assert_eq!(segment, number, "byte {offset}");
-                    refused += 1;
-                }
-                Err(other) => panic!("segment {number}, byte {offset}: {other}"),
+            let (log, found) = open(&copy).unwrap();
+            assert_eq!(found, spared(&model, &log), "segment {number}, byte {offset}");
+            match log.damaged().len() {
+                0 => harmless += 1,
+                1 => refused += 1,
+                _ => assert!(number + 1 >= newest, "segment {number}, byte {offset}"),
             }
         }
     }
@@ -235,39 +235,69 @@ fn a_missing_segment_is_named() {
     assert_eq!(counts.last(), Some(&false));
 }
 
-#[test]
-fn damage_changes_nothing_on_disk() {
-    let (disk, _) = five_batches(5);
-    flip_batch(&disk, 2, 60);
-    let before = content(&disk);
-    assert!(open(&disk).is_err());
-    assert_eq!(content(&disk), before);
-    // A repaired file is read normally.
-    flip_batch(&disk, 2, 60);
-    assert_eq!(open(&disk).unwrap().1.groups[&group(0)].last(), 5);
+/// A log in which 20 groups have voted, each in a batch of its own. Eight batches fill a page.
+fn votes() -> (SimDisk, Model) {
+    let disk = SimDisk::new();
+    let (mut log, mut model) = open(&disk).unwrap();
+    for number in 1..=20 {
+        log.write(&[vote(number)]).unwrap();
+        log.sync().unwrap();
+        model.apply(&vote(number));
+    }
+    log.close().unwrap();
+    (disk, model)
 }
 
-fn content(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
-    let names = disk.list(dir()).unwrap();
-    let read = |name: String| {
-        let file = disk.open(&dir().join(&name)).unwrap();
-        let mut bytes = vec![0; file.len().unwrap() as usize];
-        file.read_at(&mut bytes, 0).unwrap();
-        (name, bytes)
-    };
-    names.into_iter().map(read).collect()
+fn vote(number: u32) -> Record {
+    Record::HardState { group: group(number), term: 1, vote: Some(7) }
+}
+
+#[test]
+fn a_damaged_group_stays_forgotten_after_any_crash_and_its_successor_is_spared() {
+    // The last batch has no directory yet.
+    for (batch, left) in [(3, 19), (20, 0)] {
+        for cut in 0..15 {
+            let (disk, _) = votes();
+            flip_batch(&disk, batch, 80);
+            disk.cut_power_at(disk.changes() + cut);
+            drop(open(&disk));
+            let disk = disk.crash(cut);
+            let (mut log, mut found) = open(&disk).unwrap();
+            assert_eq!(found.groups.len(), left);
+            assert!(!found.groups.contains_key(&group(batch as u32)));
+            log.write(&[vote(batch as u32)]).unwrap();
+            log.sync().unwrap();
+            found.apply(&vote(batch as u32));
+            assert_eq!(open(&disk.crash(cut)).unwrap().1, found);
+        }
+    }
+}
+
+#[test]
+fn a_page_that_the_disk_cannot_read_costs_only_the_groups_in_it() {
+    // The header, the first batches, and the last ones with the proof that they were durable.
+    for (page, left) in [(0, 20), (1, 12), (3, 0)] {
+        let (disk, model) = votes();
+        disk.make_unreadable(&segment_path(1), page * 4096).unwrap();
+        assert!(matches!(open(&disk), Err(LogError::Io { .. })));
+        let options = LogOptions { skip_unreadable: true, ..small() };
+        let (log, groups) = Log::open(Arc::new(disk), dir(), options).unwrap();
+        assert_eq!(groups.len(), left, "page {page}");
+        let found = Model::read_back(&log, &groups).groups;
+        assert!(found.iter().all(|(id, group)| model.groups[id] == *group));
+    }
 }
 
 #[test]
 fn a_log_of_a_newer_format_is_refused_by_name() {
     let (disk, _) = five_batches(5);
-    rewrite_format(&disk, &segment_path(1), 2);
+    rewrite_format(&disk, &segment_path(1), 3);
     let error = open(&disk).err().unwrap();
     assert_eq!(
         error.to_string(),
-        "segment 1 of the log has format 2, this version supports formats up to 1"
+        "segment 1 of the log has format 3, this version supports formats up to 2"
     );
-    rewrite_format(&disk, &segment_path(1), 1);
+    rewrite_format(&disk, &segment_path(1), 2);
     assert!(open(&disk).is_ok());
 }
 
@@ -321,6 +351,8 @@ fn rewriting_meets_damage_and_stops() {
     };
     assert!(matches!(error, LogError::Damaged { segment: 1, .. }));
     assert!(matches!(log.sync(), Err(LogError::Failed)));
+let (log, found) = open(&disk).unwrap();
+assert!(log.damaged().keys().eq([&group(1)]) && found.groups.keys().eq([&group(0)]));
 }
 
 #[derive(Debug, Clone)]
@@ -380,7 +412,7 @@ proptest! {
                     }
                 }
             }
-            Ok((_, found)) => prop_assert_eq!(found, model),
+            Ok((log, found)) => prop_assert_eq!(found, spared(&model, &log)),
             Err(LogError::Damaged { .. }) => {}
             Err(other) => prop_assert!(false, "{}", other),
         }
