@@ -140,4 +140,45 @@ impl Client {
         })
         .await
     }
+
+    /// Has a shard's replica move from one data node to another. Returns once the move is recorded.
+    pub async fn move_replica(
+        &self,
+        table: &str,
+        shard: u32,
+        from: &str,
+        to: &str,
+    ) -> Result<(), Error> {
+        let message = v1::MoveReplicaRequest {
+            table: table.to_owned(),
+            shard,
+            from_node: from.to_owned(),
+            to_node: to.to_owned(),
+        };
+        let answer = self.admin(Kind::Once, |attempt| {
+            let request = attempt.request(message.clone());
+            async move { attempt.cluster().move_replica(request).await }
+        });
+        answer.await.map(drop)
+    }
+
+    /// Replaces a shard that has lost its majority for good by a new shard with the data of its
+    /// replica on one node. **Confirmed writes that this replica lacks are lost.** Safe to repeat.
+    pub async fn recover_shard(
+        &self,
+        table: &str,
+        shard: u32,
+        from: &str,
+    ) -> Result<v1::RecoverShardResponse, Error> {
+        let message = v1::RecoverShardRequest {
+            table: table.to_owned(),
+            shard,
+            from_node: from.to_owned(),
+        };
+        self.admin(Kind::Once, |attempt| {
+            let request = attempt.request(message.clone());
+            async move { attempt.cluster().recover_shard(request).await }
+        })
+        .await
+    }
 }

@@ -10,7 +10,7 @@
 
 use bytes::Bytes;
 use model::table::InvalidTable;
-use model::{ClusterId, NodeId, TableId, TableName};
+use model::{ClusterId, Level, NodeId, TableId, TableName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -108,6 +108,9 @@ pub struct MemberRecord {
     /// The node gets no new replicas, and those that it has move to other nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
+    /// What its version knows.
+    #[serde(default)]
+    pub level: Level,
 }
 
 /// One run of a data node's process, from start to end (an epoch). Also stored in the node's data
@@ -153,6 +156,9 @@ pub struct RouterRecord {
     /// Where it speaks DynamoDB's protocol, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dynamodb: Option<String>,
+    /// What its version knows.
+    #[serde(default)]
+    pub level: Level,
 }
 
 /// At `/names/<name>`: the id of the table with this name.
@@ -281,6 +287,7 @@ mod tests {
             epoch: None,
             void_to: None,
             draining: false,
+            level: Level::CURRENT,
         };
         let held = MemberRecord {
             zone: None,
@@ -290,6 +297,7 @@ mod tests {
             }),
             void_to: Some(5),
             draining: false,
+            level: Level::CURRENT,
             ..member.clone()
         };
         let cases = [
@@ -311,6 +319,7 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    level: Level::CURRENT,
                     address: "h:2".into(),
                     dynamodb: None,
                 }
@@ -319,6 +328,7 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    level: Level::CURRENT,
                     address: "h:2".into(),
                     dynamodb: Some("h:3".into()),
                 }
@@ -351,6 +361,7 @@ mod tests {
             epoch: None,
             void_to: None,
             draining: false,
+            level: Level::CURRENT,
         };
         assert_eq!(MemberRecord::decode("/", &member.encode()), Ok(member));
         assert_eq!(LiveNodeRecord::decode("/", &live().encode()), Ok(live()));

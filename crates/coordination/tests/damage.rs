@@ -72,6 +72,7 @@ async fn other_tables_live(store: &dyn Coordination, id: u64) {
         epoch: None,
         void_to: None,
         draining: false,
+        level: model::Level::CURRENT,
     };
     register_member(store, &member).await.unwrap();
     let table = created(store, id, "others").await;
@@ -184,6 +185,7 @@ async fn damaged_members_live_nodes_and_routers_are_named_and_not_replaced() {
             epoch: None,
             void_to: None,
             draining: false,
+            level: model::Level::CURRENT,
         };
         let live = |id| LiveNodeRecord {
             id: NodeId(id),
@@ -194,6 +196,7 @@ async fn damaged_members_live_nodes_and_routers_are_named_and_not_replaced() {
             data_dir: "/d".into(),
         };
         let router = RouterRecord {
+            level: model::Level::CURRENT,
             address: "h:9".into(),
             dynamodb: None,
         };

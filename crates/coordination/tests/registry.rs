@@ -86,6 +86,7 @@ fn member(id: u64) -> MemberRecord {
         epoch: None,
         void_to: None,
         draining: false,
+        level: model::Level::CURRENT,
     }
 }
 
@@ -482,6 +483,7 @@ async fn a_member_s_address_follows_it_and_outlives_its_session() {
                 epoch: None,
                 void_to: None,
                 draining: false,
+                level: model::Level::CURRENT,
             };
             register_member(&*node, &member).await.unwrap();
         }

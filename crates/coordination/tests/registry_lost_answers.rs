@@ -84,6 +84,7 @@ async fn members(store: &dyn Coordination) {
             epoch: None,
             void_to: None,
             draining: false,
+            level: model::Level::CURRENT,
         };
         register_member(store, &member).await.unwrap();
     }
@@ -251,6 +252,7 @@ async fn nodes_and_routers_are_registered_once() {
             epoch: None,
             void_to: None,
             draining: false,
+            level: model::Level::CURRENT,
         };
         let live = LiveNodeRecord {
             id: NodeId(1),
@@ -261,6 +263,7 @@ async fn nodes_and_routers_are_registered_once() {
             data_dir: "/d".into(),
         };
         let router = RouterRecord {
+            level: model::Level::CURRENT,
             address: "h:2".into(),
             dynamodb: None,
         };

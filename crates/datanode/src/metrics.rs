@@ -29,6 +29,8 @@ pub struct Metrics {
     pub snapshots_sent: u64,
     /// Snapshots that could not be sent, since the node's start.
     pub snapshots_failed: u64,
+    /// Messages of other nodes that this version can't read and has skipped, since the node's start.
+    pub unknown_messages: u64,
     /// The space of the disk with the data directory. `None` if the disk doesn't answer.
     pub disk: Option<Space>,
 }
@@ -63,6 +65,7 @@ pub(crate) struct MetricsSource {
     pub(crate) workers: Workers,
     pub(crate) quarantined: Arc<Quarantine>,
     pub(crate) snapshots: Arc<SnapshotCounters>,
+    pub(crate) unknown_messages: Arc<AtomicU64>,
     pub(crate) storage: Arc<dyn Storage>,
     pub(crate) dir: PathBuf,
     pub(crate) offload: Offload,
@@ -86,6 +89,7 @@ impl MetricsSource {
             quarantined: quarantined.len() as u32,
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),
             snapshots_failed: self.snapshots.failed.load(Ordering::Relaxed),
+            unknown_messages: self.unknown_messages.load(Ordering::Relaxed),
             disk: disk.ok().and_then(Result::ok).and_then(Result::ok),
         }
     }

@@ -39,8 +39,6 @@ use self::plan::Wanted;
 pub(crate) use self::quarantine::{KeptOut, Quarantine};
 use self::reconciler::Reconciler;
 use self::recovery::Obstacle;
-#[cfg(test)]
-pub(crate) use self::recovery::raft_config;
 use self::replicas::{Hands, Replicas};
 use self::space::Limits;
 pub use self::supervisor::{DataNodeService, start};
@@ -219,8 +217,11 @@ fn open(
     // Persist the store first, because what is read from it may only be in the page cache. If the
     // log turns out to be behind the store, the log restarts after the store's state.
     store.persist().map_err(|error| unusable(error.into()))?;
-    let log = LogOptions { skip_unreadable: !failed.may_pass(Fault::Refused), ..options.log.clone() };
-let (log, groups) = Log::open(options.storage.disk(), &data_dir.log(), log)
+    let log = LogOptions {
+        skip_unreadable: !failed.may_pass(Fault::Refused),
+        ..options.log.clone()
+    };
+    let (log, groups) = Log::open(options.storage.disk(), &data_dir.log(), log)
         .map_err(|error| unusable(error.into()))?;
     for (shard, damage) in log.damaged() {
         tracing::error!(%shard, damage, "a replica has lost its log: the controller will replace it");
@@ -295,6 +296,7 @@ impl Opened {
             forwarder: forwarder.clone(),
             runtime: tokio::runtime::Handle::current(),
         });
+        let log_reader = log.reader();
         let parts = Parts {
             node,
             tuning: options.tuning.clone(),
@@ -314,6 +316,7 @@ impl Opened {
             workers: workers.clone(),
             quarantined: quarantined.clone(),
             snapshots: snapshot_counters,
+            unknown_messages: Arc::default(),
             storage: options.storage.clone(),
             dir: data_dir.path().to_owned(),
             offload,
@@ -329,12 +332,15 @@ impl Opened {
             readers: readers.clone(),
             health: health.clone(),
             takes_snapshots: takes_snapshots.clone(),
+            disk: watch::Sender::new(None),
         };
         let service = Service {
             node,
             incarnation,
             place: place.clone(),
             senders: Senders::default(),
+            disk: watcher.disk.subscribe(),
+            unknown_messages: metrics.unknown_messages.clone(),
             clock: clock.clone(),
             offload,
             admission: admission.clone(),
@@ -363,6 +369,7 @@ impl Opened {
                 epoch: None,
                 void_to: None,
                 draining: false,
+                level: model::Level::CURRENT,
             },
             live: LiveNodeRecord {
                 id: node,
@@ -379,6 +386,7 @@ impl Opened {
                     tuning: options.tuning,
                     store: store.clone(),
                     runtime: runtime.clone(),
+                    log: log_reader,
                     workers: workers.clone(),
                     clock,
                     offload,
@@ -391,6 +399,7 @@ impl Opened {
             network,
             peers: peers.clone(),
             forwarder,
+            workers: workers.clone(),
             health,
             tasks: requests,
             stop: stopping.clone(),

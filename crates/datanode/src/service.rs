@@ -8,12 +8,14 @@ mod verify;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::internal::data_node_server::DataNode;
 use api::internal::{
     ChangeMembersRequest, ChangeMembersResponse, DescribeRequest, DescribeResponse, DestroyRequest,
-    DestroyResponse, ExpectRequest, ExpectResponse, OperationBatch, PeerEnd, PeerFrame,
-    ResultBatch, SnapshotAnswer, SnapshotFrame, VerifyRequest, VerifyResponse,
+    DestroyResponse, Disk, ExpectRequest, ExpectResponse, OperationBatch, PeerEnd, PeerFrame,
+    ResultBatch, SnapshotAnswer, SnapshotFrame, StoredRequest, StoredResponse, VerifyRequest,
+    VerifyResponse,
 };
 use environment::{Clock, Offload};
 use futures::{Stream, StreamExt};
@@ -46,6 +48,9 @@ pub struct Service {
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) receiver: Receiver,
     pub(crate) tasks: Tasks,
+    pub(crate) disk: watch::Receiver<Option<Disk>>,
+    /// Counts the messages that this version can't read.
+    pub(crate) unknown_messages: Arc<AtomicU64>,
     /// True once the node shuts down. Streams must then end, because they would never end by
     /// themselves.
     pub(crate) stop: watch::Receiver<bool>,
@@ -149,6 +154,15 @@ impl DataNode for Service {
         let response = self.change_group(request.into_inner()).await?;
         Ok(Response::new(response))
     }
+
+    async fn stored(
+        &self,
+        request: Request<StoredRequest>,
+    ) -> Result<Response<StoredResponse>, Status> {
+        Ok(Response::new(
+            self.describe_stored(request.into_inner()).await,
+        ))
+    }
 }
 
 impl Service {
@@ -176,8 +190,11 @@ impl Service {
         }
         let mut slots: Vec<Vec<_>> = (0..self.workers.count()).map(|_| Vec::new()).collect();
         for message in frame.messages {
-            let (shard, message) = wire::decode(from, self.node, message)
-                .map_err(|error| Status::invalid_argument(error.to_string()))?;
+            // A newer version may have sent it. The other groups on this stream must not suffer.
+            let Ok((shard, message)) = wire::decode(from, self.node, message) else {
+                self.unknown_messages.fetch_add(1, Ordering::Relaxed);
+                continue;
+            };
             if let Some(slot) = slots.get_mut(self.workers.slot_of(shard)) {
                 slot.push((shard, message));
             }

@@ -1,4 +1,5 @@
-use model::limits;
+use model::{ShardId, limits};
+use raft::{Config, Membership, Promises, ReplicaId};
 
 /// Times and sizes. They affect a node's timing and resource use, not its results.
 #[derive(Debug, Clone)]
@@ -74,6 +75,26 @@ impl Default for Tuning {
 }
 
 impl Tuning {
+    /// The Raft configuration for a new replica. A restored one may also have to keep earlier lease
+    /// promises.
+    pub(crate) fn raft(&self, id: ReplicaId, membership: Membership, shard: ShardId) -> Config {
+        Config {
+            id,
+            membership,
+            election_ticks: self.election_ticks,
+            heartbeat_ticks: self.heartbeat_ticks,
+            max_append_bytes: limits::MAX_ENTRY_BYTES,
+            max_inflight_appends: 64,
+            max_uncommitted_bytes: limits::MAX_NODE_BYTES / 2,
+            promises: Promises {
+                promise_millis: self.promise_millis(),
+                earlier_millis: 0,
+            },
+            // A different seed on each replica, so that they don't start elections at the same time.
+            seed: id.0 ^ shard.table.0.rotate_left(17) ^ u64::from(shard.number).rotate_left(43),
+        }
+    }
+
     /// The length of a follower's lease promise: for this time after hearing from a leader it votes
     /// for no other node. It equals the minimum election timeout, which is one tick less than
     /// `election_ticks`, because the first tick may come early.
@@ -98,3 +119,15 @@ pub enum ReadMode {
 }
 
 const MIB: u64 = 1024 * 1024;
+
+/// The Raft configuration for a replica that was created with its table on these nodes.
+#[cfg(test)]
+pub(crate) fn raft_config(
+    node: model::NodeId,
+    shard: ShardId,
+    voters: &[model::NodeId],
+    tuning: &Tuning,
+) -> Config {
+    let voters = voters.iter().map(|voter| ReplicaId(voter.0));
+    tuning.raft(ReplicaId(node.0), Membership::new(voters), shard)
+}

@@ -2,7 +2,7 @@
 
 use api::internal::{self, group_message::Body as Wire};
 use bytes::Bytes;
-use model::{NodeId, ShardId, TableId};
+use model::{NodeId, ShardId};
 use raft::{
     AppendResult, Body, Entry, EntryKind, Fitness, Index, Member, Membership, Message, ReplicaId,
     Term,
@@ -203,10 +203,7 @@ pub fn decode(
     to: NodeId,
     message: internal::GroupMessage,
 ) -> Result<(ShardId, PeerMessage), MalformedMessage> {
-    let shard = ShardId {
-        table: TableId(message.table),
-        number: message.shard,
-    };
+    let shard = ShardId::new(message.table, message.shard);
     let body = match message.body.ok_or(MalformedMessage("no body"))? {
         Wire::ContentReport(report) => {
             let hash: [u8; 16] = report
@@ -393,7 +390,7 @@ mod tests {
             },
         ];
         let shard = ShardId {
-            table: TableId(1),
+            table: model::TableId(1),
             number: 2,
         };
         // The last replica does not have its node's id.

@@ -32,6 +32,7 @@ mod freshness;
 mod group;
 mod input;
 mod leadership;
+mod levels;
 mod log_size;
 mod members;
 mod output;
@@ -44,12 +45,13 @@ mod state;
 mod status;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 use model::{NodeId, ShardId};
 
 pub(crate) use self::group::no_leader;
 use self::group::{Group, Installing, Running};
-pub use self::input::{Answer, Applied, Held, Input, Room};
+pub use self::input::{Answer, Applied, Held, Input, MemberChange, Room};
 pub use self::output::{ApplyJob, DataAge, LogWrite, Outputs, SendSnapshot};
 pub(crate) use self::requests::{cancelled, not_hosted, stopped};
 use self::state::Turn;
@@ -134,10 +136,10 @@ impl Worker {
             }
             Input::ChangeMembers {
                 shard,
-                learner,
+                change,
                 version,
                 answer,
-            } => self.change_members(shard, learner, version, answer, turn),
+            } => self.change_members(shard, change, version, answer, turn),
             Input::SnapshotOffered {
                 shard,
                 from,
@@ -206,6 +208,7 @@ impl Worker {
             Input::Describe { table, answer } => answer(self.describe(table)),
             Input::Room(_) if mutant!(FullDiskLeads) => {}
             Input::Room(room) => self.disks.room = room,
+            Input::Levels(levels) => self.levels = levels::Levels(levels),
             Input::HandOver => self.hand_over(turn),
         }
     }
@@ -291,6 +294,20 @@ impl Worker {
         // Drop messages for groups that are not here. A message must never create a replica.
         match message {
             PeerMessage::Raft(message) => {
+                if mutant!(MessageMakesReplica)
+                    && !self.groups.contains_key(&shard)
+                    && message.to.0 != self.node.0
+                {
+                    let members = raft::Membership::new([message.from, message.to]);
+                    let empty = raft::Replica::new(
+                        self.tuning.raft(message.to, members, shard),
+                        raft::Restored::default(),
+                    );
+                    let group =
+                        empty.map(|empty| Running::new(self.node, empty, None, Held::default()));
+                    self.groups
+                        .extend(group.map(|group| (shard, Group::Running(Box::new(group)))));
+                }
                 self.with_running(shard, turn, |group| {
                     if !group.quarantined {
                         group.note_sender(message.from, from);

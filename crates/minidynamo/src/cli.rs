@@ -113,6 +113,10 @@ pub enum Command {
     DrainNode(commands::drain_node::Args),
     /// Remove a data node that will never return
     ForgetNode(commands::forget_node::Args),
+    /// Move one replica to another data node
+    MoveReplica(commands::move_replica::Args),
+    /// Rebuild a shard that has lost its majority; this can lose writes
+    RecoverShard(commands::recover_shard::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),
 }

@@ -2,6 +2,7 @@
 
 mod attributes;
 pub mod condition;
+mod confirm;
 pub mod create_table;
 pub mod delete;
 pub mod delete_table;
@@ -13,7 +14,9 @@ pub mod get;
 pub mod import;
 pub mod list_nodes;
 pub mod list_tables;
+pub mod move_replica;
 pub mod put;
+pub mod recover_shard;
 pub mod scan;
 pub mod status;
 pub mod transact_get;

@@ -107,5 +107,11 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::ForgetNode(args) => Context::run(&cli.client, async |context| {
             commands::forget_node::run(&args, &context).await
         }),
+        Command::MoveReplica(args) => Context::run(&cli.client, async |context| {
+            commands::move_replica::run(&args, &context).await
+        }),
+        Command::RecoverShard(args) => Context::run(&cli.client, async |context| {
+            commands::recover_shard::run(&args, &context).await
+        }),
     }
 }

@@ -103,6 +103,14 @@ pub struct ShardId {
 }
 
 impl ShardId {
+    /// The id from the two fields of a message.
+    pub fn new(table: u64, number: u32) -> Self {
+        Self {
+            table: TableId(table),
+            number,
+        }
+    }
+
     /// Length of an encoded shard id in keys and log records, in bytes.
     pub const ENCODED_LEN: usize = 12;
 

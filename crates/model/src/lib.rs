@@ -18,6 +18,7 @@ pub mod codec;
 pub mod ids;
 pub mod item;
 pub mod key;
+pub mod level;
 pub mod limits;
 pub mod operation;
 pub mod request;
@@ -30,6 +31,7 @@ pub mod transaction;
 pub use ids::{ClusterId, NodeId, RouterId, ShardId, TableId, TransactionId};
 pub use item::{Intent, Item, Lsn};
 pub use key::{Key, KeyHash};
+pub use level::Level;
 pub use operation::{
     Action, Command, Condition, Consistency, EncodedCommand, Image, InvalidOperation, Operation,
     Partition, Read, Returns, Scan, Select, Update, Write,

@@ -100,7 +100,15 @@ pub struct Shard {
     pub version: u64,
     /// A node that gets a new replica, which will replace one of the others.
     pub incoming: Option<NodeId>,
+    /// The node that `incoming` will replace, unless it replaces a lost one.
+    pub leaving: Option<NodeId>,
+    /// The earlier shards with these hashes, oldest first. They lost their majority for good, and
+    /// this shard was recovered from one of their replicas.
+    pub given_up: Vec<u32>,
 }
+
+/// The lowest number of a recovered shard.
+const RECOVERED: u32 = 1 << 31;
 
 impl Shard {
     /// A shard whose replicas were never replaced.
@@ -111,12 +119,34 @@ impl Shard {
             nodes,
             version: 0,
             incoming: None,
+            leaving: None,
+            given_up: Vec::new(),
         }
     }
 
     /// The number of replicas that the shard needs to serve.
     pub fn majority(&self) -> usize {
         self.nodes.len() / 2 + 1
+    }
+
+    /// The shard that takes this one's place if it has lost its majority for good. Its only replica
+    /// is on `seed`, and `random` chooses its number.
+    #[must_use]
+    pub fn recovered(&self, seed: NodeId, random: u32) -> Self {
+        // The first of 2,048 numbers, so that there are numbers for later splits.
+        let number = (RECOVERED | random) & !2047;
+        Self {
+            // Above all versions of the old group, also those that no survivor knows.
+            version: self.version + (1 << 32),
+            given_up: [&self.given_up[..], &[self.number]].concat(),
+            ..Self::new(number, self.range, vec![seed])
+        }
+    }
+
+    /// Whether the shard began with one replica of an earlier shard. Only such a shard can have
+    /// fewer nodes than its table has replicas.
+    pub fn is_recovered(&self) -> bool {
+        self.number >= RECOVERED
     }
 
     /// All nodes that may have a replica.
@@ -236,6 +266,30 @@ impl Table {
         self.shards.iter().find(|shard| shard.number == number)
     }
 
+    /// The shard with this number, or the one that has taken its place.
+    pub fn successor(&self, number: u32) -> Option<(ShardId, &Shard)> {
+        self.shard_ids()
+            .find(|(_, shard)| shard.number == number || shard.given_up.contains(&number))
+    }
+
+    /// Replaces the shard that has the same hashes. Nodes that lose their place become `former`.
+    pub fn place(&mut self, shard: Shard) {
+        if let Some(before) = self
+            .shards
+            .iter_mut()
+            .find(|before| before.range == shard.range)
+        {
+            let holders = shard.holders();
+            self.former.extend(
+                before
+                    .holders()
+                    .iter()
+                    .filter(|node| !holders.contains(node)),
+            );
+            *before = shard;
+        }
+    }
+
     /// All shards with their ids.
     pub fn shard_ids(&self) -> impl Iterator<Item = (ShardId, &Shard)> {
         self.shards
@@ -265,8 +319,13 @@ impl Table {
             nodes.sort_unstable();
             nodes.dedup();
             let has_twice = shard.incoming.is_some_and(|node| nodes.contains(&node));
-            let is_full = nodes.len() == self.replicas as usize;
-            if nodes.len() != shard.nodes.len() || has_twice || !is_full {
+            let least = if shard.is_recovered() {
+                1
+            } else {
+                self.replicas
+            };
+            let are_enough = (least..=self.replicas).contains(&(nodes.len() as u32));
+            if nodes.len() != shard.nodes.len() || has_twice || !are_enough {
                 return Err(InvalidTable::Placement(i));
             }
         }

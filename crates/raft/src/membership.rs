@@ -40,8 +40,16 @@ pub struct Member {
 pub struct Learner {
     /// The new replica.
     pub member: Member,
-    /// The voter that it will replace.
+    /// The voter that it will replace. Its own id if the group grows instead.
     pub replaces: ReplicaId,
+}
+
+impl Learner {
+    /// Whether it will become one more voter, and replace none.
+    #[must_use]
+    pub fn is_additional(&self) -> bool {
+        self.replaces == self.member.id
+    }
 }
 
 /// The configuration of a group. An entry of the kind [`EntryKind::Configuration`] carries the whole
@@ -126,9 +134,13 @@ impl Membership {
     /// The learner takes the place of the voter that it replaces, and the previous voters still
     /// count. `None` without a learner.
     pub(crate) fn joint(&self) -> Option<Self> {
-        let Learner { member, replaces } = self.learner?;
+        let learner @ Learner { member, replaces } = self.learner?;
         let mut voters = self.voters.clone();
-        *voters.iter_mut().find(|voter| voter.id == replaces)? = member;
+        if learner.is_additional() {
+            voters.push(member);
+        } else {
+            *voters.iter_mut().find(|voter| voter.id == replaces)? = member;
+        }
         Some(Self {
             version: self.version + 1,
             voters,

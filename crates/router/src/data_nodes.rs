@@ -27,7 +27,7 @@
 pub(crate) mod describe;
 pub(crate) mod leaders;
 pub(crate) mod policy;
-mod replicas;
+pub(crate) mod replicas;
 pub(crate) mod run;
 
 use std::sync::Arc;

@@ -19,6 +19,7 @@ mod plain;
 pub(crate) mod put;
 pub(crate) mod scan;
 pub(crate) mod server;
+pub(crate) mod shards;
 pub(crate) mod status;
 pub(crate) mod transact_get;
 pub(crate) mod transact_put;
@@ -233,6 +234,26 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
         call::admin(request, |message, deadline| {
             drain_node::drain_node(&self.database, message, deadline)
+        })
+        .await
+    }
+
+    async fn move_replica(
+        &self,
+        request: Request<v1::MoveReplicaRequest>,
+    ) -> Result<Response<v1::MoveReplicaResponse>, Status> {
+        call::admin(request, |message, deadline| {
+            shards::move_replica(&self.database, message, deadline)
+        })
+        .await
+    }
+
+    async fn recover_shard(
+        &self,
+        request: Request<v1::RecoverShardRequest>,
+    ) -> Result<Response<v1::RecoverShardResponse>, Status> {
+        call::admin(request, |message, deadline| {
+            shards::recover_shard(&self.database, message, deadline)
         })
         .await
     }

@@ -100,6 +100,8 @@ pub struct Timing {
     pub replace_after: Duration,
     /// The controller replaces a replica that has been stopped for this long, on the same node.
     pub replace_stopped_after: Duration,
+    /// How often the controller checks whether replicas and leaders are spread evenly.
+    pub balance_every: Duration,
     /// Pause between attempts to connect to the coordination store: initial and maximum.
     pub coordination_backoff: (Duration, Duration),
     pub transactions: TransactionTiming,
@@ -165,6 +167,7 @@ impl Default for Timing {
             relist_after: millis(1000),
             replace_after: Duration::from_mins(10),
             replace_stopped_after: Duration::from_mins(1),
+            balance_every: Duration::from_mins(1),
             coordination_backoff: (millis(100), millis(2000)),
             transactions: TransactionTiming::default(),
             shutdown_grace: millis(10_000),

@@ -24,6 +24,10 @@
 //! Only the new table counts. The balance over all tables is only statistical. If zones have
 //! different sizes, their nodes have different loads (decision 17).
 
+mod cluster;
+
+pub(crate) use self::cluster::Cluster;
+
 use std::collections::BTreeMap;
 
 use model::NodeId;

@@ -105,6 +105,7 @@ pub async fn start(options: Options) -> Result<RouterService, StartError> {
     let health = server::report_health(reporter, database.health.subscribe());
     let health = tokio::spawn(health);
     let record = RouterRecord {
+        level: model::Level::CURRENT,
         address: advertised.clone(),
         dynamodb: dynamodb_address.map(|dynamodb| reachable(dynamodb, &advertised)),
     };

@@ -10,4 +10,5 @@ pub(crate) mod list;
 pub(crate) mod progress;
 pub(crate) mod quarantined;
 pub(crate) mod settings;
+pub(crate) mod shards;
 pub(crate) mod verify;

@@ -189,7 +189,8 @@ impl Default for LogOptions {
             segment_bytes: 64 << 20,
             spare_segments: 2,
             memory_tail_bytes: 256 << 10,
-            salt: 0, skip_unreadable: false,
+            salt: 0,
+            skip_unreadable: false,
         }
     }
 }

@@ -215,7 +215,8 @@ pub struct ReplicaRecord {
     pub created_millis: u64,
     /// Has no meaning any more. It keeps the later fields in their places on disk.
     pub reserved: bool,
-    /// Why the replica must not run any more: its content differed from that of the majority.
+    /// Why the replica must not run any more: its content differed from that of the majority, or
+    /// its shard was given up. For an expected replica: set if its predecessor's state is still there.
     pub condemned: Option<String>,
     /// The replica's id in its Raft group. 0 for the id of the node, which the replicas have that
     /// were created with their table.

@@ -48,8 +48,8 @@ mod verify;
 
 pub use chunk::{SnapshotChunk, SnapshotHeader, SnapshotTotals};
 pub use generation::{
-    clean_generations, create_shard, current_generation, destroy_shard, load_meta, meta_of,
-    select_generation, stored_shards, switch_generation,
+    clean_generations, copy_shard, create_shard, current_generation, destroy_shard, load_meta,
+    meta_of, select_generation, stored_shards, switch_generation,
 };
 pub use sink::{Received, SnapshotSink};
 pub use source::SnapshotSource;

@@ -73,9 +73,11 @@ async fn furnish(session: SharedCoordination) -> Election {
         epoch: None,
         void_to: None,
         draining: false,
+        level: model::Level::CURRENT,
     };
     registry::register_member(&*session, &member).await.unwrap();
     let router = RouterRecord {
+        level: model::Level::CURRENT,
         address: "127.0.0.1:2".into(),
         dynamodb: None,
     };

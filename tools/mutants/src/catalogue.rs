@@ -231,6 +231,48 @@ catalogue! {
         caught_by: "members stay",
         needs: "a replacement, and a leader that has not applied the entry that adds the replica",
     }
+    LearnerCounts "learner-counts" {
+        mistake: "A leader commits an entry that only it and a learner have.",
+        caught_by: "leader completeness",
+        needs: "a learner that is faster than the voters, and a change of the leader",
+    }
+    MessageMakesReplica "message-makes-replica" {
+        mistake: "A message for a replica that does not exist yet creates an empty one.",
+        caught_by: "a replica that was not created yet sends nothing",
+        needs: "a move",
+        seen_in: "TiKV #413, CockroachDB #7600",
+    }
+    ReplicaIdIsNodeId "replica-id-is-node-id" {
+        mistake: "A new replica gets the id of its node, like an earlier replica there.",
+        caught_by: "a replica id is used once",
+        needs: "a replica that moves away from a node and back",
+    }
+    WithdrawnIdReturns "withdrawn-id-returns" {
+        mistake: "A node answers with the same replica id for a later version of the configuration.",
+        caught_by: "a replica id is used once",
+        needs: "a move that is withdrawn and begun again",
+    }
+    TargetAfterChange "target-after-change" {
+        mistake: "The controller adds a replica to a group before ZooKeeper names its node.",
+        caught_by: "ZooKeeper names every node that may vote",
+        needs: "a lost node",
+    }
+    VersionRefreshed "version-refreshed" {
+        mistake: "A change of the members applies to the latest configuration, not to the one for which it was planned.",
+        caught_by: "ZooKeeper names every node that may vote",
+        needs: "a deposed controller whose request arrives after the move was withdrawn",
+    }
+    LevelUnchecked "level-unchecked" {
+        mistake: "A leader uses a level that a member of its group does not know.",
+        caught_by: "no replica stops",
+        needs: "nodes of different versions",
+    }
+    LearnerOutrun "learner-outrun" {
+        mistake: "Writers are never slowed down for a new replica.",
+        caught_by: "every shard gets all its replicas",
+        needs: "a log that grows faster than snapshots arrive",
+        seen_in: "CockroachDB #8629",
+    }
 
     // The log on disk.
     LogReportedBeforeSync "log-reported-before-sync" {

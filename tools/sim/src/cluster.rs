@@ -10,6 +10,7 @@
 mod commands;
 mod disks;
 mod operator;
+mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,19 +25,18 @@ use environment::Environment;
 use model::{NodeId, ShardId, Table, TableState};
 use parking_lot::Mutex;
 use storage::disk::SimDisk;
-use storage::log::LogOptions;
 
 pub use self::disks::NodeDisks;
+use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
 use crate::host::{Exit, Host};
-use crate::invariants::{Bounds, Disks, FoundLog, Invariants, Rest};
+use crate::invariants::{Disks, FoundLog, Invariants, Rest};
 use crate::network::{HostId, SimulatedNetwork};
 use crate::probe::{Leaders, Probe, Tamper};
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::system;
 use crate::trace::Trace;
-use crate::workload::ITEM_SHARDS;
 
 /// The host of all clients.
 pub const CLIENTS: HostId = HostId(200);
@@ -69,6 +69,8 @@ pub enum Command {
     LoseAndDelete,
     /// Forgets a node that is not alive.
     Forget,
+    /// Moves some replicas to other nodes.
+    Move,
 }
 
 /// Simulated time as clients see it, for histories. Clones share the same clock.
@@ -103,6 +105,9 @@ pub struct Cluster {
     disks: BTreeMap<HostId, NodeDisks>,
     /// Replicas whose node has lost its log. They may no longer take part in their groups.
     without_log: BTreeSet<(HostId, ShardId)>,
+    has_harmed_log: bool,
+    /// The first table's record before an operator first changed anything.
+    backup: Option<Table>,
     processes: BTreeMap<HostId, u64>,
     last_process: u64,
     rng: Rng,
@@ -141,6 +146,8 @@ impl Cluster {
             disks,
             without_log: BTreeSet::new(),
             processes: BTreeMap::new(),
+            has_harmed_log: false,
+            backup: None,
             last_process: 0,
             rng,
             in_flight: InFlight::default(),
@@ -312,24 +319,25 @@ impl Cluster {
         }
     }
 
-    /// Deletes the log of a stopped node. Only one node per run may lose its log, so that a
-    /// majority of each group keeps its promises.
-    pub fn lose_log(&mut self, id: HostId) {
-        if self.is_up(id) || !self.without_log.is_empty() {
-            return;
+    /// Deletes the `whole` log of a stopped node, or damages it. This happens only once per run, so
+    /// that a majority of each group keeps its promises. Returns whether it has happened now.
+    pub fn harm_log(&mut self, id: HostId, whole: bool) -> bool {
+        let Some(disks) = self.disks.get(&id).filter(|_| !self.has_harmed_log) else {
+            return false;
+        };
+        let harmed = if whole {
+            disks.lose_log()
+        } else {
+            disks.damage_log(&mut self.rng)
+        };
+        self.has_harmed_log = harmed.is_ok();
+        if let (Ok(mut lost), Some(log)) = (disks.hosted(), self.log_of(id, &disks.disk())) {
+            lost.retain(|shard| !log.groups.contains_key(shard));
+            self.without_log
+                .extend(lost.iter().map(|shard| (id, *shard)));
+            self.invariants.log_lost(id, &lost);
         }
-        if let Some(disks) = self.disks.get(&id)
-            && let Ok(shards) = disks.hosted()
-            && disks.lose_log().is_ok()
-        {
-            let lost = shards.iter().map(|shard| (id, *shard));
-            self.without_log.extend(lost);
-            self.invariants.log_lost(id, &shards);
-        }
-    }
-
-    pub fn has_lost_log(&self, id: HostId) -> bool {
-        self.without_log.iter().any(|(host, _)| *host == id)
+        self.has_harmed_log
     }
 
     /// Whether this replica's log was lost. Such a replica must not run any more.
@@ -352,6 +360,14 @@ impl Cluster {
         })
     }
 
+    /// Restores the first table's record from before all moves. Returns false as `hide_table` does.
+    pub fn restore_table(&mut self) -> bool {
+        let backup = self.backup.clone();
+        backup.is_some_and(|backup| {
+            self.operate(|store, _, exit| operator::restore(store, backup, exit))
+        })
+    }
+
     fn operate<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         work: impl FnOnce(Arc<dyn Connect>, Table, Exit) -> F + Send + 'static,
@@ -362,6 +378,7 @@ impl Cluster {
         let Some(table) = self.first_table() else {
             return false;
         };
+        self.invariants.restored();
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
         if let Some(host) = self.hosts.get_mut(&OPERATOR) {
@@ -398,6 +415,11 @@ impl Cluster {
         };
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
+        self.backup.get_or_insert_with(|| table.clone());
+        if matches!(command, Command::Lose | Command::LoseAndDelete) {
+            self.invariants.restored();
+        }
+        let rng = self.rng.split();
         let (ensemble, invariants) = (self.ensemble.clone(), self.invariants.clone());
         let routers = self.routers().into_iter().map(grpc_address).collect();
         if let Some(host) = self.hosts.get_mut(&OPERATOR) {
@@ -414,6 +436,9 @@ impl Cluster {
                 match command {
                     Command::Lose => commands::lose(operator, table, exit).await,
                     Command::LoseAndDelete => commands::lose_and_delete(operator, exit).await,
+                    Command::Move => {
+                        commands::move_replicas(operator, table, members, rng, exit).await;
+                    }
                     Command::Forget => commands::forget(operator, node, exit).await,
                 }
             });
@@ -434,7 +459,13 @@ impl Cluster {
     }
 
     /// Checks the invariants of the tables against ZooKeeper's current content.
-    pub fn look_at_tables(&self) {
+    pub fn look_at_tables(&mut self) {
+        // Replicas that are being replaced.
+        self.without_log.retain(|(host, shard)| {
+            self.disks[host]
+                .hosted()
+                .is_ok_and(|hosted| hosted.contains(shard))
+        });
         self.invariants.tables(&self.ensemble.tree());
     }
 
@@ -475,8 +506,7 @@ impl Cluster {
         }
     }
 
-    /// Reads a node's log. An unreadable log is a violation, because no fault of the simulation
-    /// damages one.
+    /// Reads a node's log. An unreadable log is a violation, even after damage.
     fn log_of(&self, id: HostId, disk: &SimDisk) -> Option<FoundLog> {
         let opened = FoundLog::open(disk, log_options());
         let complain = |error: String| {
@@ -505,7 +535,6 @@ impl Cluster {
         let tree = self.ensemble.tree();
         self.invariants.at_rest(&Rest {
             nodes: &nodes,
-            without_log: &self.without_log,
             tree: &tree,
         });
     }
@@ -574,87 +603,6 @@ async fn run_router(
 
 /// The reason of a process that ended because it was asked to.
 pub const STOPPED: &str = "it was asked to";
-
-/// Maximum number of bytes that may wait for a node's disks.
-const BACKLOG_BYTES: usize = 4 << 20;
-
-/// Small logs, so that compaction and snapshots happen within seconds. Groups quiesce and
-/// leadership returns to the preferred leader after about a second, so that both happen often.
-fn tuning(scenario: &Scenario) -> Tuning {
-    Tuning {
-        log_budget_bytes: 2 << 20,
-        group_log_bytes: scenario.group_log_bytes,
-        checkpoint_interval_millis: 2_000,
-        quiesce_ticks: 30,
-        store_persist_interval_millis: scenario.persist_millis,
-        snapshot_chunk_bytes: 8 << 10,
-        preferred_leader_ticks: 20,
-        max_backlog_bytes: BACKLOG_BYTES,
-        read_mode: scenario.read_mode,
-        ..Tuning::default()
-    }
-}
-
-/// The timing of production, except for what a scenario makes happen sooner.
-fn timing(scenario: &Scenario) -> router::Timing {
-    let mut timing = router::Timing::default();
-    if let Some(millis) = scenario.replace_millis {
-        timing.replace_after = Duration::from_millis(millis);
-    }
-    // The invariants take a replica without its log for one that must not run.
-    timing.replace_stopped_after = Duration::from_hours(1);
-    if let Some(millis) = scenario.recovery_millis {
-        let after = Duration::from_millis(millis);
-        let transactions = &mut timing.transactions;
-        transactions.sweep_interval = after / 2;
-        transactions.takeover_jitter = after / 2;
-        transactions.undecided_after = after;
-        transactions.entry_after = after / 2;
-        transactions.pending_after = after;
-        transactions.decided_after = after;
-    }
-    timing
-}
-
-fn log_options() -> LogOptions {
-    LogOptions {
-        segment_bytes: 128 << 10,
-        spare_segments: 1,
-        memory_tail_bytes: 16 << 10,
-        ..LogOptions::default()
-    }
-}
-
-/// Upper bounds for the size of a node's log.
-///
-/// A group is compacted beyond `group_log_bytes`, or beyond four times that while a follower
-/// receives a snapshot. Compaction frees stretches of 64 KiB; the first and the last stretch may be
-/// needed in part.
-///
-/// Entries that are not yet applied and durable are needed too. Their size is limited by what a
-/// node accepts while its disks are slow.
-///
-/// The log rewrites entries that pin old segments once the files exceed three times the needed
-/// bytes plus three segments. Of these segments, one is active and one is spare. A separate reserve
-/// allows a start on a full disk.
-fn bounds(scenario: &Scenario) -> Bounds {
-    let work = &scenario.workload;
-    let tables = work.tables.iter().map(|table| u64::from(table.shards));
-    let churned = work.churners * (scenario.churn.names + 1) * u64::from(scenario.churn.shards);
-    let items = if work.items > 0.0 {
-        u64::from(ITEM_SHARDS)
-    } else {
-        0
-    };
-    let groups = tables.sum::<u64>() + churned + items;
-    let backlog_bytes = 2 * BACKLOG_BYTES as u64;
-    let live_bytes = groups * (4 * scenario.group_log_bytes + 2 * (64 << 10)) + backlog_bytes;
-    Bounds {
-        live_bytes,
-        log_bytes: 3 * live_bytes + 6 * log_options().segment_bytes,
-        backlog_bytes,
-    }
-}
 
 /// The tables in ZooKeeper.
 pub fn tables_of(znodes: &BTreeMap<String, Znode>) -> Result<Vec<Table>, String> {

@@ -11,6 +11,7 @@
 //! | `acknowledged_is_durable` | Raft §5.3, figure 2 | every crash, every start of a node |
 //! | `applied_with_data` | etcd 3.5's data inconsistency | every crash, every five seconds |
 //! | `replicas_equal` | state machine replication | every crash, every five seconds, after settling |
+//! | `members` | Raft §6; thesis, 4 | every turn; against ZooKeeper several times per second |
 //! | `replicas_run` | replicas don't stop without a reason | every turn |
 //! | `quiesced_level` | CockroachDB's quiescence | every turn |
 //! | `bounded` | limits of memory and log | memory: every turn; log size: every crash, every five seconds, after settling |
@@ -37,6 +38,7 @@ mod found;
 mod leader_append_only;
 mod leader_completeness;
 mod log_matching;
+mod members;
 mod no_intents;
 mod no_orphans;
 mod no_residue;
@@ -92,8 +94,6 @@ pub struct Disks<'a> {
 pub struct Rest<'a> {
     /// The disks of all nodes, with the content of their logs.
     pub nodes: &'a [(Disks<'a>, FoundLog)],
-    /// Replicas that must not run any more because their node has lost its log.
-    pub without_log: &'a BTreeSet<(HostId, ShardId)>,
     /// The content of ZooKeeper.
     pub tree: &'a BTreeMap<String, coordination::Znode>,
 }
@@ -123,8 +123,11 @@ pub trait Invariant: Send {
         Ok(())
     }
 
-    /// A node has lost its log. These replicas must not run from now on.
+    /// These replicas have lost their logs, and must not run from now on.
     fn log_lost(&mut self, _host: HostId, _shards: &BTreeSet<ShardId>) {}
+
+    /// ZooKeeper loses records, or gets older ones.
+    fn restored(&mut self) {}
 
     /// Checks the content of ZooKeeper, several times per second.
     fn tables(&mut self, _tree: &BTreeMap<String, coordination::Znode>) -> Result<(), String> {
@@ -162,6 +165,11 @@ impl Invariants {
     pub fn new(bounds: Bounds) -> Self {
         let commits = Commits::default();
         let all: Vec<Box<dyn Invariant>> = vec![
+            Box::new(members::UncreatedAreSilent),
+            Box::new(members::ConfigurationsMeet::default()),
+            Box::new(members::IdsAreUsedOnce::default()),
+            Box::new(members::RowsCoverVoters::default()),
+            Box::new(members::MembersStay::default()),
             Box::new(election_safety::ElectionSafety::default()),
             Box::new(one_vote::OneVote::default()),
             Box::new(leader_append_only::LeaderAppendOnly::default()),
@@ -227,6 +235,14 @@ impl Invariants {
     pub fn log_lost(&self, host: HostId, shards: &BTreeSet<ShardId>) {
         self.each(|invariant| {
             invariant.log_lost(host, shards);
+            Ok(())
+        });
+    }
+
+    /// See [`Invariant::restored`].
+    pub fn restored(&self) {
+        self.each(|invariant| {
+            invariant.restored();
             Ok(())
         });
     }

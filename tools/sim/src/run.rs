@@ -302,7 +302,7 @@ impl<'a> Run<'a> {
                 .collect();
             let pulses = workload.pulses().zip(0..).filter_map(|(at, number)| {
                 let worker = worker(4000 + number)?;
-                Some(worker.pulse(at))
+                Some(worker.pulse(at, workload.longest_write))
             });
             let pulses: Vec<_> = pulses.collect();
             let serve = async {

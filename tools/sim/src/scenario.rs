@@ -101,6 +101,8 @@ pub fn all() -> Vec<Scenario> {
         calm(),
         replication::leases(),
         replication::moves(),
+        replication::busy_moves(),
+        replication::calm_moves(),
         disks::one_node(),
         disks::large_values(),
         disks::all_nodes(),
@@ -146,6 +148,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             doors: 0,
             door_millis: 250,
             pulses: false,
+            longest_write: None,
         },
         churn: Churn {
             shards: 3,
@@ -170,7 +173,7 @@ fn everything() -> Scenario {
         // These faults have their own scenarios, because they have lasting effects: a node that
         // serves nothing any more, a table that can't be used, lost ledger entries that are
         // harmless only with correct clocks, or tokens forgotten by a clock that is far ahead.
-        Kind::LoseLog
+        Kind::LoseLog | Kind::DamageLog | Kind::MoveReplicas | Kind::RestoreTable
         | Kind::HideTable
         | Kind::ResetTable
         | Kind::LoseTable
@@ -276,6 +279,8 @@ pub fn of_seed(seed: u64) -> Scenario {
         ("everything", 16, 1 | 3) => "lost-snapshots",
         ("everything", 10, 1 | 3) => "items",
         ("old-caches", _, 1 | 3) => "moves",
+        ("figure-8", 17, 0 | 2) => "busy-moves",
+        ("tables", 15, 2) => "calm-moves",
         _ => name,
     };
     named(name).unwrap_or_else(everything)

@@ -91,6 +91,8 @@ pub struct Workload {
     /// Each shard has a client that must be served at any time. The faults must therefore leave a
     /// healthy majority.
     pub pulses: bool,
+    /// A stricter limit for the writes of these clients, in microseconds.
+    pub longest_write: Option<u64>,
 }
 
 /// The number of shards of the tables for items with attributes.

@@ -378,9 +378,22 @@ pub struct DescribeResponse {
     /// none.
     #[prost(string, tag = "16")]
     pub trouble: ::prost::alloc::string::String,
-    /// The number of replicas that have stopped.
+    /// The number of replicas that have stopped. Only controllers of level 1 read it.
     #[prost(uint32, tag = "17")]
     pub stopped: u32,
+    /// Absent if the node does not know.
+    #[prost(message, optional, tag = "18")]
+    pub disk: ::core::option::Option<Disk>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Disk {
+    #[prost(uint64, tag = "1")]
+    pub size_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    pub free_bytes: u64,
+    /// The part of the free space that additional replicas may use.
+    #[prost(uint64, tag = "3")]
+    pub room_bytes: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UndecidedTransaction {
@@ -538,6 +551,9 @@ pub struct ExpectRequest {
     /// The version of the group's configuration to which the replica will be added.
     #[prost(uint64, tag = "3")]
     pub version: u64,
+    /// The replica replaces one on the same node, so it needs no additional room.
+    #[prost(bool, tag = "4")]
+    pub in_place: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExpectResponse {
@@ -557,15 +573,31 @@ pub struct ChangeMembersRequest {
     /// The replica to add. Absent: withdraw the replica that is being added, if there is one.
     #[prost(message, optional, tag = "4")]
     pub learner: ::core::option::Option<Member>,
-    /// The id of the voter that it will replace.
+    /// The id of the voter that it will replace. Level 2: its own id if the group grows.
     #[prost(fixed64, tag = "5")]
     pub replaces: u64,
+    /// Level 2, without a learner: make this voter the preferred leader, and withdraw nothing.
+    #[prost(fixed64, tag = "6")]
+    pub preferred: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMembersResponse {
     /// Why nothing was changed. Empty if the change is in the leader's log.
     #[prost(string, tag = "1")]
     pub refusal: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredRequest {
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredResponse {
+    /// The size of the shard's items. Absent if the node has no readable state of the shard.
+    #[prost(uint64, optional, tag = "1")]
+    pub bytes: ::core::option::Option<u64>,
 }
 /// Generated client implementations.
 pub mod data_node_client {
@@ -851,6 +883,28 @@ pub mod data_node_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Describes what this node has stored of a shard, even if its replica does not run. Level 2.
+        pub async fn stored(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StoredRequest>,
+        ) -> std::result::Result<tonic::Response<super::StoredResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.internal.v1.DataNode/Stored",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.internal.v1.DataNode", "Stored"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -921,6 +975,11 @@ pub mod data_node_server {
             tonic::Response<super::ChangeMembersResponse>,
             tonic::Status,
         >;
+        /// Describes what this node has stored of a shard, even if its replica does not run. Level 2.
+        async fn stored(
+            &self,
+            request: tonic::Request<super::StoredRequest>,
+        ) -> std::result::Result<tonic::Response<super::StoredResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct DataNodeServer<T> {
@@ -1340,6 +1399,49 @@ pub mod data_node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeMembersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.internal.v1.DataNode/Stored" => {
+                    #[allow(non_camel_case_types)]
+                    struct StoredSvc<T: DataNode>(pub Arc<T>);
+                    impl<T: DataNode> tonic::server::UnaryService<super::StoredRequest>
+                    for StoredSvc<T> {
+                        type Response = super::StoredResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StoredRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataNode>::stored(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StoredSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

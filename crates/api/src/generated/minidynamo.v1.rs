@@ -445,7 +445,7 @@ pub struct TableDescription {
     /// deleted.
     #[prost(message, optional, tag = "3")]
     pub progress: ::core::option::Option<Progress>,
-    /// The number of shards with a replica that is lost, absent, stopped or unreachable.
+    /// The number of shards with a replica that is absent, stopped or unreachable.
     #[prost(uint32, tag = "4")]
     pub under_replicated_shards: u32,
     /// Set if ZooKeeper is unreachable and the table's metadata therefore comes from the router's
@@ -556,7 +556,7 @@ pub struct StatusResponse {
     pub available_tables: u32,
     #[prost(uint32, tag = "9")]
     pub deleting_tables: u32,
-    /// The number of shards that serve requests although a replica is lost, absent, stopped or
+    /// The number of shards that serve requests although a replica is absent, stopped or
     /// unreachable.
     #[prost(uint32, tag = "10")]
     pub under_replicated_shards: u32,
@@ -668,7 +668,7 @@ pub struct ListNodesResponse {
 pub struct NodeDescription {
     #[prost(message, optional, tag = "1")]
     pub status: ::core::option::Option<NodeStatus>,
-    /// False if the node was forgotten. Its replicas are then lost.
+    /// False if the node was forgotten. Its replicas are then replaced.
     #[prost(bool, tag = "2")]
     pub member: bool,
     /// When the node's process started, in milliseconds since the Unix epoch by its own clock. 0 if it
@@ -694,10 +694,10 @@ pub struct ForgetNodeRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetNodeResponse {
-    /// The number of its replicas of listed tables. They are now lost.
+    /// The number of its replicas of listed tables. They are now replaced.
     #[prost(uint32, tag = "1")]
     pub lost_replicas: u32,
-    /// The number of deleted tables that were waiting for its confirmation.
+    /// The number of deleted tables whose replicas the node will destroy if it returns.
     #[prost(uint32, tag = "2")]
     pub tombstones: u32,
     /// True if the node had been forgotten before, so this call changed nothing.
@@ -720,85 +720,40 @@ pub struct DrainNodeResponse {
     #[prost(uint32, tag = "1")]
     pub replicas: u32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MoveReplicaRequest {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// The shard's `index` in the table's description.
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    /// The ids of the two nodes, 16 hexadecimal digits each.
+    #[prost(string, tag = "3")]
+    pub from_node: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub to_node: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListQuarantinedRequest {}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListQuarantinedResponse {
-    /// Sorted by id.
-    #[prost(message, repeated, tag = "1")]
-    pub tables: ::prost::alloc::vec::Vec<QuarantinedTable>,
-    /// Ids of the members that don't answer. Their quarantined replicas are not included.
-    #[prost(string, repeated, tag = "2")]
-    pub silent: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct QuarantinedTable {
-    /// 16 hexadecimal digits.
+pub struct MoveReplicaResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverShardRequest {
     #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-    /// The number of shards that the table has.
-    #[prost(uint32, tag = "3")]
-    pub shards: u32,
-    /// The number of shards with at least one quarantined replica.
-    #[prost(uint32, tag = "4")]
-    pub found_shards: u32,
-    /// All nodes with quarantined replicas of the table.
-    #[prost(message, repeated, tag = "5")]
-    pub nodes: ::prost::alloc::vec::Vec<QuarantinedNode>,
-    /// The totals over all shards, counting the largest replica of each.
-    #[prost(uint64, tag = "6")]
+    pub table: ::prost::alloc::string::String,
+    /// The shard's `index` in the table's description.
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    /// The id of the node with the replica, 16 hexadecimal digits.
+    #[prost(string, tag = "3")]
+    pub from_node: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverShardResponse {
+    /// The `index` of the new shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The number of its items.
+    #[prost(uint64, tag = "2")]
     pub items: u64,
-    #[prost(uint64, tag = "7")]
-    pub bytes: u64,
-    /// Why the table can't be restored now. Empty if it can.
-    #[prost(string, tag = "8")]
-    pub obstacle: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct QuarantinedNode {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub address: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "3")]
-    pub replicas: u32,
-    #[prost(uint64, tag = "4")]
-    pub items: u64,
-    #[prost(uint64, tag = "5")]
-    pub bytes: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DropQuarantinedRequest {
-    /// 16 hexadecimal digits.
-    #[prost(string, tag = "1")]
-    pub table_id: ::prost::alloc::string::String,
-    /// Destroys only this node's replicas. Empty for all nodes.
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DropQuarantinedResponse {
-    /// Ids of the nodes that have destroyed their replicas.
-    #[prost(string, repeated, tag = "1")]
-    pub destroyed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Ids of the nodes that will do so when they can.
-    #[prost(string, repeated, tag = "2")]
-    pub waiting: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Ids of the nodes that were forgotten meanwhile. They will not be told to destroy their
-    /// replicas.
-    #[prost(string, repeated, tag = "3")]
-    pub forgotten: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeepQuarantinedRequest {
-    /// 16 hexadecimal digits.
-    #[prost(string, tag = "1")]
-    pub table_id: ::prost::alloc::string::String,
-    /// The new name of the table. Empty to keep its old name.
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -879,8 +834,6 @@ pub enum ReplicaState {
     Candidate = 5,
     /// The replica has stopped because it detected an inconsistency. Other replicas continue to serve.
     Stopped = 6,
-    /// The replica's node was forgotten and is no longer a member of the cluster.
-    Lost = 7,
     /// A follower with old data: it is catching up or has no contact to a leader. Other replicas serve
     /// reads.
     Behind = 8,
@@ -899,7 +852,6 @@ impl ReplicaState {
             Self::Leader => "REPLICA_STATE_LEADER",
             Self::Candidate => "REPLICA_STATE_CANDIDATE",
             Self::Stopped => "REPLICA_STATE_STOPPED",
-            Self::Lost => "REPLICA_STATE_LOST",
             Self::Behind => "REPLICA_STATE_BEHIND",
         }
     }
@@ -913,7 +865,6 @@ impl ReplicaState {
             "REPLICA_STATE_LEADER" => Some(Self::Leader),
             "REPLICA_STATE_CANDIDATE" => Some(Self::Candidate),
             "REPLICA_STATE_STOPPED" => Some(Self::Stopped),
-            "REPLICA_STATE_LOST" => Some(Self::Lost),
             "REPLICA_STATE_BEHIND" => Some(Self::Behind),
             _ => None,
         }
@@ -2645,13 +2596,13 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "DrainNode"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the quarantined tables: data nodes have replicas of them, but the cluster neither lists
-        /// nor deletes them.
-        pub async fn list_quarantined(
+        /// Has one replica move to another data node. Returns once the move is recorded. Fails with
+        /// CONDITION_FAILED if the node can't take it, or if a replica of the shard is moving already.
+        pub async fn move_replica(
             &mut self,
-            request: impl tonic::IntoRequest<super::ListQuarantinedRequest>,
+            request: impl tonic::IntoRequest<super::MoveReplicaRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListQuarantinedResponse>,
+            tonic::Response<super::MoveReplicaResponse>,
             tonic::Status,
         > {
             self.inner
@@ -2664,19 +2615,21 @@ pub mod cluster_client {
                 })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/minidynamo.v1.Cluster/ListQuarantined",
+                "/minidynamo.v1.Cluster/MoveReplica",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "ListQuarantined"));
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "MoveReplica"));
             self.inner.unary(req, path, codec).await
         }
-        /// Destroys quarantined replicas. Fails with CONDITION_FAILED if the table is listed.
-        pub async fn drop_quarantined(
+        /// Replaces a shard that has lost its majority for good by a new shard with the data of one
+        /// replica. Confirmed writes that this replica lacks are lost. Returns once the new shard serves.
+        /// Fails with CONDITION_FAILED while a majority may work. Safe to repeat.
+        pub async fn recover_shard(
             &mut self,
-            request: impl tonic::IntoRequest<super::DropQuarantinedRequest>,
+            request: impl tonic::IntoRequest<super::RecoverShardRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::DropQuarantinedResponse>,
+            tonic::Response<super::RecoverShardResponse>,
             tonic::Status,
         > {
             self.inner
@@ -2689,36 +2642,11 @@ pub mod cluster_client {
                 })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/minidynamo.v1.Cluster/DropQuarantined",
+                "/minidynamo.v1.Cluster/RecoverShard",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "DropQuarantined"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Restores a quarantined table under its old id, from the information in its replicas.
-        pub async fn keep_quarantined(
-            &mut self,
-            request: impl tonic::IntoRequest<super::KeepQuarantinedRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TableDescription>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/minidynamo.v1.Cluster/KeepQuarantined",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "KeepQuarantined"));
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "RecoverShard"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -2768,29 +2696,23 @@ pub mod cluster_server {
             tonic::Response<super::DrainNodeResponse>,
             tonic::Status,
         >;
-        /// Lists the quarantined tables: data nodes have replicas of them, but the cluster neither lists
-        /// nor deletes them.
-        async fn list_quarantined(
+        /// Has one replica move to another data node. Returns once the move is recorded. Fails with
+        /// CONDITION_FAILED if the node can't take it, or if a replica of the shard is moving already.
+        async fn move_replica(
             &self,
-            request: tonic::Request<super::ListQuarantinedRequest>,
+            request: tonic::Request<super::MoveReplicaRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListQuarantinedResponse>,
+            tonic::Response<super::MoveReplicaResponse>,
             tonic::Status,
         >;
-        /// Destroys quarantined replicas. Fails with CONDITION_FAILED if the table is listed.
-        async fn drop_quarantined(
+        /// Replaces a shard that has lost its majority for good by a new shard with the data of one
+        /// replica. Confirmed writes that this replica lacks are lost. Returns once the new shard serves.
+        /// Fails with CONDITION_FAILED while a majority may work. Safe to repeat.
+        async fn recover_shard(
             &self,
-            request: tonic::Request<super::DropQuarantinedRequest>,
+            request: tonic::Request<super::RecoverShardRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::DropQuarantinedResponse>,
-            tonic::Status,
-        >;
-        /// Restores a quarantined table under its old id, from the information in its replicas.
-        async fn keep_quarantined(
-            &self,
-            request: tonic::Request<super::KeepQuarantinedRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TableDescription>,
+            tonic::Response<super::RecoverShardResponse>,
             tonic::Status,
         >;
     }
@@ -3045,25 +2967,25 @@ pub mod cluster_server {
                     };
                     Box::pin(fut)
                 }
-                "/minidynamo.v1.Cluster/ListQuarantined" => {
+                "/minidynamo.v1.Cluster/MoveReplica" => {
                     #[allow(non_camel_case_types)]
-                    struct ListQuarantinedSvc<T: Cluster>(pub Arc<T>);
+                    struct MoveReplicaSvc<T: Cluster>(pub Arc<T>);
                     impl<
                         T: Cluster,
-                    > tonic::server::UnaryService<super::ListQuarantinedRequest>
-                    for ListQuarantinedSvc<T> {
-                        type Response = super::ListQuarantinedResponse;
+                    > tonic::server::UnaryService<super::MoveReplicaRequest>
+                    for MoveReplicaSvc<T> {
+                        type Response = super::MoveReplicaResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ListQuarantinedRequest>,
+                            request: tonic::Request<super::MoveReplicaRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Cluster>::list_quarantined(&inner, request).await
+                                <T as Cluster>::move_replica(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3074,7 +2996,7 @@ pub mod cluster_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ListQuarantinedSvc(inner);
+                        let method = MoveReplicaSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3090,25 +3012,25 @@ pub mod cluster_server {
                     };
                     Box::pin(fut)
                 }
-                "/minidynamo.v1.Cluster/DropQuarantined" => {
+                "/minidynamo.v1.Cluster/RecoverShard" => {
                     #[allow(non_camel_case_types)]
-                    struct DropQuarantinedSvc<T: Cluster>(pub Arc<T>);
+                    struct RecoverShardSvc<T: Cluster>(pub Arc<T>);
                     impl<
                         T: Cluster,
-                    > tonic::server::UnaryService<super::DropQuarantinedRequest>
-                    for DropQuarantinedSvc<T> {
-                        type Response = super::DropQuarantinedResponse;
+                    > tonic::server::UnaryService<super::RecoverShardRequest>
+                    for RecoverShardSvc<T> {
+                        type Response = super::RecoverShardResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::DropQuarantinedRequest>,
+                            request: tonic::Request<super::RecoverShardRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Cluster>::drop_quarantined(&inner, request).await
+                                <T as Cluster>::recover_shard(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3119,52 +3041,7 @@ pub mod cluster_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = DropQuarantinedSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/minidynamo.v1.Cluster/KeepQuarantined" => {
-                    #[allow(non_camel_case_types)]
-                    struct KeepQuarantinedSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::KeepQuarantinedRequest>
-                    for KeepQuarantinedSvc<T> {
-                        type Response = super::TableDescription;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::KeepQuarantinedRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::keep_quarantined(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = KeepQuarantinedSvc(inner);
+                        let method = RecoverShardSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

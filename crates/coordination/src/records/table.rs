@@ -20,9 +20,11 @@
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |
 //! | `incoming` | only while replicas are being replaced: the shard and the new node, both by position |
+//! | `leaving` | only while replicas move away from healthy nodes: these nodes, by the numbers of their shards |
+//! | `given_up` | only if shards were recovered: the numbers of their predecessors, by their own numbers |
 //! | `former` | only while nodes may still have replicas that were replaced: these nodes |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::{HashRange, NodeId, Shard, Table, TableId, TableName, TableSettings, TableState};
@@ -51,6 +53,10 @@ struct Encoded {
     versions: Option<Vec<u64>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     incoming: Vec<(u32, u32)>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    leaving: BTreeMap<u32, NodeId>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    given_up: BTreeMap<u32, Vec<u32>>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     former: BTreeSet<NodeId>,
 }
@@ -107,6 +113,14 @@ impl From<&Table> for Encoded {
         let incoming =
             incoming.filter_map(|(i, shard)| Some((i, position(shard.incoming.as_ref()?))));
         let incoming = incoming.collect();
+        let leaving = table
+            .shards
+            .iter()
+            .filter_map(|shard| Some((shard.number, shard.leaving?)));
+        let recovered = table
+            .shards
+            .iter()
+            .filter(|shard| !shard.given_up.is_empty());
         Self {
             format: FORMAT,
             id: table.id,
@@ -121,6 +135,10 @@ impl From<&Table> for Encoded {
             numbers,
             versions,
             incoming,
+            leaving: leaving.collect(),
+            given_up: recovered
+                .map(|shard| (shard.number, shard.given_up.clone()))
+                .collect(),
             former: table.former.clone(),
         }
     }
@@ -171,6 +189,8 @@ impl TryFrom<Encoded> for Table {
                     nodes,
                     version: versions.get(i).copied().unwrap_or_default(),
                     incoming: incoming(i)?,
+                    leaving: encoded.leaving.get(&number).copied(),
+                    given_up: encoded.given_up.get(&number).cloned().unwrap_or_default(),
                 })
             })
             .collect::<Result<_, RecordFault>>()?;

@@ -1,9 +1,7 @@
 //! Changes of a table's settings and placement, and of its state: `creating → available → deleting`, or
 //! `creating → deleting`.
 
-use std::collections::BTreeSet;
-
-use model::{NodeId, Shard, Table, TableSettings, TableState};
+use model::{Table, TableSettings, TableState};
 
 use super::Error;
 use super::attempts::Attempts;
@@ -49,17 +47,16 @@ pub async fn set_table_settings(
     replace(store, table, value).await
 }
 
-/// Changes where the replicas of a table are. Fails with [`Error::Changed`] if another process has
-/// changed the table since the caller has read it.
+/// Changes where the replicas of a table are, see [`Table::place`]. Fails with [`Error::Changed`] if
+/// another process has changed the table since the caller has read it.
 pub async fn set_table_placement(
     store: &dyn Coordination,
     table: &Versioned<Table>,
-    shards: Vec<Shard>,
-    former: BTreeSet<NodeId>,
+    next: Table,
 ) -> Result<Versioned<Table>, Error> {
     let value = Table {
-        shards,
-        former,
+        shards: next.shards,
+        former: next.former,
         ..table.value.clone()
     };
     replace(store, table, value).await

@@ -163,6 +163,7 @@ mod tests {
             epoch,
             void_to,
             draining: false,
+            level: model::Level::CURRENT,
         }
     }
 

@@ -10,6 +10,8 @@
 //! |---|---|---|---|---|
 //! | listed, and this node has had a place in the shard since its creation | create | create | start | nothing: it is never built again |
 //! | listed, and this node has no such place | – | – | start | – |
+//! | listed, and the shard is recovered from this node | seed | seed | start | – |
+//! | listed, but the shard was given up | – | | quarantine; destroy once its successor has all replicas | – |
 //! | listed as `deleting`, with a place for this node | – | – | start | – |
 //! | listed, but its record is unreadable | – | – | start if not started yet, otherwise unchanged | – |
 //! | tombstoned | confirm | destroy, confirm | destroy, confirm | confirm |
@@ -66,6 +68,8 @@ pub(super) enum Standing {
 pub(super) struct Plan {
     /// Replicas to create, because their table is new.
     pub(super) create: BTreeSet<ShardId>,
+    /// Replicas to create from those of shards that were given up.
+    pub(super) seed: BTreeSet<ShardId>,
     pub(super) start: BTreeSet<ShardId>,
     pub(super) quarantine: BTreeSet<ShardId>,
     /// Half-made replicas of tables that the coordination store does not know.
@@ -85,7 +89,8 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
     let listed: BTreeMap<ShardId, &Shard> = shards.collect();
     // An empty replica must not join a group that has data.
     let is_first = |shard: &Shard| shard.version == 0 && shard.nodes.contains(&node);
-    for (&shard, _) in listed.iter().filter(|(_, shard)| is_first(shard)) {
+    let is_seed = |shard: &Shard| shard.is_recovered() && shard.nodes == [node];
+    for (&shard, placed) in &listed {
         let rebuilt =
             mutant!(DestroyedReplicaRebuilt) && held.get(&shard) == Some(&Standing::Destroyed);
         let lacks = rebuilt || matches!(held.get(&shard), None | Some(Standing::HalfMade));
@@ -94,7 +99,11 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         // Normally a table can't be both listed and tombstoned, because the tombstone is written in
         // the same transaction that removes the table.
         if lacks && stays && !wanted.tombstones.contains(&shard.table) {
-            plan.create.insert(shard);
+            if is_seed(placed) {
+                plan.seed.insert(shard);
+            } else if is_first(placed) {
+                plan.create.insert(shard);
+            }
         }
     }
     for (&shard, &standing) in held {
@@ -106,7 +115,7 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
             Standing::HalfDestroyed => {
                 plan.destroy.insert(shard);
             }
-            _ if tombstoned => {
+            _ if tombstoned || listed.is_none() && is_superseded(shard, wanted) => {
                 plan.destroy.insert(shard);
             }
             _ if wanted.unreadable.contains(&shard.table) => {
@@ -131,6 +140,15 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         }
     }
     plan
+}
+
+/// Whether a shard was given up, and its successor has all its replicas. Until then, the successor
+/// may be lost too, and an operator may need the old replicas again.
+fn is_superseded(shard: ShardId, wanted: &Wanted) -> bool {
+    wanted.tables.get(&shard.table).is_some_and(|table| {
+        let successor = table.successor(shard.number);
+        successor.is_some_and(|(_, successor)| successor.nodes.len() == table.replicas as usize)
+    })
 }
 
 #[cfg(test)]

@@ -33,6 +33,8 @@ use crate::device::DataDirError;
 use crate::forward::Forwarder;
 use crate::health::Health;
 use crate::peers::Peers;
+use crate::runtime::Workers;
+use crate::worker::Input;
 
 /// Pause after a failure before the next attempt.
 const RETRY: Duration = Duration::from_millis(500);
@@ -64,6 +66,7 @@ pub(super) struct Reconciler {
     pub(super) network: Arc<dyn Network>,
     pub(super) peers: Arc<Peers>,
     pub(super) forwarder: Forwarder,
+    pub(super) workers: Workers,
     pub(super) health: watch::Sender<Health>,
     pub(super) tasks: mpsc::Receiver<Task>,
     pub(super) stop: watch::Receiver<bool>,
@@ -277,7 +280,8 @@ impl Reconciler {
             while let Some(other) = registry::node_at_address(store, own).await? {
                 let taken = format!(
                     "the address {} is already used by data node {} on host {} (data directory \
-                     {}): give each node its own address with --listen or --advertise",
+                     {}). If that node has just ended, this passes within seconds. Otherwise give \
+                     each node its own address with --listen or --advertise",
                     own.address, other.id, other.host, other.data_dir
                 );
                 if Instant::now() >= deadline {
@@ -453,6 +457,12 @@ impl Reconciler {
 
     async fn read_members(&mut self, store: &dyn Coordination) -> Result<(), End> {
         let listing = registry::read_members(store).await?;
+        let levels = listing
+            .entries
+            .iter()
+            .map(|(&id, member)| (id, member.value.level));
+        self.workers
+            .send_all(|| Input::Levels(levels.clone().collect()));
         // Keep the last known address of a node whose record is damaged.
         self.members
             .retain(|&id, _| listing.is_unreadable(&Node::Member(id)));
@@ -575,7 +585,8 @@ impl Reconciler {
         };
         let table = record.value;
         let is_wanted = |placed: &Shard| {
-            placed.holders().contains(&self.member.id) && placed.version == version
+            (placed.holders().contains(&self.member.id) || mutant!(TargetAfterChange))
+                && placed.version == version
         };
         let here = table.shard(shard.number).is_some_and(is_wanted);
         if !here || table.state != TableState::Available {

@@ -11,7 +11,7 @@
 //! | building | | | created again, because it has never taken part |
 //! | destroying | | | destroyed completely |
 //! | destroyed | | | remembered; the only state can be the rest of an incoming snapshot, which is removed |
-//! | expected | | | the same. The next snapshot creates the replica |
+//! | expected | | | the same, but the state of a stopped predecessor stays for `recover-shard`. The next snapshot creates the replica |
 //! | none | exists | | the store was lost or is older than the log: the node does not start |
 //!
 //! If something can't be read because of missing file descriptors or a disk error, it does not
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{NodeId, ShardId};
-use raft::{Config, HardState, Index, Membership, Promises, Replica, ReplicaId, Restored, Term};
+use raft::{HardState, Index, Replica, ReplicaId, Restored, Term};
 use storage::Fault;
 use storage::keys::{self, Key};
 use storage::log::{LogEntry, LogError, LogReader, Read, RecoveredGroup};
@@ -152,11 +152,10 @@ fn remove_leftovers(
 ) -> Result<(), StoreError> {
     for shard in stored_shards(&*store.view())? {
         let record = records.get(&shard);
-        let is_left = |record: &ReplicaRecord| {
-            matches!(
-                record.state,
-                ReplicaState::Destroyed | ReplicaState::Expected
-            )
+        let is_left = |record: &ReplicaRecord| match record.state {
+            ReplicaState::Destroyed => true,
+            ReplicaState::Expected => record.condemned.is_none(),
+            _ => false,
         };
         if record.is_some_and(is_left) {
             destroy_shard(store, shard)?;
@@ -200,7 +199,7 @@ fn restore(
         applied: Index(applied),
         applied_term: Term(applied_term),
     };
-    let mut config = config(id, membership, shard, tuning);
+    let mut config = tuning.raft(id, membership, shard);
     config.promises.earlier_millis = promised_millis;
     let replica = Replica::new(config, restored);
     let replica = Box::new(replica.map_err(Obstacle::damage)?);
@@ -259,48 +258,6 @@ fn unapplied(
 
 /// The number of bytes that are read from the log at a time.
 const READ_BYTES: usize = 4 * 1024 * 1024;
-
-/// The Raft configuration for a new replica. A restored one may also have to keep earlier lease
-/// promises.
-pub(super) fn config(
-    id: ReplicaId,
-    membership: Membership,
-    shard: ShardId,
-    tuning: &Tuning,
-) -> Config {
-    Config {
-        id,
-        membership,
-        election_ticks: tuning.election_ticks,
-        heartbeat_ticks: tuning.heartbeat_ticks,
-        max_append_bytes: model::limits::MAX_ENTRY_BYTES,
-        max_inflight_appends: 64,
-        max_uncommitted_bytes: model::limits::MAX_NODE_BYTES / 2,
-        promises: Promises {
-            promise_millis: tuning.promise_millis(),
-            earlier_millis: 0,
-        },
-        // A different seed on each replica, so that they don't start elections at the same time.
-        seed: id.0 ^ shard.table.0.rotate_left(17) ^ u64::from(shard.number).rotate_left(43),
-    }
-}
-
-/// The Raft configuration for a replica that was created with its table on these nodes.
-#[cfg(test)]
-pub(crate) fn raft_config(
-    node: NodeId,
-    shard: ShardId,
-    voters: &[NodeId],
-    tuning: &Tuning,
-) -> Config {
-    let voters = voters.iter().copied().map(wire::replica_id);
-    config(
-        wire::replica_id(node),
-        Membership::new(voters),
-        shard,
-        tuning,
-    )
-}
 
 #[cfg(test)]
 mod tests {

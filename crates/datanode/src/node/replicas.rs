@@ -11,6 +11,8 @@
 //! | record: hosted | record: hosted, and the state is in use | state: removed |
 //! | added to its worker | added to its worker | record: destroyed, permanently |
 
+mod seed;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -18,15 +20,15 @@ use environment::{Clock, Offload};
 use model::{NodeId, ShardId, Table, TableId};
 use raft::{HardState, Index, Replica, ReplicaId, Restored, Term};
 use storage::keys::Key;
-use storage::log::Record;
-use storage::meta::{ReplicaRecord, ReplicaState};
+use storage::log::{LogReader, Record};
+use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
 use storage::snapshot::{destroy_shard, meta_of, select_generation};
 use storage::state::{Batch, StateStore};
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, Standing};
 use super::quarantine::{KeptOut, Quarantine};
-use super::recovery::{Found, Ready, config};
+use super::recovery::{Found, Ready};
 use super::tasks::{Expected, FirstSnapshot};
 use crate::failure::Failed;
 use crate::runtime::{Runtime, Workers};
@@ -64,6 +66,7 @@ pub(super) struct Hands {
     pub(super) tuning: Tuning,
     pub(super) store: Arc<dyn StateStore>,
     pub(super) runtime: Arc<Runtime>,
+    pub(super) log: LogReader,
     pub(super) workers: Workers,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) offload: Offload,
@@ -149,6 +152,11 @@ impl Replicas {
         for &shard in &plan.quarantine {
             self.keep_out(shard);
         }
+        for &shard in &plan.seed {
+            if let Some(table) = tables.get(&shard.table) {
+                self.seed(shard, table).await?;
+            }
+        }
         self.hands.quarantined.set(self.kept_out(&plan.half_made));
         Ok(())
     }
@@ -204,7 +212,7 @@ impl Replicas {
         tracing::warn!(
             %shard,
             table = %held.record.table_name,
-            "a replica is quarantined: its table is not listed"
+            "a replica is quarantined: ZooKeeper does not list its shard"
         );
         self.hands.workers.send(
             shard,
@@ -291,7 +299,7 @@ impl Replicas {
     ) -> Result<(), String> {
         let id = wire::decode_id(record.replica, self.hands.node);
         let membership = machine.membership().map_err(|broken| broken.to_string())?;
-        let config = config(id, membership, shard, &self.hands.tuning);
+        let config = self.hands.tuning.raft(id, membership, shard);
         let replica = Replica::new(config, restored).map_err(|broken| broken.to_string())?;
         let ready = Ready {
             replica: Box::new(replica),
@@ -317,15 +325,22 @@ impl Replicas {
         version: u64,
         table: &Table,
     ) -> Result<Option<ReplicaId>, String> {
+        let mut condemned = None;
         if let Some(held) = self.held.get(&shard) {
             match held.standing {
                 Standing::Destroyed | Standing::HalfMade => {}
-                Standing::Expected if held.record.version < version => {}
+                Standing::Expected if mutant!(WithdrawnIdReturns) => {
+                    return Ok(Some(ReplicaId(held.record.replica)));
+                }
+                Standing::Expected if held.record.version < version => {
+                    condemned.clone_from(&held.record.condemned);
+                }
                 Standing::Expected if held.record.version == version => {
                     return Ok(Some(ReplicaId(held.record.replica)));
                 }
                 // Give up only what can't run anyway.
                 Standing::Running if self.has_stopped(shard).await => {
+                    condemned = Some("it is being replaced".to_owned());
                     self.leave_worker(shard).await;
                 }
                 _ => return Ok(None),
@@ -336,7 +351,12 @@ impl Replicas {
         };
         let record = ReplicaRecord {
             state: ReplicaState::Expected,
-            replica: rand::random_range(1..u64::MAX),
+            replica: if mutant!(ReplicaIdIsNodeId) {
+                self.hands.node.0
+            } else {
+                rand::random_range(1..u64::MAX)
+            },
+            condemned,
             version,
             ..record
         };
@@ -376,7 +396,7 @@ impl Replicas {
         let Some(held) = held.filter(|held| held.record.replica == replica.0) else {
             return Ok(None);
         };
-        let mut record = held.record.clone();
+        let record = held.record.clone();
         let meta = self.blocking(move |store| Ok(meta_of(&*store.view(), shard, generation)?));
         let Some(meta) = meta.await? else {
             return Ok(None);
@@ -385,6 +405,19 @@ impl Replicas {
         if !membership.contains(replica) && !mutant!(FirstSnapshotBeforeEntry) {
             return Ok(None);
         }
+        self.host(shard, record, generation, &meta, term).await?;
+        Ok(Some(Index(meta.applied_index)))
+    }
+
+    /// Makes a complete generation the state of a new replica, and starts it in this term or later.
+    async fn host(
+        &mut self,
+        shard: ShardId,
+        mut record: ReplicaRecord,
+        generation: u32,
+        meta: &ShardMeta,
+        term: Term,
+    ) -> Result<(), String> {
         let (index, applied_term) = (Index(meta.applied_index), Term(meta.applied_term));
         let term = term.max(applied_term);
         let log = vec![
@@ -403,6 +436,7 @@ impl Replicas {
         ];
         self.hands.runtime.write_log(log).await?;
         record.state = ReplicaState::Hosted;
+        record.condemned = None;
         let encoded = record.encode();
         let machine = self.blocking(move |store| {
             let mut batch = Batch::new();
@@ -422,7 +456,7 @@ impl Replicas {
         let machine = machine.await?;
         self.run(shard, record, machine, restored)?;
         self.publish_expected();
-        Ok(Some(index))
+        Ok(())
     }
 
     /// Destroys the replicas that were replaced by others. The other members of the group have told

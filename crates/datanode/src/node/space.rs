@@ -2,6 +2,7 @@
 //!
 //! | free space | the node |
 //! |---|---|
+//! | less than [`Limits::replicas`] | takes no replicas from other nodes |
 //! | less than [`Limits::growth`] | as a leader, refuses operations that add data with `STORAGE_FULL`; accepts no snapshots. Reads, deletions and operations that end a transaction continue |
 //! | less than [`Limits::entries`] | as a follower, also accepts no entries from any leader. Reads continue |
 //! | less than [`Limits::reserve`] at its start | deletes the *reserve*, a file that exists only for this purpose, so that it can start. It creates the file again once there is enough space |
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use api::internal;
 use environment::Offload;
 use storage::disk::{Disk, Space};
 use tokio::sync::watch;
@@ -51,6 +53,8 @@ const RESERVE: &str = "reserve";
 /// Limits for the free space, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Limits {
+    /// Below this, the node takes no replicas from others. By default a fifth of the disk, at most 40 GiB.
+    replicas: u64,
     /// Below this, data must not grow.
     growth: u64,
     /// Below this, no entries are accepted.
@@ -65,6 +69,9 @@ impl Limits {
         let usual = (total / USUAL_PART).min(USUAL_MOST);
         let least = SEGMENTS_TO_DELETE * segment_bytes;
         Self {
+            replicas: min_free
+                .map_or(4 * usual, |own| own.saturating_mul(2))
+                .max(least),
             growth: min_free.unwrap_or(usual).max(least),
             entries: segment_bytes / SEGMENT_TO_ENTRIES,
             reserve: segment_bytes,
@@ -123,6 +130,8 @@ pub(super) struct Watcher {
     pub(super) health: watch::Sender<Health>,
     /// Whether the node accepts snapshots.
     pub(super) takes_snapshots: Arc<AtomicBool>,
+    /// For the controller, which chooses the nodes for new replicas.
+    pub(super) disk: watch::Sender<Option<internal::Disk>>,
 }
 
 impl Watcher {
@@ -134,10 +143,15 @@ impl Watcher {
                 let space = storage.space(&dir)?;
                 let has_room = space.free >= 2 * limits.reserve;
                 let reserved = reserved || has_room && reserve(&*storage.disk(), &dir, limits);
-                io::Result::Ok((space.free, reserved))
+                io::Result::Ok((space, reserved))
             });
             // If the free space is unknown, assume that there is enough.
-            if let Ok(Ok((free, now_reserved))) = looked.await {
+            if let Ok(Ok((Space { total, free }, now_reserved))) = looked.await {
+                self.disk.send_replace(Some(internal::Disk {
+                    size_bytes: total,
+                    free_bytes: free,
+                    room_bytes: free.saturating_sub(limits.replicas),
+                }));
                 reserved = now_reserved;
                 let now = self.limits.room(free, room);
                 if now != room {
@@ -224,6 +238,7 @@ mod tests {
     #[test]
     fn what_was_refused_is_taken_again_when_there_is_some_more_room() {
         let limits = Limits {
+            replicas: 0,
             growth: 800,
             entries: 80,
             reserve: 0,

@@ -13,8 +13,8 @@ use storage::log::LogOptions;
 use storage::state::MemoryStore;
 
 use super::*;
-use crate::node::raft_config;
 use crate::operation::Request;
+use crate::tuning::raft_config;
 use crate::wire::PeerMessage;
 use crate::worker::{ApplyJob, Held, Input, Outputs, SendSnapshot};
 use shard::StateMachine;

@@ -57,6 +57,7 @@ impl Service {
             data_dir: self.place.dir.clone(),
             replica_count: replicas.len() as u32,
             stopped: replicas.iter().filter(|r| r.role.is_none()).count() as u32,
+            disk: *self.disk.borrow(),
             leader_count,
             items: replicas.iter().map(|replica| replica.items).sum(),
             bytes: replicas.iter().map(|replica| replica.bytes).sum(),

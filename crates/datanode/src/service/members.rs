@@ -1,20 +1,25 @@
-//! `Expect` and `ChangeMembers`: replaces replicas of a shard by new ones.
+//! `Expect`, `ChangeMembers` and `Stored`: replaces replicas of a shard by new ones.
 
-use api::internal::{ChangeMembersRequest, ChangeMembersResponse, ExpectRequest, ExpectResponse};
-use model::{ShardId, TableId};
+use api::internal::{
+    ChangeMembersRequest, ChangeMembersResponse, ExpectRequest, ExpectResponse, StoredRequest,
+    StoredResponse,
+};
+use model::ShardId;
 use raft::{Learner, Member, ReplicaId};
+use storage::snapshot::load_meta;
 use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::Service;
-use crate::worker::Input;
+use crate::worker::{Input, MemberChange};
 
 impl Service {
     pub(super) async fn expect_replica(&self, request: ExpectRequest) -> ExpectResponse {
-        let shard = ShardId {
-            table: TableId(request.table),
-            number: request.shard,
-        };
+        let shard = ShardId::new(request.table, request.shard);
+        let is_full = self.disk.borrow().is_some_and(|disk| disk.room_bytes == 0);
+        if is_full && !request.in_place {
+            return ExpectResponse::default();
+        }
         let replica = self.tasks.expect(shard, request.version).await;
         ExpectResponse {
             replica: replica.map_or(0, |replica| replica.0),
@@ -25,10 +30,7 @@ impl Service {
         &self,
         request: ChangeMembersRequest,
     ) -> Result<ChangeMembersResponse, Status> {
-        let shard = ShardId {
-            table: TableId(request.table),
-            number: request.shard,
-        };
+        let shard = ShardId::new(request.table, request.shard);
         let learner = request.learner.map(|member| Learner {
             member: Member {
                 id: ReplicaId(member.replica),
@@ -39,16 +41,32 @@ impl Service {
         let (answer, wait) = oneshot::channel();
         let change = Input::ChangeMembers {
             shard,
-            learner,
+            change: match (learner, request.preferred) {
+                (Some(learner), _) => MemberChange::Add(learner),
+                (None, 0) => MemberChange::Withdraw,
+                (None, voter) => MemberChange::Prefer(ReplicaId(voter)),
+            },
             version: request.version,
             answer: Box::new(move |changed| answer.send(changed).unwrap_or_default()),
         };
         self.workers.send(shard, change);
         let changed = wait.await;
         let changed = changed.map_err(|_| Status::unavailable("the node is shutting down"))?;
-        let refusal = changed.err().map(|refusal| refusal.to_string());
         Ok(ChangeMembersResponse {
-            refusal: refusal.unwrap_or_default(),
+            refusal: changed.err().unwrap_or_default(),
         })
+    }
+
+    pub(super) async fn describe_stored(&self, request: StoredRequest) -> StoredResponse {
+        let (store, shard) = (
+            self.store.clone(),
+            ShardId::new(request.table, request.shard),
+        );
+        let found = self
+            .offload
+            .run(move || load_meta(&*store.view(), shard).ok()?);
+        StoredResponse {
+            bytes: found.await.ok().flatten().map(|(_, meta)| meta.bytes),
+        }
     }
 }

@@ -26,7 +26,7 @@ use api::{Error, convert};
 use environment::{Clock, Offload};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use model::{Consistency, NodeId, Operation, Read, ShardId, TableId, limits};
+use model::{Consistency, NodeId, Operation, Read, ShardId, limits};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
@@ -238,10 +238,7 @@ impl Intake {
     /// Answers an eventual read at once. Converts any other operation to a request if the limits
     /// admit it.
     fn admit(&self, operation: internal::Operation, now: u64) -> Result<Option<Request>, Error> {
-        let shard = ShardId {
-            table: TableId(operation.table),
-            number: operation.shard,
-        };
+        let shard = ShardId::new(operation.table, operation.shard);
         let bytes = operation.content_bytes();
         let decoded = convert::operation(operation.kind)?;
         if let Operation::Read(Read::Get {

@@ -6,7 +6,7 @@
 use api::internal::{VerifyRequest, VerifyResponse};
 use api::{Error, Reason};
 use bytes::Bytes;
-use model::{ShardId, TableId};
+use model::ShardId;
 use storage::snapshot::verify_shard;
 use tonic::Status;
 
@@ -17,10 +17,7 @@ impl Service {
         &self,
         request: VerifyRequest,
     ) -> Result<VerifyResponse, Status> {
-        let shard = ShardId {
-            table: TableId(request.table),
-            number: request.shard,
-        };
+        let shard = ShardId::new(request.table, request.shard);
         let Some(checkpoint) = self.readers.checkpoint(shard, request.verify_id) else {
             return Ok(VerifyResponse::default());
         };

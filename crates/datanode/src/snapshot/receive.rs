@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use api::internal::{SnapshotAnswer, SnapshotFrame, SnapshotStart, snapshot_frame::Kind};
 use environment::Offload;
 use futures::{Stream, StreamExt};
-use model::{NodeId, ShardId, TableId};
+use model::{NodeId, ShardId};
 use parking_lot::Mutex;
 use raft::{Index, ReplicaId, Term};
 use storage::snapshot::{
@@ -87,10 +87,7 @@ impl Receiver {
                 "the first message of a snapshot must be its start",
             ));
         };
-        let shard = ShardId {
-            table: TableId(start.table),
-            number: start.shard,
-        };
+        let shard = ShardId::new(start.table, start.shard);
         let unwanted = SnapshotAnswer { index: 0 };
         if start.to != self.node.0 {
             return Ok(unwanted);

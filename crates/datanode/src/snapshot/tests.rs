@@ -15,11 +15,12 @@ use tonic::Status;
 
 use super::Receiver;
 use crate::failure::Failed;
-use crate::node::{Tasks, raft_config};
+use crate::node::Tasks;
 use crate::operation::Request;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::{Parts, Runtime, Transport, Workers};
 use crate::tuning::Tuning;
+use crate::tuning::raft_config;
 use crate::wire::PeerMessage;
 use crate::worker::{ApplyJob, Held, Input, SendSnapshot};
 use shard::{StateMachine, testing};

@@ -16,6 +16,7 @@ use storage::log::Record;
 
 use super::group::{Group, Running};
 use super::state::{Turn, Worker};
+use crate::tuning::Tuning;
 
 /// While a snapshot is being sent to a follower, the log keeps the entries after it. The limit is
 /// this many times the group's usual one.
@@ -63,7 +64,7 @@ impl Worker {
             self.tuning.group_log_bytes,
         );
         if let Some(Group::Running(group)) = self.groups.get_mut(&shard)
-            && let Some(record) = group.purge(shard, bound)
+            && let Some(record) = group.purge(shard, bound, &self.tuning)
         {
             turn.records.push(record);
         }
@@ -73,13 +74,20 @@ impl Worker {
 /// Each group may keep this much of its log, however many groups there are.
 const MIN_BOUND: u64 = 1024 * 1024;
 
-/// A new replica must catch up with the log before a busy leader has purged it again. So its group may
-/// keep this much.
-const LEARNER_BYTES: u64 = 256 << 20;
-
 impl Running {
+    /// Whether a write must wait for a learner, see [`throttle`](super::throttle).
+    pub(super) fn is_throttled(&mut self, ticks: u64, tuning: &Tuning) -> bool {
+        let is_sending = self
+            .learner()
+            .is_some_and(|id| self.sending.contains_key(&id));
+        // The rest is for the time in which the learner catches up with the log.
+        let limit = (PIN_FACTOR - 1) * tuning.group_log_bytes;
+        self.throttle
+            .refuses(is_sending, ticks, self.log_size.bytes(), limit)
+    }
+
     /// Decides whether a purge is worthwhile, and up to which index.
-    fn purge(&mut self, group: ShardId, bound: u64) -> Option<Record> {
+    fn purge(&mut self, group: ShardId, bound: u64, tuning: &Tuning) -> Option<Record> {
         if mutant!(LogNeverCompacted) {
             return None;
         }
@@ -99,8 +107,8 @@ impl Running {
             // as their leader.
             Index(0)
         };
-        let most = if self.replica.membership().learner.is_some() {
-            LEARNER_BYTES
+        let most = if self.learner().is_some() {
+            PIN_FACTOR * tuning.group_log_bytes
         } else {
             PIN_FACTOR * bound
         };

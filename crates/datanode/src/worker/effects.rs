@@ -214,9 +214,14 @@ impl Running {
     }
 
     /// The lowest index after which the log must keep its entries, because snapshots are being sent
-    /// to followers.
+    /// to followers, or a learner is catching up after its snapshot.
     pub(super) fn pinned(&self) -> Option<Index> {
-        self.sending.values().min().copied()
+        let followers = self.replica.progress().into_iter();
+        let learner = followers.filter(|follower| Some(follower.id) == self.learner());
+        let in_log = learner
+            .map(|learner| learner.matched)
+            .filter(|matched| *matched >= self.replica.snapshot_point().0);
+        self.sending.values().copied().chain(in_log).min()
     }
 
     /// Called when a snapshot transfer has ended.

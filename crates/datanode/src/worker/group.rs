@@ -12,6 +12,7 @@ use super::input::{Applied, Held};
 use super::log_size::LogSize;
 use super::preferred_leader::PreferredLeader;
 use super::status::{ReplicaStatus, has_seal_to_apply};
+use super::throttle::Throttle;
 use crate::operation::Reply;
 use environment::Now;
 use shard::ContentComparison;
@@ -60,6 +61,7 @@ pub(super) struct Running {
     pub(super) distrust: Option<String>,
     pub(super) preferred_leader: PreferredLeader,
     pub(super) freshness: Freshness,
+    pub(super) throttle: Throttle,
     /// The version of the configuration that `content` and `preferred_leader` follow.
     pub(super) configuration: u64,
     /// The nodes of replicas that are not members but have sent messages.
@@ -215,6 +217,7 @@ impl Running {
             distrust: None,
             preferred_leader: PreferredLeader::new(preferred_leader),
             freshness: Freshness::default(),
+            throttle: Throttle::default(),
             configuration,
             strangers: BTreeMap::new(),
             removed: false,
@@ -236,6 +239,13 @@ impl Running {
 
     pub(super) fn leader(&self) -> Option<NodeId> {
         self.replica.leader().map(|leader| self.node_of(leader))
+    }
+
+    pub(super) fn learner(&self) -> Option<ReplicaId> {
+        self.replica
+            .membership()
+            .learner
+            .map(|learner| learner.member.id)
     }
 
     /// See [`ReplicaStatus::follower_lag`].

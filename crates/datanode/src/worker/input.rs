@@ -1,7 +1,9 @@
 //! All inputs of a shard worker.
 
-use model::{NodeId, ShardId, TableId};
-use raft::{Body, Fetch, Fetched, Index, Learner, Membership, Refusal, Replica, ReplicaId, Term};
+use std::collections::BTreeMap;
+
+use model::{Level, NodeId, ShardId, TableId};
+use raft::{Body, Fetch, Fetched, Index, Learner, Membership, Replica, ReplicaId, Term};
 
 use crate::operation::Request;
 use crate::wire::PeerMessage;
@@ -103,14 +105,16 @@ pub enum Input {
     },
     /// A replica that can't run is added, to report its reason.
     AddStopped { shard: ShardId, detail: String },
-    /// Changes the members of a group, if its latest configuration has this version.
+    /// Changes a group's members, if its latest configuration has this version.
     ChangeMembers {
         shard: ShardId,
-        /// The replica to add; `None` to withdraw the one that was added last.
-        learner: Option<Learner>,
+        change: MemberChange,
         version: u64,
-        answer: Answer<Result<(), Refusal>>,
+        /// Gets the reason if nothing was changed.
+        answer: Answer<Result<(), String>>,
     },
+    /// The levels that the cluster's nodes have announced.
+    Levels(BTreeMap<NodeId, Level>),
     /// Starts or ends a replica's quarantine. A quarantined replica serves nothing and sends
     /// nothing, but keeps its data.
     Quarantine {
@@ -199,4 +203,13 @@ impl Input {
             _ => false,
         }
     }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum MemberChange {
+    Add(Learner),
+    /// Withdraws the learner, if there is one.
+    Withdraw,
+    /// Makes this voter the preferred leader.
+    Prefer(ReplicaId),
 }

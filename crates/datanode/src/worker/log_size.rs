@@ -109,8 +109,8 @@ mod tests {
     use model::{NodeId, ShardId, TableId};
     use raft::{Entry, EntryKind, HardState, Restored};
 
-    use crate::node::raft_config;
     use crate::tuning::Tuning;
+    use crate::tuning::raft_config;
 
     #[test]
     fn whole_stretches_up_to_the_limit_are_purgeable() {

@@ -1,34 +1,46 @@
 //! The members of a group: changing them, and on which nodes they are.
 
 use model::{NodeId, ShardId};
-use raft::{Learner, Refusal, ReplicaId};
+use raft::{Refusal, ReplicaId};
 
-use super::group::Running;
-use super::input::Answer;
+use super::group::{Group, Running};
+use super::input::{Answer, MemberChange};
 use super::state::{Turn, Worker};
+use super::throttle::Throttle;
 use shard::ContentComparison;
 
 /// The number of replicas outside of the group that a replica remembers, to answer them.
 const STRANGERS: usize = 16;
 
 impl Worker {
-    /// Adds a learner, or withdraws the present one, if the latest configuration has this version.
     pub(super) fn change_members(
         &mut self,
         shard: ShardId,
-        learner: Option<Learner>,
+        change: MemberChange,
         version: u64,
-        answer: Answer<Result<(), Refusal>>,
+        answer: Answer<Result<(), String>>,
         turn: &mut Turn,
     ) {
+        if let (MemberChange::Add(learner), Some(Group::Running(group))) =
+            (change, self.groups.get(&shard))
+            && let Err(reason) = self.levels.admit(learner, group.replica.membership())
+        {
+            return answer(Err(reason));
+        }
         let mut changed = Err(Refusal::NotLeader { leader: None });
         self.with_running(shard, turn, |group| {
-            changed = match learner {
-                Some(learner) => group.replica.add_learner(learner, version),
-                None => group.replica.remove_learner(version),
+            let version = if mutant!(VersionRefreshed) {
+                group.replica.membership().version
+            } else {
+                version
+            };
+            changed = match change {
+                MemberChange::Add(learner) => group.replica.add_learner(learner, version),
+                MemberChange::Withdraw => group.replica.remove_learner(version),
+                MemberChange::Prefer(voter) => group.replica.put_first(voter, version),
             };
         });
-        answer(changed);
+        answer(changed.map_err(|refusal| refusal.to_string()));
     }
 }
 
@@ -60,6 +72,7 @@ impl Running {
             return;
         }
         self.configuration = latest.version;
+        self.throttle = Throttle::default();
         let voters: Vec<_> = latest.voters.iter().map(|one| NodeId(one.node)).collect();
         self.preferred_leader.is_now(voters.first().copied());
         self.content = ContentComparison::new(voters, own);

@@ -36,6 +36,21 @@ impl Worker {
                         let error = overloaded("the leader's disks can't keep up");
                         return request.reply.fail(group.leader(), error);
                     }
+                    if grows(&request.operation)
+                        && group.is_throttled(self.relied.ticks(), &self.tuning)
+                    {
+                        let error = overloaded("a new replica of the shard can't keep up");
+                        return request.reply.fail(group.leader(), error);
+                    }
+                    if let Operation::Command(command) = &request.operation
+                        && let Err(reason) = self
+                            .levels
+                            .check(command.level(), group.replica.membership().members())
+                    {
+                        return request
+                            .reply
+                            .fail(group.leader(), Error::invalid("kind", reason));
+                    }
                     group.take_on(request, turn.now.wall_millis);
                 } else {
                     // The leader may have stopped since the group was quiesced.

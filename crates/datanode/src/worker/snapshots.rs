@@ -24,6 +24,9 @@ impl Worker {
                 return group.snapshot_failed(to, ticks);
             };
             group.retries.remove(&to);
+            if group.learner() == Some(to) {
+                group.throttle.snapshot_installed();
+            }
             group.replica.snapshot_sent(to, Ok(index));
         });
     }
@@ -150,8 +153,7 @@ impl Running {
     /// got its first one.
     fn is_fit(&self, id: ReplicaId) -> bool {
         let followers = self.replica.progress();
-        let learner = self.replica.membership().learner;
-        let is_new = learner.is_some_and(|learner| learner.member.id == id);
+        let is_new = self.learner() == Some(id);
         followers.iter().any(|follower| {
             let fits = follower.active && follower.fitness == Fitness::Leading;
             follower.id == id && (fits || is_new && follower.matched == Index(0))

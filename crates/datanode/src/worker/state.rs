@@ -10,6 +10,7 @@ use super::clock::WallClock;
 use super::disks::Disks;
 use super::group::{Group, Running};
 use super::input::Answer;
+use super::levels::Levels;
 use super::output::Outputs;
 use super::relied::Relied;
 use super::status::ReplicaStatus;
@@ -29,6 +30,7 @@ pub struct Worker {
     pub(super) persisting: bool,
     pub(super) disks: Disks,
     pub(super) relied: Relied,
+    pub(super) levels: Levels,
     /// The node is shutting down, so it hands over every leadership that it gets.
     pub(super) leaving: bool,
     pub(super) wall_clock: WallClock,
@@ -68,6 +70,7 @@ impl Worker {
             persisting: false,
             disks: Disks::default(),
             relied: Relied::default(),
+            levels: Levels::default(),
             leaving: false,
             wall_clock: WallClock::default(),
             ages_hold_until: 0,

@@ -4,6 +4,7 @@ mod cancelled;
 mod disks;
 mod harness;
 mod leases;
+mod members;
 #[cfg(feature = "mutants")]
 mod noticed;
 mod preferred_leader;

@@ -175,6 +175,24 @@ async fn of_two_processes_of_one_node_the_one_whose_stream_is_open_is_heard() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn unknown_messages_are_skipped_and_counted_and_their_stream_goes_on() {
+    let cluster = Cluster::start(1).await;
+    let stream = cluster.raft_stream(0, 10).await;
+    // Protobuf decodes a body of a newer version as none.
+    let messages = vec![api::internal::GroupMessage::default(); 2];
+    let frame = api::internal::PeerFrame {
+        from: 99,
+        to: cluster.nodes()[0].0,
+        messages,
+        incarnation: 10,
+    };
+    stream.frames.send(frame).await.unwrap();
+    drop(stream.frames);
+    within(stream.ended).await.unwrap().unwrap();
+    assert_eq!(cluster.metrics_of(0).await.unknown_messages, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_was_moved_is_the_node_and_what_it_was_copied_from_is_not() {
     let mut cluster = Cluster::start(1).await;
     let node = cluster.nodes()[0];

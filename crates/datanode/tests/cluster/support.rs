@@ -282,6 +282,10 @@ impl Cluster {
         self.running[number].health()
     }
 
+    pub(crate) async fn metrics_of(&self, number: usize) -> datanode::Metrics {
+        self.running[number].metrics()().await
+    }
+
     pub(crate) async fn start_again(&mut self, number: usize) {
         self.start_node(number).await;
     }
@@ -341,7 +345,6 @@ impl Cluster {
         let parent = Node::Tombstones(table).path();
         let record = DeletedRecord {
             name: "people".parse().unwrap(),
-            forgotten: std::collections::BTreeSet::new(),
         };
         let parent_record = record.encode();
         let nodes = nodes.iter().map(|node| {

@@ -17,7 +17,7 @@ pub(super) fn bytes(bytes: u64) -> String {
 }
 
 /// A count with its noun: `1 shard`, `2 shards`.
-pub(super) fn count(number: impl Into<u64>, noun: &str) -> String {
+pub(crate) fn count(number: impl Into<u64>, noun: &str) -> String {
     match number.into() {
         1 => format!("1 {noun}"),
         number => format!("{number} {noun}s"),

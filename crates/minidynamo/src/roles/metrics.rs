@@ -156,6 +156,13 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
         "Replicas whose tables are missing in ZooKeeper.",
         metrics.quarantined,
     );
+    text.add(
+        "minidynamo_unknown_messages_total",
+        "counter",
+        "Messages of other data nodes that this version can't read and has skipped.",
+        &[],
+        metrics.unknown_messages,
+    );
     for (outcome, count) in [
         ("ok", metrics.snapshots_sent),
         ("failed", metrics.snapshots_failed),

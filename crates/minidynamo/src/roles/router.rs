@@ -38,6 +38,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if let Some(away) = settings.replace_after {
         let timing = &mut options.timing;
         timing.replace_after = away;
+        timing.balance_every = timing.balance_every.min(away.saturating_mul(10));
         timing.replace_stopped_after = timing.replace_stopped_after.min(away);
     }
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);

@@ -5,16 +5,19 @@ use std::path::Path;
 use std::time::Duration;
 
 use api::v1::{ReplicaState, TableDescription};
+use coordination::records::Record as _;
+use coordination::tree::Node;
+use coordination::{ANY_VERSION, registry};
 use storage::keys;
 use storage::meta::ReplicaRecord;
 use storage::state::{Batch, FjallOptions, FjallStore, StateStore as _};
 
 use crate::support::{
-    Cluster, ClusterOptions, Scale, Workload, WorkloadOptions, assert_nothing_left, assert_settled,
-    create_until_there, eventually, node_id_in,
+    Cluster, ClusterOptions, Scale, Shards as _, Workload, WorkloadOptions, assert_nothing_left,
+    assert_settled, create_until_there, eventually, node_id_in,
 };
 
-const TABLE: &str = "people";
+pub(crate) const TABLE: &str = "people";
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Starts four data nodes, and routers that soon take an absent one for lost.
@@ -30,7 +33,7 @@ async fn cluster() -> Cluster {
 }
 
 /// Writes to the table until it is stopped.
-fn load(cluster: &Cluster, writers: usize, keys: usize) -> Workload {
+pub(crate) fn load(cluster: &Cluster, writers: usize, keys: usize) -> Workload {
     let options = WorkloadOptions {
         tables: vec![TABLE.to_owned()],
         writers,
@@ -48,7 +51,7 @@ async fn replaced(cluster: &Cluster, node: usize) -> TableDescription {
 }
 
 /// Waits until all replicas work, and none is on the node with this id.
-async fn all_work(cluster: &Cluster, lost: &str) -> TableDescription {
+pub(crate) async fn all_work(cluster: &Cluster, lost: &str) -> TableDescription {
     let works = |state| matches!(state, ReplicaState::Leader | ReplicaState::Follower);
     eventually("the replicas are replaced", WITHIN, || async {
         let described = cluster.tables(0).describe(TABLE, false).await;
@@ -56,6 +59,7 @@ async fn all_work(cluster: &Cluster, lost: &str) -> TableDescription {
         let mut replicas = described.shards.iter().flat_map(|shard| &shard.replicas);
         let missing = replicas.find(|one| one.node == lost || !works(one.state()));
         match missing {
+            None if described.under_replicated_shards > 0 => Err("replicas are lacking".to_owned()),
             None => Ok(described),
             Some(replica) => Err(format!("{replica:?}")),
         }
@@ -125,19 +129,22 @@ async fn a_drained_node_can_be_removed_without_a_pause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_node_gets_its_share_of_the_replicas_under_load() {
-    let mut cluster = ClusterOptions::new(4, 1).prepare().await;
+async fn a_new_node_gets_its_share_of_replicas_and_leaders_under_load() {
+    let mut cluster = ClusterOptions::new(4, 0)
+        .session_timeout("2s")
+        .prepare()
+        .await;
+    cluster.add_router(&["--replace-after=1s"]);
     for node in &mut cluster.nodes[..3] {
         node.start().await;
     }
     cluster.routers[0].start().await;
-    create_until_there(&[cluster.tables(0)], TABLE, 12, WITHIN).await;
+    create_until_there(&[cluster.tables(0)], TABLE, 4, WITHIN).await;
     let workload = load(&cluster, 4, 50);
     cluster.nodes[3].start().await;
-    // The controller looks once a minute whether the replicas are spread evenly.
     eventually("the new node has its share", 2 * WITHIN, || async {
         let held = cluster.direct(3).describe().await.unwrap();
-        (held.replica_count >= 8)
+        (held.replica_count == 3 && held.leader_count == 1)
             .then_some(())
             .ok_or(held.replica_count)
     })
@@ -181,6 +188,151 @@ async fn a_damaged_replica_is_replaced_on_the_same_node() {
     condemn_all(&cluster.data_dir(damaged));
     cluster.nodes[damaged].start().await;
     all_work(&cluster, "").await;
+    cluster.assert_verified(TABLE).await;
+    assert_nothing_left(&mut cluster, &[TABLE]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_sector_in_the_log_stops_one_replica_until_it_is_replaced() {
+    const MARKED: &str = "the sector with this value goes bad";
+    let mut cluster = ClusterOptions::new(3, 0).prepare().await;
+    cluster.add_router(&["--replace-after=3s"]);
+    cluster.start_all().await;
+    create_until_there(&[cluster.tables(0)], TABLE, 4, WITHIN).await;
+    cluster.kv(0).put(TABLE, "marked", MARKED).await.unwrap();
+    let mut workload = load(&cluster, 2, 50);
+    workload.reach(200, WITHIN).await;
+    cluster.nodes[0].terminate().await;
+    let segment = cluster.data_dir(0).join("log/0000000000000001.log");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let at = bytes
+        .windows(MARKED.len())
+        .position(|there| there == MARKED.as_bytes());
+    bytes[at.unwrap()] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+    for _ in 0..2 {
+        cluster.nodes[0].start().await;
+        all_work(&cluster, "").await;
+        cluster.assert_verified(TABLE).await;
+        cluster.nodes[0].terminate().await;
+        assert_eq!(
+            cluster.nodes[0]
+                .stderr()
+                .matches("has lost its log")
+                .count(),
+            1
+        );
+    }
+    workload.stop().await.assert_kept(&cluster.kv(0)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_is_moved_by_hand_unless_the_node_cannot_take_it() {
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    for zone in ["--zone=a", "--zone=b", "--zone=c"] {
+        cluster.add_node(&[zone]);
+    }
+    cluster.start_all().await;
+    create_until_there(&[cluster.tables(0)], TABLE, 1, WITHIN).await;
+    cluster.add_node(&["--zone=a"]);
+    cluster.add_node(&["--zone=a", "--min-free-space=1000000GiB"]);
+    cluster.start_all().await;
+    let [a, b, _, new, full] =
+        std::array::from_fn(|node| node_id_in(&cluster.data_dir(node)).to_string());
+    let cli = cluster.cli();
+    let command = async |shard, from: &str, to: &str| {
+        cli.run(&["move-replica", TABLE, shard, "--from", from, "--to", to])
+            .await
+    };
+    eventually("the router knows the full node", WITHIN, || async {
+        let refused = command("0", &b, &full).await;
+        refused
+            .stderr
+            .contains("too little free disk space")
+            .then_some(())
+            .ok_or(refused.stderr)
+    })
+    .await;
+    command("1", &a, &new)
+        .await
+        .assert_failed(2, "has no shard 1");
+    command("0", &a, &b)
+        .await
+        .assert_failed(4, "has a replica of the shard");
+    command("0", &full, &new)
+        .await
+        .assert_failed(4, "has no replica");
+    command("0", &b, &new)
+        .await
+        .assert_failed(4, "spread over the zones");
+    let (one, two) = tokio::join!(command("0", &a, &new), command("0", &a, &new));
+    assert_eq!(
+        (one.code.min(two.code), one.code.max(two.code)),
+        (0, 4),
+        "{one:?} {two:?}"
+    );
+    replaced(&cluster, 0).await;
+    cluster.assert_verified(TABLE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_without_a_majority_is_recovered_and_its_old_replicas_never_serve_again() {
+    let mut cluster = ClusterOptions::new(3, 1)
+        .session_timeout("2s")
+        .start()
+        .await;
+    let (cli, kv) = (cluster.cli(), cluster.kv(0));
+    create_until_there(&[cluster.tables(0)], TABLE, 2, WITHIN).await;
+    let table = cluster.tables(0).describe(TABLE, false).await.unwrap();
+    let [kept, lost] = [0, 1].map(|n| table.key_in(table.all()[0], n));
+    let other = table.key_in(table.all()[1], 0);
+    kv.put(TABLE, kept.as_str(), "kept").await.unwrap();
+    cluster.assert_verified(TABLE).await;
+    let session = cluster.session().await;
+    let backup = registry::find_table(&*session, &TABLE.parse().unwrap()).await;
+    let backup = backup.unwrap().unwrap().value;
+    let [seed, dead] = [0, 1].map(|node| node_id_in(&cluster.data_dir(node)).to_string());
+    let recover = async |from: &str| {
+        cli.run(&["recover-shard", TABLE, "0", "--from", from])
+            .await
+    };
+    recover(&seed).await.assert_failed(4, "needs no recovery");
+
+    cluster.nodes[0].kill();
+    cli.ok(&["put", TABLE, &other, "elsewhere"]).await;
+    let lost_version = kv.put(TABLE, lost.as_str(), "lost").await.unwrap();
+    cluster.nodes[1].terminate().await;
+    cluster.nodes[2].terminate().await;
+    cluster.nodes[0].start().await;
+    recover(&dead).await.assert_failed(4, "is not up");
+    let recovered = recover(&seed).await;
+    assert!(recovered.stdout.contains("serves 1 item"), "{recovered:?}");
+    assert_eq!(recover(&seed).await.stdout, recovered.stdout);
+    assert_eq!(kv.get(TABLE, lost.as_str()).await.unwrap(), None);
+    assert!(kv.put(TABLE, lost.as_str(), "new").await.unwrap() > lost_version + 1000);
+    assert!(cli.ok(&["status"]).await.contains("add a node"));
+
+    cluster.nodes[0].kill();
+    cluster.start_all().await;
+    all_work(&cluster, "").await;
+    assert_settled(&cluster, &[TABLE]).await;
+    // ZooKeeper is restored from a backup that names the old shard.
+    session
+        .set(&Node::Table(backup.id).path(), backup.encode(), ANY_VERSION)
+        .await
+        .unwrap();
+    session.close().await;
+    all_work(&cluster, "").await;
+    cli.ok(&["transact-put", TABLE, &kept, "both", TABLE, &other, "both"])
+        .await;
+    assert_eq!(cli.ok(&["get", TABLE, &lost, "--consistent"]).await, "new");
+    assert_eq!(
+        cli.ok(&["scan", TABLE, "--keys-only"])
+            .await
+            .lines()
+            .count(),
+        3
+    );
     cluster.assert_verified(TABLE).await;
     assert_nothing_left(&mut cluster, &[TABLE]).await;
 }

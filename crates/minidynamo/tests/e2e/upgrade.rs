@@ -1,4 +1,4 @@
-//! A version opens the data directories of the version before it.
+//! A version opens the data directories of the version before it, and works in a cluster with it.
 //!
 //! `upgrade/data.tar.gz` is such a directory. It was killed, not shut down, so the node also
 //! replays its log. Before a release, write the next one with
@@ -9,8 +9,12 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
-use crate::support::{Cli, Directory, Machine, Process};
+use crate::replacing::{TABLE, all_work, load};
+use crate::support::{
+    BINARY, Cli, ClusterOptions, Directory, Machine, Process, create_until_there, node_id_in,
+};
 
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/data.tar.gz");
 /// Items with attributes, in the order of their keys.
@@ -83,4 +87,60 @@ async fn write_the_data_directory() {
     std::fs::remove_file(data.join("node-1/reserve")).unwrap();
     tar(&["--create", "--sparse", "--gzip", "--file"], data);
     std::fs::remove_dir_all(data).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release, which scripts/upgrade builds"]
+async fn a_cluster_is_upgraded_process_by_process_under_load() {
+    const WITHIN: Duration = Duration::from_secs(60);
+    let old = std::env::var("MINIDYNAMO_LAST_RELEASE").unwrap();
+    for routers_first in [false, true] {
+        let mut cluster = ClusterOptions::new(4, 2).prepare().await;
+        for process in cluster.nodes.iter_mut().chain(&mut cluster.routers) {
+            process.set_binary(&old);
+        }
+        cluster.start_all().await;
+        create_until_there(&[cluster.tables(0)], TABLE, 8, WITHIN).await;
+        let mut workload = load(&cluster, 8, 200);
+        for step in 0..6 {
+            workload.reach(workload.confirmed() + 2000, WITHIN).await;
+            let place = if routers_first { (step + 4) % 6 } else { step };
+            let process = cluster
+                .nodes
+                .iter_mut()
+                .chain(&mut cluster.routers)
+                .nth(place)
+                .unwrap();
+            process.terminate().await;
+            process.set_binary(BINARY);
+            process.start().await;
+            all_work(&cluster, "").await;
+            cluster.assert_verified(TABLE).await;
+            let cli = cluster.cli();
+            cli.ok(&["create-table", "mixed", "4"]).await;
+            cli.ok(&["transact-put", "mixed", "a", "1", TABLE, "b", "2"])
+                .await;
+            cli.ok(&["delete-table", "mixed"]).await;
+            if place == 1 {
+                // Snapshots and changes of the members go from each version to the other.
+                let drained = node_id_in(&cluster.data_dir(0)).to_string();
+                cli.ok(&["drain-node", &drained]).await;
+                all_work(&cluster, &drained).await;
+            }
+        }
+        let confirmed = workload.confirmed();
+        let history = workload.stop().await;
+        eprintln!(
+            "{confirmed} writes were confirmed, and these were not: {:?}",
+            history.unconfirmed()
+        );
+        history.assert_kept(&cluster.kv(0)).await;
+        assert!(
+            !cluster
+                .cli()
+                .ok(&["status"])
+                .await
+                .contains("older version")
+        );
+    }
 }

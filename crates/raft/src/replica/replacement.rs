@@ -53,7 +53,8 @@ impl Replica {
         if !latest.is_stable() {
             return Err(Refusal::Changing);
         }
-        if !latest.is_voter(learner.replaces) || latest.contains(learner.member.id) {
+        let has_place = learner.is_additional() || latest.is_voter(learner.replaces);
+        if !has_place || latest.contains(learner.member.id) {
             return Err(Refusal::Stale);
         }
         let (last, now) = (self.log.last().index, self.time.now);
@@ -76,6 +77,23 @@ impl Replica {
             return Err(Refusal::Stale);
         }
         self.change_members(&latest.with_learner(None));
+        Ok(())
+    }
+
+    /// Makes a voter the first one, if the latest configuration has this version. The order means
+    /// nothing to the core.
+    ///
+    /// # Errors
+    /// Nothing has changed. The same as for [`Replica::add_learner`].
+    pub fn put_first(&mut self, voter: ReplicaId, version: u64) -> Result<(), Refusal> {
+        let mut next = self.changeable(version)?;
+        if !next.is_stable() {
+            return Err(Refusal::Changing);
+        }
+        let place = next.voters.iter().position(|member| member.id == voter);
+        next.voters.swap(0, place.ok_or(Refusal::Stale)?);
+        next.version += 1;
+        self.change_members(&next);
         Ok(())
     }
 

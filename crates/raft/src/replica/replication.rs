@@ -215,6 +215,11 @@ impl Replica {
                 .0
         };
         let mut reached = Index(self.configurations.latest().reached(has));
+        if mutant!(LearnerCounts)
+            && let Some(learner) = self.configurations.latest().learner
+        {
+            reached = reached.max(own.min(Index(has(learner.member.id))));
+        }
         if mutant!(CommitWithoutMajority) {
             reached = own;
         }

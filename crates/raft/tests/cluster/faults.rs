@@ -141,7 +141,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn others_than(&self, one: ReplicaId) -> Vec<ReplicaId> {
+    pub(super) fn others_than(&self, one: ReplicaId) -> Vec<ReplicaId> {
         self.nodes.keys().copied().filter(|&id| id != one).collect()
     }
 
@@ -152,7 +152,7 @@ impl Cluster {
         }
     }
 
-    fn deliver(&mut self, mut message: Message) -> Result<(), String> {
+    pub(super) fn deliver(&mut self, mut message: Message) -> Result<(), String> {
         if self.fault == Fault::ConfusedReads {
             let term = self.nodes[&message.to].replica.term();
             confuse(&mut message, term);
@@ -223,25 +223,31 @@ impl Cluster {
             self.step(id, |node| node.replica.tick())?;
         }
         for _ in 0..10 {
-            for id in self.others_than(ReplicaId(0)) {
-                self.step(id, |node| {
-                    node.sync(usize::MAX);
-                    node.apply(usize::MAX);
-                    node.flush();
-                })?;
-            }
-            while !self.fetches.is_empty() {
-                self.answer_fetch(0)?;
-            }
-            while !self.transfers.is_empty() {
-                self.advance_snapshot(0, false)?;
-            }
+            self.work_off()?;
             for _ in 0..50 {
                 let Some(message) = self.network.first() else {
                     break;
                 };
                 self.deliver(message)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Completes the work of all disks, state machines and snapshot transfers.
+    pub(super) fn work_off(&mut self) -> Result<(), String> {
+        for id in self.others_than(ReplicaId(0)) {
+            self.step(id, |node| {
+                node.sync(usize::MAX);
+                node.apply(usize::MAX);
+                node.flush();
+            })?;
+        }
+        while !self.fetches.is_empty() {
+            self.answer_fetch(0)?;
+        }
+        while !self.transfers.is_empty() {
+            self.advance_snapshot(0, false)?;
         }
         Ok(())
     }

@@ -16,6 +16,7 @@
 //!   `RAFT_TRACE=1` prints all events.
 //! * `RAFT_SEEDS=1000` sets the number of seeds.
 
+mod exhaustive;
 mod faults;
 #[cfg(feature = "mutants")]
 mod mutants;
@@ -236,7 +237,8 @@ impl Cluster {
             id: ReplicaId(number),
             node: voter.node,
         };
-        let replaces = voter.id;
+        let grows = latest.voters.len() < 3 && number % 3 == 2;
+        let replaces = if grows { member.id } else { voter.id };
         let withdraws = self.chance.one_in(5);
         let mut taken = false;
         self.step(id, |node| {

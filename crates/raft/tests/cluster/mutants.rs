@@ -87,6 +87,7 @@ caught! { other_members:
     a_joint_configuration_that_is_left_before_it_is_applied: JointLeftUncommitted,
     a_configuration_in_force_only_when_applied: ConfigurationWhenApplied,
     a_configuration_that_survives_its_entry: CutKeepsConfiguration,
+    a_learner_that_counts: LearnerCounts,
     a_learner_that_never_votes: LearnerNeverVotes,
     a_leader_that_is_not_heard_because_it_is_unknown: NonMemberUnheard,
     a_removal_that_is_not_committed: RemovedByUncommitted,

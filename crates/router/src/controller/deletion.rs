@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{NodeId, ShardId, TableId};
+use model::{NodeId, Shard, ShardId, TableId};
 
 use super::machine::{Effect, Known, Patience};
 use crate::directory::{TableEntry, nodes_of};
@@ -52,9 +52,7 @@ pub(super) struct Deletion {
     table: TableId,
     version: i32,
     nodes: BTreeSet<NodeId>,
-    replicas: BTreeMap<u32, Vec<NodeId>>,
-    /// So many of a shard's replicas could serve it.
-    majority: usize,
+    replicas: BTreeMap<u32, Shard>,
     /// Shards that are not known to be sealed.
     unsealed: BTreeSet<u32>,
     /// The unsealed shards that are not finished for the other reason either.
@@ -105,13 +103,14 @@ enum Removal {
 }
 
 impl Deletion {
-    pub(super) fn new(now: Duration, entry: &TableEntry) -> Self {
+    pub(super) fn new(now: Duration, entry: &TableEntry, known: &Known) -> Self {
         let table = &entry.value;
-        let replicas: BTreeMap<u32, Vec<NodeId>> = table
+        let replicas: BTreeMap<u32, Shard> = table
             .shard_ids()
-            .map(|(id, shard)| (id.number, shard.holders()))
+            .map(|(id, shard)| (id.number, shard.clone()))
             .collect();
-        let nodes = &nodes_of(table) | &table.former;
+        // A record from an old backup of ZooKeeper may not name all nodes that have replicas.
+        let nodes = &(&nodes_of(table) | &table.former) | &known.live;
         let unsealed: BTreeSet<u32> = replicas
             .keys()
             .copied()
@@ -130,7 +129,6 @@ impl Deletion {
             unfinished: unsealed.clone(),
             unsealed,
             replicas,
-            majority: table.replicas as usize / 2 + 1,
             destroying_since: None,
             unconfirmed: nodes.iter().map(|node| (*node, Ask::new(now))).collect(),
             nodes,
@@ -260,11 +258,14 @@ impl Deletion {
 
     /// Whether the replicas of a shard that are not gone are a majority.
     fn may_serve(&self, index: u32) -> bool {
-        let Some(nodes) = self.replicas.get(&index) else {
+        let Some(shard) = self.replicas.get(&index) else {
             return false;
         };
-        let left = nodes.iter().filter(|node| !self.gone.contains(node));
-        left.count() >= self.majority
+        let left = shard
+            .holders()
+            .into_iter()
+            .filter(|node| !self.gone.contains(node));
+        left.count() >= shard.majority()
     }
 
     fn seal(&mut self, now: Duration, room: &mut Room, effects: &mut Vec<Effect>) {
@@ -338,11 +339,13 @@ impl Deletion {
             .unfinished
             .iter()
             .filter_map(|index| self.replicas.get(index));
-        let nodes = replicas.flatten().filter(|node| !self.gone.contains(node));
+        let nodes = replicas
+            .flat_map(Shard::holders)
+            .filter(|node| !self.gone.contains(node));
         (!self.unfinished.is_empty()).then(|| Effect::Waits {
             table: self.table,
             shards: self.unfinished.len(),
-            nodes: nodes.copied().collect(),
+            nodes: nodes.collect(),
         })
     }
 }

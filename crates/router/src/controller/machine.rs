@@ -223,7 +223,9 @@ impl Machine {
                 poll_at: now,
                 interval: self.patience.creating_poll.0,
             },
-            TableState::Deleting => Stage::Deleting(Box::new(Deletion::new(now, entry))),
+            TableState::Deleting => {
+                Stage::Deleting(Box::new(Deletion::new(now, entry, &self.nodes)))
+            }
         }
     }
 

@@ -10,19 +10,21 @@
 //! If a new table has the same name, the old one gets another name. A table that can't be listed
 //! yet stays in quarantine until more of its nodes are back.
 //!
+//! A backup may also be from before a shard was recovered. The new shard is listed again likewise.
+//!
 //! The controller checks soon after each change of the directory, and then with growing pauses.
 
 use std::time::Duration;
 
 use coordination::registry::{self, Restoration};
-use model::{TableId, TableName, limits};
+use model::{KeyHash, Shard, Table, TableId, TableName, limits};
 use tracing::{debug, warn};
 
 use super::pace::Pace;
 use crate::database::Database;
 use crate::directory::read;
 use crate::session::Session;
-use crate::tables::quarantined::{by_table, table_of};
+use crate::tables::quarantined::{by_table, shards_of, table_of};
 
 /// Maximum pause between two checks.
 const LAST_LOOK: Duration = Duration::from_mins(1);
@@ -55,6 +57,15 @@ async fn look(database: &Database, session: &Session) -> Result<(), registry::Er
     };
     let answers = database.data_nodes.describe_all(live.clone(), None).await;
     for (id, replicas) in by_table(&answers) {
+        let listed = database.directory.snapshot().by_id(id).cloned();
+        if let Some(listed) = listed {
+            let next = with_recovered(listed.value.clone(), shards_of(&replicas, &live).flatten());
+            if next != listed.value {
+                registry::set_table_placement(store, &listed, next).await?;
+                warn!(table = %listed.value.name, "ZooKeeper had lost a recovered shard: listed it again");
+            }
+            continue;
+        }
         // `status` tells operators why a table can't be listed.
         let Ok(mut table) = table_of(id, &replicas, &live) else {
             continue;
@@ -73,6 +84,20 @@ async fn look(database: &Database, session: &Session) -> Result<(), registry::Er
         }
     }
     Ok(())
+}
+
+/// The table with those of the `found` shards that have taken the places of its own.
+fn with_recovered(mut table: Table, found: impl Iterator<Item = Shard>) -> Table {
+    for mut shard in found.filter(Shard::is_recovered) {
+        if let Some((_, old)) = table.shard_of(KeyHash(shard.range.first))
+            && old.number != shard.number
+            && old.version < shard.version
+        {
+            shard.given_up = [&old.given_up[..], &[old.number]].concat();
+            table.place(shard);
+        }
+    }
+    table
 }
 
 /// Another name for a table whose name is taken.

@@ -128,6 +128,7 @@ pub(crate) fn placed(shard: &Shard, group: &Configuration) -> Shard {
     Shard {
         nodes,
         incoming,
+        leaving: None,
         version: group.version,
         ..shard.clone()
     }

@@ -1,11 +1,90 @@
 //! Has data nodes create and destroy replicas. An error says why a node has not done it.
 
-use api::internal::DestroyRequest;
-use model::{NodeId, TableId};
+use api::internal::{ChangeMembersRequest, DestroyRequest, ExpectRequest, Member, StoredRequest};
+use model::{NodeId, ShardId, TableId};
 
 use super::DataNodes;
 
+/// A change of a group's members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// Create a replica on this node. It will replace this voter, or be one more.
+    Add(NodeId, Option<Member>),
+    /// Withdraw the new replica.
+    Withdraw,
+    /// Make this voter the preferred leader.
+    Prefer(Member),
+}
+
+/// A change that only applies to one version of a group's configuration.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PlannedChange {
+    pub(crate) shard: ShardId,
+    pub(crate) leader: NodeId,
+    pub(crate) version: u64,
+    pub(crate) change: Change,
+}
+
 impl DataNodes {
+    /// Has a leader change its group. The node of a new replica prepares for it first.
+    pub(crate) async fn change_members(&self, planned: &PlannedChange) -> Result<(), String> {
+        let (table, shard, version) =
+            (planned.shard.table.0, planned.shard.number, planned.version);
+        let timeout = self.timing.describe_timeout;
+        let mut request = ChangeMembersRequest {
+            table,
+            shard,
+            version,
+            ..ChangeMembersRequest::default()
+        };
+        match planned.change {
+            Change::Withdraw => {}
+            Change::Prefer(voter) => request.preferred = voter.replica,
+            Change::Add(node, replaces) => {
+                let in_place = replaces.is_some_and(|voter| voter.node == node.0);
+                let expect = ExpectRequest {
+                    table,
+                    shard,
+                    version,
+                    in_place,
+                };
+                let ask = async |mut client: rpc::Client| client.expect(expect).await;
+                let expected = self.pool.call(node, timeout, ask).await;
+                let replica = expected
+                    .map_err(|status| status.message().to_owned())?
+                    .replica;
+                if replica == 0 {
+                    return Err(format!("data node {node} does not accept a new replica"));
+                }
+                request.learner = Some(Member {
+                    replica,
+                    node: node.0,
+                });
+                request.replaces = replaces.map_or(replica, |voter| voter.replica);
+            }
+        }
+        let ask = async |mut client: rpc::Client| client.change_members(request).await;
+        match self.pool.call(planned.leader, timeout, ask).await {
+            Ok(answer) if answer.refusal.is_empty() => Ok(()),
+            Ok(answer) => Err(answer.refusal),
+            Err(status) => Err(status.message().to_owned()),
+        }
+    }
+
+    /// The bytes that a node has stored of a shard. `None` if it has no readable state of it.
+    pub(crate) async fn stored(&self, node: NodeId, shard: ShardId) -> Result<Option<u64>, String> {
+        let request = StoredRequest {
+            table: shard.table.0,
+            shard: shard.number,
+        };
+        let ask = async |mut client: rpc::Client| client.stored(request).await;
+        let answer = self
+            .pool
+            .call(node, self.timing.describe_timeout, ask)
+            .await;
+        Ok(answer.map_err(|status| status.message().to_owned())?.bytes)
+    }
+
     /// Has a node destroy its replicas of a table whose deletion is decided.
     pub(crate) async fn destroy(&self, node: NodeId, table: TableId) -> Result<(), String> {
         // Check the node's identity: another node at the same address would confirm that it holds

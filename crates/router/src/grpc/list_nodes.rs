@@ -97,6 +97,7 @@ impl Known {
             epoch: None,
             void_to: None,
             draining: false,
+            level: model::Level::CURRENT,
         });
         let tombstones = self.tombstones.values();
         NodeDescription {

@@ -11,7 +11,7 @@ use api::{Error, Reason};
 use coordination::records::{EntryState, MemberRecord};
 use coordination::registry;
 use coordination::tree::Node;
-use model::{NodeId, RouterId, ShardId, Table, TableState};
+use model::{Level, NodeId, RouterId, ShardId, Table, TableState};
 use std::collections::HashMap;
 use tokio::time::{Instant, timeout_at};
 
@@ -19,6 +19,7 @@ use crate::controller::repair::too_many_away;
 use crate::data_nodes::describe::Answers;
 use crate::database::Database;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
+use crate::placement::Cluster;
 use crate::session::Session;
 use crate::tables::progress::is_whole;
 use crate::tables::quarantined::{by_table, table_of};
@@ -56,6 +57,7 @@ pub(crate) async fn status(
         .flat_map(|answer| &answer.replicas);
     let cluster_id = database.sessions.cluster();
     let mut notices = notices(database, &tables, &cluster);
+    notices.extend(repairs(&Cluster::new(&snapshot, &answers)));
     notices.extend(unlisted(&snapshot, &answers));
     Ok(StatusResponse {
         cluster_id: cluster_id.map(ToString::to_string).unwrap_or_default(),
@@ -88,19 +90,70 @@ pub(crate) async fn status(
 
 /// What operators should know, apart from problems.
 fn notices(database: &Database, tables: &[&Table], cluster: &Processes) -> Vec<String> {
-    let shards = tables.iter().flat_map(|table| &table.shards);
-    let moving = shards.filter(|shard| shard.incoming.is_some()).count();
-    let progress = match moving {
-        0 => None,
-        1 => Some("1 shard is getting a new replica.".to_owned()),
-        many => Some(format!("{many} shards are getting a new replica.")),
-    };
     let placed: BTreeSet<NodeId> = tables.iter().flat_map(|table| nodes_of(table)).collect();
     let members = cluster.members.iter().map(|member| member.id);
     let away = members.filter(|node| placed.contains(node) && !cluster.live.contains(node));
     let held_back = too_many_away(away.count(), cluster.members.len());
     let notices = database.notices().into_iter();
-    notices.chain(progress).chain(held_back).collect()
+    notices.chain(held_back).chain(upgrade(cluster)).collect()
+}
+
+/// Names the processes that an upgrade has not reached yet.
+fn upgrade(cluster: &Processes) -> Option<String> {
+    let nodes = cluster
+        .members
+        .iter()
+        .map(|node| (node.address.clone(), node.level));
+    let all = nodes.chain(cluster.levels.iter().cloned());
+    let newest = all.clone().map(|(_, level)| level).max()?;
+    let older: Vec<_> = all
+        .filter(|(_, level)| *level < newest)
+        .map(|(address, _)| address)
+        .collect();
+    (!older.is_empty()).then(|| {
+        format!(
+            "These processes run an older version: {}.",
+            older.join(", ")
+        )
+    })
+}
+
+/// The progress of repairs and moves.
+fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
+    let Snapshot { members, live, .. } = cluster.snapshot;
+    let stays = |node: &&NodeId| {
+        live.contains(node) && members.get(node).is_some_and(|member| !member.draining)
+    };
+    let (mut moving, mut waiting, mut stuck) = (0, 0, 0);
+    for table in cluster.tables() {
+        for (id, shard) in table.shard_ids() {
+            let Some((_, group)) = cluster.group(id) else {
+                continue;
+            };
+            if shard.incoming.is_some() || group.learner.is_some() {
+                moving += 1;
+            } else if shard.nodes.iter().filter(stays).count() < table.replicas as usize {
+                match cluster.takers(id, shard).next() {
+                    Some(_) => waiting += 1,
+                    None => stuck += 1,
+                }
+            }
+        }
+    }
+    let say = |(count, what)| match count {
+        0 => None,
+        1 => Some(format!("1 shard is {what}.")),
+        many => Some(format!("{many} shards are {what}.")),
+    };
+    let all = [
+        (moving, "getting a new replica"),
+        (waiting, "waiting for a new replica, or for a node's return"),
+        (
+            stuck,
+            "without a data node that has room for a new replica: add a node",
+        ),
+    ];
+    all.into_iter().filter_map(say).collect()
 }
 
 /// Says why tables with quarantined replicas are not listed again.
@@ -119,6 +172,8 @@ fn unlisted(snapshot: &Snapshot, answers: &Answers) -> impl Iterator<Item = Stri
 /// The cluster's processes according to the coordination store.
 struct Processes {
     routers: Vec<RouterStatus>,
+    /// The routers' addresses and levels.
+    levels: Vec<(String, Level)>,
     members: Vec<MemberRecord>,
     live: BTreeSet<NodeId>,
     /// The start times of the pending transactions in the ledger.
@@ -131,6 +186,7 @@ impl From<&Snapshot> for Processes {
     fn from(snapshot: &Snapshot) -> Self {
         Self {
             routers: Vec::new(),
+            levels: Vec::new(),
             members: snapshot.members.values().cloned().collect(),
             live: snapshot.live.clone(),
             in_doubt: Vec::new(),
@@ -150,6 +206,10 @@ async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
     let store = &*session.store;
     read::sync(store).await?;
     let routers = registry::read_routers(store).await?.entries;
+    let levels = routers
+        .values()
+        .map(|router| (router.value.address.clone(), router.value.level))
+        .collect();
     let controller = controller(session).await?;
     let routers = routers.into_iter().map(|(router, record)| RouterStatus {
         id: router.to_string(),
@@ -161,6 +221,7 @@ async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
     let live = registry::read_live_nodes(store).await?.entries.into_keys();
     Ok(Processes {
         routers: routers.collect(),
+        levels,
         members: members.map(|member| member.value).collect(),
         live: live.collect(),
         in_doubt: in_doubt(session).await?,
@@ -254,9 +315,10 @@ fn judge(tables: &[&Table], answers: &Answers) -> Shards {
             if let Some((reason, detail)) = problem(&replicas) {
                 let problem = shard_problem(table, id, reason, detail);
                 shards.problems.push(problem);
-            } else if !replicas
-                .iter()
-                .all(|replica| replica.is_some_and(|replica| is_whole(replica.state())))
+            } else if replicas.len() < table.replicas as usize
+                || !replicas
+                    .iter()
+                    .all(|replica| replica.is_some_and(|replica| is_whole(replica.state())))
             {
                 shards.under_replicated += 1;
             }

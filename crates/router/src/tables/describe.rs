@@ -75,7 +75,10 @@ pub(crate) async fn describe(database: &Database, entry: &TableEntry) -> TableDe
         .iter()
         // A shard without a leader has a worse problem, which is reported instead.
         .filter(|shard| !shard.leader.is_empty())
-        .filter(|shard| progress::is_under_replicated(&shard.replicas));
+        .filter(|shard| {
+            shard.replicas.len() < table.replicas as usize
+                || progress::is_under_replicated(&shard.replicas)
+        });
     TableDescription {
         summary: Some(super::list::summary(table)),
         progress: progress::progress(table, &answers, &statuses, &snapshot.live, &lost),

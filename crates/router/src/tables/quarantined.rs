@@ -66,7 +66,11 @@ pub(crate) fn table_of(
             .map_err(|error| format!("{error}"))?,
         state: TableState::Available,
         settings: codec::decode(&first.table_settings).map_err(|error| error.to_string())?,
-        replicas: shards.first().map_or(0, |shard| shard.nodes.len() as u32),
+        replicas: shards
+            .iter()
+            .map(intended_replicas)
+            .max()
+            .unwrap_or_default(),
         created_millis: created.min().unwrap_or_default(),
         shards,
         former: BTreeSet::new(),
@@ -111,6 +115,14 @@ fn known_to(replica: &QuarantinedReplica) -> Shard {
     }
 }
 
+/// A recovered shard may not have all of its 3 or 5 replicas yet.
+fn intended_replicas(shard: &Shard) -> u32 {
+    match shard.nodes.len() as u32 {
+        present if shard.is_recovered() => (present | 1).max(3),
+        all => all,
+    }
+}
+
 /// The shard with its latest members. A replica that was away does not know them.
 fn latest(found: &[Found]) -> Result<Shard, String> {
     let shards = found.iter().map(|one| &one.shard);
@@ -133,7 +145,13 @@ fn latest(found: &[Found]) -> Result<Shard, String> {
             "shard {number} has only {working} of {all} replicas"
         )));
     }
-    Ok(latest.clone())
+    let others = shards
+        .map(|shard| shard.number)
+        .filter(|other| *other != number);
+    Ok(Shard {
+        given_up: others.collect::<BTreeSet<_>>().into_iter().collect(),
+        ..latest.clone()
+    })
 }
 
 fn contradiction(node: NodeId) -> String {

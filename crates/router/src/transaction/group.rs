@@ -50,15 +50,19 @@ impl Transactions {
         operation: impl Into<Operation>,
         deadline: Instant,
     ) -> Result<Response, Failure> {
-        let placed = group.table.as_ref().and_then(|table| {
-            let shard = table.value.shard(group.shard.number)?;
-            Some((table, shard))
-        });
-        let Some((table, shard)) = placed else {
+        // Decisions are repeated for as long as it takes, and replicas may move meanwhile.
+        let latest = self.directory.snapshot().by_id(group.shard.table).cloned();
+        let table = group
+            .table
+            .as_ref()
+            .map(|known| latest.as_ref().unwrap_or(known));
+        let placed =
+            table.and_then(|table| Some((table, table.value.successor(group.shard.number)?)));
+        let Some((table, (id, shard))) = placed else {
             return Err(self.no_table(group.shard.table, deadline).await);
         };
         let request = Request {
-            shard: group.shard,
+            shard: id,
             replicas: &shard.nodes,
             operation: operation.into(),
             deadline,

@@ -133,6 +133,13 @@ impl DataNode for Echo {
     ) -> Results<internal::ChangeMembersResponse> {
         Err(Status::unimplemented("change_members"))
     }
+
+    async fn stored(
+        &self,
+        _: Request<internal::StoredRequest>,
+    ) -> Results<internal::StoredResponse> {
+        Err(Status::unimplemented("stored"))
+    }
 }
 
 fn nodes(node: Echo) -> ConnectionPool {

@@ -372,7 +372,10 @@ impl DiskFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.state();
         let wanted = offset..offset + buffer.len() as u64;
-        if state.bad_sector.is_some_and(|(file, at)| file == self.id && wanted.contains(&at)) {
+        if state
+            .bad_sector
+            .is_some_and(|(file, at)| file == self.id && wanted.contains(&at))
+        {
             return Err(io::Error::other("the disk can't read this sector"));
         }
         Ok(state.file(self.id)?.read(buffer, offset))

@@ -41,7 +41,11 @@ impl Unlisted {
             self.0.pop_front();
         }
         let end = offset + view.len as u64;
-        self.0.push_back(Waiting { batch, end, records });
+        self.0.push_back(Waiting {
+            batch,
+            end,
+            records,
+        });
     }
 
     /// Notes that a batch has a directory.
@@ -51,9 +55,12 @@ impl Unlisted {
 
     /// Adds directories to a batch that will begin at this position or later.
     pub(super) fn add_to(&self, builder: &mut Builder, segment: u64, offset: u64) {
-        let is_far = |waiting: &&Waiting| waiting.batch.segment < segment || waiting.end + PAGE <= offset;
+        let is_far =
+            |waiting: &&Waiting| waiting.batch.segment < segment || waiting.end + PAGE <= offset;
         for waiting in self.0.iter().take_while(is_far) {
-            builder.push_with(|buffer| record::encode_directory(buffer, waiting.batch, &waiting.records));
+            builder.push_with(|buffer| {
+                record::encode_directory(buffer, waiting.batch, &waiting.records);
+            });
         }
     }
 }

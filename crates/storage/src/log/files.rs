@@ -158,7 +158,10 @@ impl Files {
             segment: Arc::new(Segment {
                 header,
                 seal: Seal::new(header.salt, number),
-                file, capacity, skip_unreadable: false }),
+                file,
+                capacity,
+                skip_unreadable: false,
+            }),
             end: DATA_START,
             written: written.clamp(DATA_START, capacity),
         };

@@ -97,7 +97,7 @@ impl Group {
                 self.set_point(point, place, total);
             }
             Body::Forget => self.release_all(total),
-Body::Directory(..) => {}
+            Body::Directory(..) => {}
         }
     }
 

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use model::ShardId;
 
+use super::directory::Unlisted;
 use super::group::{Group, Place};
 use super::record::{BatchId, Body, View};
-use super::directory::Unlisted;
 use super::segment::Segment;
 use super::usage::Usage;
 
@@ -29,8 +29,11 @@ impl Index {
     /// Applies a record at `offset` of its segment.
     pub(super) fn apply(&mut self, batch: BatchId, offset: u64, view: &View<'_>) {
         self.unlisted.note(batch, offset, view);
-        if matches!(view.body, Body::Directory(..)) { return; }
-        let place = Place { segment: batch.segment,
+        if matches!(view.body, Body::Directory(..)) {
+            return;
+        }
+        let place = Place {
+            segment: batch.segment,
             offset,
             len: view.len as u32,
         };

@@ -236,7 +236,10 @@ fn parse_body(kind: u8, body: &[u8]) -> Option<Body<'_>> {
         }
         DIRECTORY => {
             let ((segment, number), records) = take_point(body)?;
-            (Body::Directory(BatchId { segment, number }, records), &body[..0])
+            (
+                Body::Directory(BatchId { segment, number }, records),
+                &body[..0],
+            )
         }
         _ => return None,
     };

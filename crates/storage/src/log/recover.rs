@@ -29,9 +29,9 @@ use super::index::Index;
 use super::reader::read_entries;
 use super::record::Body;
 use super::salvage::{self, Salvage};
-use super::writer::append;
 use super::scan::Scanner;
 use super::segment::{self, DATA_START, FORMAT, Segment, SegmentHeader};
+use super::writer::append;
 use super::{Log, LogEntry, LogError, LogOptions, RecoveredGroup};
 use crate::disk::Disk;
 
@@ -57,7 +57,8 @@ impl Log {
         let recovery = Recovery {
             files,
             index: Index::default(),
-            builder: Builder::default(), salvage: Salvage::default(),
+            builder: Builder::default(),
+            salvage: Salvage::default(),
         };
         let log = match numbers.last() {
             None => recovery.first_start()?,
@@ -96,13 +97,14 @@ struct Recovery {
     files: Files,
     index: Index,
     builder: Builder,
-salvage: Salvage,
+    salvage: Salvage,
 }
 
 impl Recovery {
     fn first_start(mut self) -> Result<Log, LogError> {
         self.remove_leftovers(0)?;
-        let header = SegmentHeader { format: FORMAT,
+        let header = SegmentHeader {
+            format: FORMAT,
             segment: 1,
             first_batch: 1,
             oldest: 1,
@@ -123,7 +125,11 @@ impl Recovery {
         let mut ending = read_ending(&last)?;
         self.replay(&last, ending.synced + 1)?;
         let mut repair = Builder::default();
-        let damaged = std::mem::take(&mut self.salvage).settle(&self.index, std::mem::take(&mut ending.groups), &mut repair);
+        let damaged = std::mem::take(&mut self.salvage).settle(
+            &self.index,
+            std::mem::take(&mut ending.groups),
+            &mut repair,
+        );
         let last_batch = ending.last + u64::from(!repair.is_empty());
 
         // The following steps change files because of the newest header, so its name must be
@@ -136,7 +142,10 @@ impl Recovery {
             self.copy_tail(&last, &ending, repair)?
         };
         self.check_gaps(active.segment.number())?;
-        Ok(Log { damaged, ..self.into_log(active, last_batch) })
+        Ok(Log {
+            damaged,
+            ..self.into_log(active, last_batch)
+        })
     }
 
     fn into_log(mut self, active: Active, last_batch: u64) -> Log {
@@ -151,7 +160,8 @@ impl Recovery {
             synced: last_batch,
             collector: None,
             forwarded_bytes: 0,
-            failed: false, damaged: BTreeMap::new(),
+            failed: false,
+            damaged: BTreeMap::new(),
         }
     }
 
@@ -163,7 +173,9 @@ impl Recovery {
     ) -> Result<Arc<Segment>, LogError> {
         let (disk, dir) = (&*self.files.disk, &*self.files.dir);
         // Replaying segments that are already released does no harm, as long as none is left out.
-        let present = (1..=newest).rev().take_while(|number| numbers.contains(number));
+        let present = (1..=newest)
+            .rev()
+            .take_while(|number| numbers.contains(number));
         let first = present.last().unwrap_or(newest);
         let open = |number| Segment::open(disk, dir, &self.files.options, number, first);
         let last = Arc::new(open(newest)?);
@@ -190,7 +202,8 @@ impl Recovery {
             let number = scanner.next;
             if let Some(batch) = scanner.next_batch()? {
                 for (offset, view) in &batch.views {
-                    self.salvage.apply(&mut self.index, segment.batch(number), *offset, view);
+                    self.salvage
+                        .apply(&mut self.index, segment.batch(number), *offset, view);
                 }
                 continue;
             }
@@ -200,45 +213,56 @@ impl Recovery {
                 directories = salvage::directories(&self.index, segment.number())?;
             }
             let lost = number..scanner.next;
-            self.salvage.rescue(&mut self.index, segment, &directories, lost, &damage)?;
+            self.salvage
+                .rescue(&mut self.index, segment, &directories, lost, &damage)?;
         }
         Ok(())
     }
 
     /// Copies the batches after the last synced one into a new segment, followed by `repair`.
-    fn copy_tail(&mut self, last: &Segment, ending: &Ending, mut repair: Builder) -> Result<Active, LogError> {
+    fn copy_tail(
+        &mut self,
+        last: &Segment,
+        ending: &Ending,
+        mut repair: Builder,
+    ) -> Result<Active, LogError> {
         let number = last.number() + 1;
         let oldest = self.index.oldest_needed().unwrap_or(number);
-        let header = SegmentHeader { format: FORMAT,
+        let header = SegmentHeader {
+            format: FORMAT,
             segment: number,
             first_batch: ending.synced + 1,
             oldest,
             salt: self.files.options.salt,
         };
         let mut scanner = Scanner::new(last);
-(scanner.next, scanner.offset) = (ending.synced + 1, ending.tail_start);
+        (scanner.next, scanner.offset) = (ending.synced + 1, ending.tail_start);
         let (builder, index) = (&mut self.builder, &mut self.index);
-        let active = self.files.create(header, ending.tail_bytes + repair.len() + SECTOR, |active| {
-            while scanner.next <= ending.last {
-                let number = scanner.next;
-                let Some(batch) = scanner.next_batch()? else {
-                    return Err(scanner.missing("it was readable a moment ago"));
-                };
-                builder.clear();
-                builder.push_raw(batch.records);
-                append(active, builder, (number, ending.synced), || &mut *index)?;
-            }
-            let mut next = ending.last + 1;
-            if !repair.is_empty() {
-                append(active, &mut repair, (next, ending.synced), || &mut *index)?;
-                next += 1;
-            }
-            // This mark becomes true once the segment has its name.
-            if next > ending.synced + 1 {
-                active.mark(next, next - 1)?;
-            }
-Ok(())
-        })?;
+        let active = self.files.create(
+            header,
+            ending.tail_bytes + repair.len() + SECTOR,
+            |active| {
+                while scanner.next <= ending.last {
+                    let number = scanner.next;
+                    let Some(batch) = scanner.next_batch()? else {
+                        return Err(scanner.missing("it was readable a moment ago"));
+                    };
+                    builder.clear();
+                    builder.push_raw(batch.records);
+                    append(active, builder, (number, ending.synced), || &mut *index)?;
+                }
+                let mut next = ending.last + 1;
+                if !repair.is_empty() {
+                    append(active, &mut repair, (next, ending.synced), || &mut *index)?;
+                    next += 1;
+                }
+                // This mark becomes true once the segment has its name.
+                if next > ending.synced + 1 {
+                    active.mark(next, next - 1)?;
+                }
+                Ok(())
+            },
+        )?;
         let freed = self.index.take_free(oldest);
         for segment in freed {
             self.files.release(segment.number(), segment.capacity)?;
@@ -314,12 +338,14 @@ fn read_ending(segment: &Segment) -> Result<Ending, LogError> {
         }
         ends.insert(scanner.next - 1, scanner.offset);
     }
-let (last, synced) = (scanner.next - 1, scanner.synced);
+    let (last, synced) = (scanner.next - 1, scanner.synced);
     let tail_start = ends.get(&synced).copied().unwrap_or(DATA_START);
     Ok(Ending {
         last,
         synced,
-        tail_start, groups, tail_bytes: scanner.offset - tail_start + SECTOR,
+        tail_start,
+        groups,
+        tail_bytes: scanner.offset - tail_start + SECTOR,
         untouched: ends.is_empty() && !found,
     })
 }

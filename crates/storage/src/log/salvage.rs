@@ -33,7 +33,13 @@ pub(super) struct Salvage {
 
 impl Salvage {
     /// Applies a record to the index.
-    pub(super) fn apply(&mut self, index: &mut Index, batch: BatchId, offset: u64, view: &View<'_>) {
+    pub(super) fn apply(
+        &mut self,
+        index: &mut Index,
+        batch: BatchId,
+        offset: u64,
+        view: &View<'_>,
+    ) {
         if view.body == Body::Forget {
             self.hit.remove(&view.group);
         }
@@ -71,7 +77,12 @@ impl Salvage {
 
     /// Builds the batch that forgets the groups that were hit, and returns these groups. `later`:
     /// the groups in batches that are not replayed yet.
-    pub(super) fn settle(self, index: &Index, later: BTreeSet<ShardId>, builder: &mut Builder) -> BTreeMap<ShardId, String> {
+    pub(super) fn settle(
+        self,
+        index: &Index,
+        later: BTreeSet<ShardId>,
+        builder: &mut Builder,
+    ) -> BTreeMap<ShardId, String> {
         let mut hit = self.hit;
         builder.clear();
         if let Some((batches, damage)) = self.unlisted {

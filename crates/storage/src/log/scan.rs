@@ -32,7 +32,7 @@ struct Window<'a> {
     segment: &'a Segment,
     /// The offset after the last page that the disk could not read.
     unreadable: u64,
-buffer: Vec<u8>,
+    buffer: Vec<u8>,
     start: u64,
 }
 
@@ -103,7 +103,8 @@ impl<'a> Scanner<'a> {
         Self {
             segment,
             window: Window {
-                segment, unreadable: 0,
+                segment,
+                unreadable: 0,
                 buffer: Vec::new(),
                 start: 0,
             },
@@ -148,9 +149,7 @@ impl<'a> Scanner<'a> {
             Ok(views) => {
                 self.offset += header.stride();
                 self.next += 1;
-                Ok(Some(Batch { records,
-                    views,
-                }))
+                Ok(Some(Batch { records, views }))
             }
             Err(malformed) => {
                 self.stopped_by = malformed;
@@ -173,7 +172,9 @@ impl<'a> Scanner<'a> {
     pub(super) fn skip_damage(&mut self, end: u64) -> Result<(), LogError> {
         while self.offset < self.segment.capacity {
             let header = self.header_at(self.offset)?;
-            if let Some(header) = header.filter(|found| found.batch > self.next && found.batch <= end) {
+            if let Some(header) =
+                header.filter(|found| found.batch > self.next && found.batch <= end)
+            {
                 self.next = header.batch;
                 return Ok(());
             }
@@ -186,7 +187,9 @@ impl<'a> Scanner<'a> {
     /// Called at an unreadable batch of the last segment. Searches all data after it for proof that
     /// the batch was durable, and raises `synced`. Returns whether there is any valid header.
     pub(super) fn search_rest(&mut self) -> Result<bool, LogError> {
-        let is_marked = self.header_at(self.offset)?.is_some_and(|header| header.is_mark);
+        let is_marked = self
+            .header_at(self.offset)?
+            .is_some_and(|header| header.is_mark);
         let mut found = false;
         for offset in (self.offset..self.segment.capacity).step_by(SECTOR as usize) {
             if let Some(header) = self.header_at(offset)? {
@@ -195,7 +198,8 @@ impl<'a> Scanner<'a> {
             }
         }
         // The proof may be in a page that the disk can't read.
-        if self.window.unreadable > self.offset && self.offset < self.segment.capacity && !is_marked {
+        if self.window.unreadable > self.offset && self.offset < self.segment.capacity && !is_marked
+        {
             self.synced = self.synced.max(self.next);
         }
         Ok(found)

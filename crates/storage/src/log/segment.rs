@@ -25,9 +25,9 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{LogError, LogOptions};
 use super::batch::{Header, PAGE};
 use super::record::{BatchId, Seal};
+use super::{LogError, LogOptions};
 use crate::disk::{Disk, DiskFile};
 
 /// The format that this version writes, which is also the newest one that it can read. Format 1 has
@@ -42,7 +42,7 @@ const HEADER_LEN: usize = 56;
 /// The header in a segment's first page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
- pub(super) format: u32,
+    pub(super) format: u32,
     pub(super) segment: u64,
     pub(super) first_batch: u64,
     pub(super) oldest: u64,
@@ -95,7 +95,8 @@ impl SegmentHeader {
             ));
         }
         let header = Self {
-            format: u32_at(8), segment: u64_at(16),
+            format: u32_at(8),
+            segment: u64_at(16),
             first_batch: u64_at(24),
             oldest: u64_at(32),
             salt: u64_at(40),
@@ -125,12 +126,21 @@ impl Segment {
     }
 
     pub(super) fn batch(&self, number: u64) -> BatchId {
-        BatchId { segment: self.number(), number }
+        BatchId {
+            segment: self.number(),
+            number,
+        }
     }
 
     /// Opens a segment file and reads its header. If only the header is damaged, the first batch
     /// and `oldest` replace it.
-    pub(super) fn open(disk: &dyn Disk, dir: &Path, options: &LogOptions, segment: u64, oldest: u64) -> Result<Self, LogError> {
+    pub(super) fn open(
+        disk: &dyn Disk,
+        dir: &Path,
+        options: &LogOptions,
+        segment: u64,
+        oldest: u64,
+    ) -> Result<Self, LogError> {
         let path = path(dir, segment);
         let context = |verb: &str| LogError::io(format!("{verb} {}", path.display()));
         let file = disk.open(&path).map_err(context("open"))?;
@@ -140,19 +150,36 @@ impl Segment {
             bytes.truncate(count);
             Ok(bytes)
         };
-        let LogOptions { salt, skip_unreadable, .. } = *options;
+        let LogOptions {
+            salt,
+            skip_unreadable,
+            ..
+        } = *options;
         let header = match read(0).and_then(|bytes| SegmentHeader::decode(&bytes, segment)) {
             Ok(header) => header,
             Err(error @ LogError::NewerFormat { .. }) => return Err(error),
             Err(error @ LogError::Io { .. }) if !skip_unreadable => return Err(error),
             Err(error) => {
-                let first = Header::decode(&read(DATA_START)?, Seal::new(salt, segment), DATA_START);
+                let first =
+                    Header::decode(&read(DATA_START)?, Seal::new(salt, segment), DATA_START);
                 let first_batch = first.ok_or(error)?.batch;
-                SegmentHeader { format: FORMAT, segment, first_batch, oldest, salt }
+                SegmentHeader {
+                    format: FORMAT,
+                    segment,
+                    first_batch,
+                    oldest,
+                    salt,
+                }
             }
         };
         let capacity = file.len().map_err(context("get the length of"))?;
-        Ok(Self { header, seal: Seal::new(header.salt, segment), file, capacity, skip_unreadable })
+        Ok(Self {
+            header,
+            seal: Seal::new(header.salt, segment),
+            file,
+            capacity,
+            skip_unreadable,
+        })
     }
 
     /// Adds the failed operation to an error, for `map_err`.
@@ -187,7 +214,8 @@ pub(super) fn is_unfinished(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    const HEADER: SegmentHeader = SegmentHeader { format: FORMAT,
+    const HEADER: SegmentHeader = SegmentHeader {
+        format: FORMAT,
         segment: 7,
         first_batch: 100,
         oldest: 3,

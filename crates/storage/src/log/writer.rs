@@ -68,12 +68,17 @@ impl Log {
             return Ok(());
         }
         let (segment, offset) = (self.active.segment.number(), self.active.end);
-        self.index.read().unlisted.add_to(&mut self.builder, segment, offset);
+        self.index
+            .read()
+            .unlisted
+            .add_to(&mut self.builder, segment, offset);
         if !self.active.has_room(self.builder.len()) {
             self.roll(self.builder.len())?;
         }
         let numbers = (self.next_batch, self.synced);
-        append(&mut self.active, &mut self.builder, numbers, || self.index.write())?;
+        append(&mut self.active, &mut self.builder, numbers, || {
+            self.index.write()
+        })?;
         self.next_batch += 1;
         Ok(())
     }
@@ -178,7 +183,8 @@ impl Log {
         }
         let number = self.active.segment.number() + 1;
         let oldest = self.index.read().oldest_needed().unwrap_or(number);
-        let header = SegmentHeader { format: FORMAT,
+        let header = SegmentHeader {
+            format: FORMAT,
             segment: number,
             first_batch: self.next_batch,
             oldest,

@@ -28,6 +28,31 @@ pub fn select_generation(batch: &mut Batch, shard: ShardId, generation: u32) {
     batch.put(Key::Generation(shard).encode(), pointer);
 }
 
+/// Copies a shard's state to another shard, and removes what that one had. Returns false if there is
+/// no state. The copy exists only once it is complete, and is durable when the store is persisted.
+pub fn copy_shard(store: &dyn StateStore, from: ShardId, to: ShardId) -> Result<bool, StoreError> {
+    const BATCH_BYTES: usize = 256 << 10;
+    let view = store.view();
+    let Some((generation, _)) = load_meta(&*view, from)? else {
+        return Ok(false);
+    };
+    delete_range(store, keys::shard(to), CLEAN_CHUNK)?;
+    let prefix = keys::generation(to, 1).start;
+    let (mut batch, mut bytes) = (Batch::new(), 0);
+    for entry in view.scan(&keys::generation(from, generation)) {
+        let (key, value) = entry?;
+        bytes += key.len() + value.len();
+        batch.put([&prefix, keys::generation_part(&key)].concat(), value);
+        if bytes >= BATCH_BYTES {
+            store.write(std::mem::take(&mut batch))?;
+            bytes = 0;
+        }
+    }
+    select_generation(&mut batch, to, 1);
+    store.write(batch)?;
+    Ok(true)
+}
+
 /// The number of a shard's current generation, or `None` if the store has no such shard.
 pub fn current_generation(view: &dyn StateView, shard: ShardId) -> Result<Option<u32>, StoreError> {
     match view.get(&Key::Generation(shard).encode())? {

@@ -44,8 +44,7 @@ pub struct Received {
 }
 
 impl SnapshotSink {
-    /// Prepares to receive a snapshot into a new generation: the next one, or `first` if the store has
-    /// nothing of the shard.
+    /// Prepares to receive a snapshot into a new generation: the next one, but at least `first`.
     pub fn begin(
         store: Arc<dyn StateStore>,
         header: SnapshotHeader,
@@ -53,7 +52,7 @@ impl SnapshotSink {
     ) -> Result<Self, SnapshotError> {
         let used = generations(&*store.view(), header.shard)?;
         let generation = match used.last() {
-            Some(last) => next_generation(*last)?,
+            Some(last) => next_generation(*last)?.max(first),
             None => first,
         };
         Ok(Self {

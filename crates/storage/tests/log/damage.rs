@@ -109,7 +109,7 @@ fn a_flipped_bit_in_the_last_synced_batch_does_not_pass_for_a_torn_end() {
     flip_batch(&disk, 5, 100);
     let (log, _) = open(&disk).unwrap();
     assert_eq!(
-log.damaged()[&group(0)],
+        log.damaged()[&group(0)],
         "the log is damaged in segment 1 at byte 6144: batch 5 can't be read: a record's checksum \
          doesn't match; it was synced"
     );
@@ -168,7 +168,11 @@ pub(crate) fn a_flipped_bit_anywhere_is_refused_or_without_effect() {
             let bit = (offset % 8) as u8;
             copy.flip_bit(&segment_path(number), offset, bit).unwrap();
             let (log, found) = open(&copy).unwrap();
-            assert_eq!(found, spared(&model, &log), "segment {number}, byte {offset}");
+            assert_eq!(
+                found,
+                spared(&model, &log),
+                "segment {number}, byte {offset}"
+            );
             match log.damaged().len() {
                 0 => harmless += 1,
                 1 => refused += 1,
@@ -249,7 +253,11 @@ fn votes() -> (SimDisk, Model) {
 }
 
 fn vote(number: u32) -> Record {
-    Record::HardState { group: group(number), term: 1, vote: Some(7) }
+    Record::HardState {
+        group: group(number),
+        term: 1,
+        vote: Some(7),
+    }
 }
 
 #[test]
@@ -280,7 +288,10 @@ fn a_page_that_the_disk_cannot_read_costs_only_the_groups_in_it() {
         let (disk, model) = votes();
         disk.make_unreadable(&segment_path(1), page * 4096).unwrap();
         assert!(matches!(open(&disk), Err(LogError::Io { .. })));
-        let options = LogOptions { skip_unreadable: true, ..small() };
+        let options = LogOptions {
+            skip_unreadable: true,
+            ..small()
+        };
         let (log, groups) = Log::open(Arc::new(disk), dir(), options).unwrap();
         assert_eq!(groups.len(), left, "page {page}");
         let found = Model::read_back(&log, &groups).groups;
@@ -351,8 +362,8 @@ fn rewriting_meets_damage_and_stops() {
     };
     assert!(matches!(error, LogError::Damaged { segment: 1, .. }));
     assert!(matches!(log.sync(), Err(LogError::Failed)));
-let (log, found) = open(&disk).unwrap();
-assert!(log.damaged().keys().eq([&group(1)]) && found.groups.keys().eq([&group(0)]));
+    let (log, found) = open(&disk).unwrap();
+    assert!(log.damaged().keys().eq([&group(1)]) && found.groups.keys().eq([&group(0)]));
 }
 
 #[derive(Debug, Clone)]

@@ -18,6 +18,7 @@ pub(crate) fn small() -> LogOptions {
         spare_segments: 1,
         memory_tail_bytes: 500,
         salt: 42,
+        skip_unreadable: false,
     }
 }
 

@@ -7,7 +7,11 @@ use crate::{crashes, damage, failures};
 
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
-    let cases: &[(Mutant, fn())] = &[(Mutant::DamagedBatchSkipped, damage::a_flipped_bit_anywhere_is_refused_or_without_effect),
+    let cases: &[(Mutant, fn())] = &[
+        (
+            Mutant::DamagedBatchSkipped,
+            damage::a_flipped_bit_anywhere_is_refused_or_without_effect,
+        ),
         (
             Mutant::ChecksumSkipped,
             damage::a_flipped_bit_anywhere_is_refused_or_without_effect,

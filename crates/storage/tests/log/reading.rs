@@ -21,6 +21,7 @@ fn options() -> LogOptions {
         spare_segments: 2,
         memory_tail_bytes: 1000,
         salt: 1,
+        skip_unreadable: false,
     }
 }
 

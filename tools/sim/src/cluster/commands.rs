@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use super::operator::{LATE, PAUSE, hide_for_good, until_it_works};
 use crate::host::Exit;
 use crate::invariants::Invariants;
+use crate::rng::Rng;
 
 /// The name of the operator's own table.
 const SPARE: &str = "spare";
@@ -79,6 +80,26 @@ pub(super) async fn forget(operator: Operator, node: NodeId, exit: Exit) {
             .complain("only-the-dead-are-forgotten", detail);
     }
     exit.with("the command has ended");
+}
+
+/// Tries to move a replica of each shard to any node. Many of these moves are refused.
+pub(super) async fn move_replicas(
+    operator: Operator,
+    table: Table,
+    nodes: Vec<NodeId>,
+    mut rng: Rng,
+    exit: Exit,
+) {
+    for shard in &table.shards {
+        let pair = [&shard.nodes, &nodes].map(|nodes| rng.pick(nodes).map(ToString::to_string));
+        if let [Some(from), Some(to)] = pair {
+            let _ = operator
+                .client
+                .move_replica(table.name.as_str(), shard.number, &from, &to)
+                .await;
+        }
+    }
+    exit.with("the moves are recorded");
 }
 
 impl Operator {

@@ -118,6 +118,24 @@ impl NodeDisks {
         disk.sync_dir(dir)
     }
 
+    /// Flips a bit in a batch of the log.
+    pub(super) fn damage_log(&self, rng: &mut Rng) -> io::Result<()> {
+        const FIRST_BATCH: usize = 4096;
+        let (disk, dir) = (self.disk(), Path::new("/data/log"));
+        let path = dir.join(rng.pick(&disk.list(dir)?).ok_or(io::ErrorKind::NotFound)?);
+        let file = disk.open(&path)?;
+        let mut bytes = vec![0; file.len()? as usize];
+        file.read_at(&mut bytes, 0)?;
+        let used: Vec<_> = (FIRST_BATCH..bytes.len())
+            .filter(|at| bytes[*at] != 0)
+            .collect();
+        disk.flip_bit(
+            &path,
+            *rng.pick(&used).ok_or(io::ErrorKind::NotFound)? as u64,
+            0,
+        )
+    }
+
     /// How to treat the disks of a process that ended by itself.
     pub(super) fn death(&self) -> Death {
         if self.faults.lock().doomed {

@@ -117,8 +117,11 @@ impl Invariant for AcknowledgedIsDurable {
         Ok(())
     }
 
-    fn log_lost(&mut self, host: HostId, _: &BTreeSet<ShardId>) {
-        self.promises.remove(&host);
+    fn log_lost(&mut self, host: HostId, shards: &BTreeSet<ShardId>) {
+        self.promises
+            .entry(host)
+            .or_default()
+            .retain(|shard, _| !shards.contains(shard));
     }
 }
 

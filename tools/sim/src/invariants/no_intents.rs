@@ -26,8 +26,7 @@ impl Invariant for NoIntents {
         }
         for (disks, _) in rest.nodes {
             let host = disks.host;
-            let without_log = |shard| rest.without_log.contains(&(host, shard));
-            let left = intents(disks.store, without_log);
+            let left = intents(disks.store);
             if let Some(left) = left.map_err(|error| format!("host {}: {error}", host.0))? {
                 return Err(format!("at rest host {} has {left}", host.0));
             }
@@ -43,14 +42,11 @@ pub(crate) fn ledger_entries(tree: &BTreeMap<String, Znode>) -> impl Iterator<It
 }
 
 /// The intents that a node holds.
-pub(crate) fn intents(
-    store: &MemoryStore,
-    left_out: impl Fn(model::ShardId) -> bool,
-) -> Result<Option<String>, String> {
+pub(crate) fn intents(store: &MemoryStore) -> Result<Option<String>, String> {
     let view = store.view();
     for shard in stored_shards(&*view).map_err(|error| error.to_string())? {
         let loaded = load_meta(&*view, shard).map_err(|error| error.to_string())?;
-        let Some((generation, _)) = loaded.filter(|_| !left_out(shard)) else {
+        let Some((generation, _)) = loaded else {
             continue;
         };
         for entry in view.scan(&keys::items(shard, generation)) {

@@ -42,10 +42,6 @@ impl Invariant for ReplicasEqual {
         for (disks, _) in rest.nodes {
             self.disks(disks)?;
             for (shard, index, _) in states(disks)? {
-                // Replicas that must not run any more stay at their old index.
-                if rest.without_log.contains(&(disks.host, shard)) {
-                    continue;
-                }
                 let first = *ends.entry(shard).or_insert((index, disks.host.0));
                 if first.0 != index {
                     return Err(format!(

@@ -2,9 +2,10 @@
 //! it is broken, and no process may end by itself. A node that has lost its log must stop the
 //! replicas that it had at that time, on every start, and no others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::ShardId;
+use raft::ReplicaId;
 
 use super::{Invariant, Turn};
 use crate::network::HostId;
@@ -13,7 +14,9 @@ use crate::network::HostId;
 pub(super) struct ReplicasRun {
     /// Replicas whose log was lost. They must not run, because they could vote twice in the same
     /// term.
-    without_log: BTreeSet<(HostId, ShardId)>,
+    without_log: BTreeMap<(HostId, ShardId), Option<ReplicaId>>,
+    /// The latest replica of each shard on each host.
+    ids: BTreeMap<(HostId, ShardId), ReplicaId>,
 }
 
 impl Invariant for ReplicasRun {
@@ -22,15 +25,16 @@ impl Invariant for ReplicasRun {
     }
 
     fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
-        let is_lost = |shard: ShardId| self.without_log.contains(&(turn.host, shard));
-        if !self.without_log.is_empty()
-            && let Some((shard, _)) = turn.worker.replicas().find(|(shard, _)| is_lost(*shard))
-        {
-            return Err(format!(
-                "{} runs its replica of shard {shard}, whose log was lost",
-                turn.node
-            ));
+        for (shard, replica) in turn.worker.replicas() {
+            self.ids.insert((turn.host, shard), replica.id());
+            if self.without_log.remove(&(turn.host, shard)) == Some(Some(replica.id())) {
+                return Err(format!(
+                    "{} runs its replica of shard {shard}, whose log was lost",
+                    turn.node
+                ));
+            }
         }
+        let is_lost = |shard: ShardId| self.without_log.contains_key(&(turn.host, shard));
         let mut stopped = turn.outputs.stopped.iter();
         match stopped.find(|(shard, _)| !is_lost(*shard)) {
             Some((shard, detail)) if !turn.disks_failed => Err(format!(
@@ -50,6 +54,7 @@ impl Invariant for ReplicasRun {
 
     fn log_lost(&mut self, host: HostId, shards: &BTreeSet<ShardId>) {
         let lost = shards.iter().map(|shard| (host, *shard));
-        self.without_log.extend(lost);
+        self.without_log
+            .extend(lost.map(|place| (place, self.ids.get(&place).copied())));
     }
 }

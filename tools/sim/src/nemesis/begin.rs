@@ -50,7 +50,11 @@ impl Nemesis {
             // A process that ends by itself is started again one second later.
             Kind::StopNode => ask_to_end(cluster, at.node),
             Kind::StopRouter => ask_to_end(cluster, at.router),
-            Kind::LoseLog => self.lose_log(cluster, at.node),
+            Kind::LoseLog | Kind::DamageLog => {
+                self.harm_log(cluster, at.node, kind == Kind::LoseLog)
+            }
+            Kind::MoveReplicas => cluster.command(Command::Move, 0),
+            Kind::RestoreTable => cluster.restore_table(),
             Kind::HuntLeaders => self.hunt_leaders(cluster),
             Kind::HuntCoordinators => self.hunt_coordinators(cluster),
             Kind::LoseEntries => self.lose_entries(cluster),
@@ -182,12 +186,10 @@ impl Nemesis {
         up > 0
     }
 
-    fn lose_log(&mut self, cluster: &mut Cluster, node: HostId) -> bool {
-        let lost = cluster.has_lost_log(node);
-        cluster.kill(node, Death::Power);
-        cluster.lose_log(node);
-        self.until(cluster, 100, 3_000, Undo::Start(vec![node]));
-        !lost && cluster.has_lost_log(node)
+    fn harm_log(&mut self, cluster: &mut Cluster, node: HostId, whole: bool) -> bool {
+        // After a loss of power, damage to the last batch can't be told from a torn end.
+        let death = if whole { Death::Power } else { Death::Process };
+        self.down(cluster, &[node], death, 100, 3_000) && cluster.harm_log(node, whole)
     }
 
     fn hunt_leaders(&mut self, cluster: &Cluster) -> bool {

@@ -157,4 +157,10 @@ kinds! {
     FlakyCoordination = "coordination flaky",
     /// Many writes to ZooKeeper seem lost but are applied up to three seconds later.
     LateWrites = "coordination writes late",
+    /// A bit flips in the log of a stopped data node. At most once per run.
+    DamageLog = "log damaged",
+    /// An operator moves replicas.
+    MoveReplicas = "replicas moved",
+    /// The record of the table that all clients use is restored from before its replicas moved.
+    RestoreTable = "old placement restored",
 }

@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Call, FinalState, History, Outcome};
-use model::{NodeId, ShardId, TableId, TableState};
+use model::{NodeId, Shard, ShardId, Table, TableId, TableState};
 use storage::keys::{self, Key};
+use storage::meta::ReplicaState;
 use storage::snapshot::load_meta;
 use storage::state::StateStore as _;
 
-use crate::cluster::{Cluster, tables_of, wanted_shards};
-use crate::invariants::{intents, ledger_entries, name_of};
+use crate::cluster::{Cluster, tables_of};
+use crate::invariants::{intents, ledger_entries, name_of, records};
 use crate::network::HostId;
 
 pub(super) fn is_at_rest(cluster: &Cluster) -> bool {
@@ -58,32 +59,19 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
     if live.len() != cluster.nodes().len() {
         return Some(format!("only these nodes are registered: {live:?}"));
     }
-    let wanted = match wanted_shards(&tree) {
-        Ok(wanted) => wanted,
-        Err(error) => return Some(error),
-    };
-    let mut found: BTreeMap<ShardId, Vec<u64>> = BTreeMap::new();
-    let mut stopped: BTreeMap<ShardId, usize> = BTreeMap::new();
     for node in cluster.nodes() {
-        let Some(disks) = cluster.disks(node) else {
-            continue;
-        };
-        let view = disks.store().view();
-        for &shard in wanted.keys() {
-            if let Ok(Some((_, meta))) = load_meta(&*view, shard) {
-                if cluster.is_without_log(node, shard) {
-                    *stopped.entry(shard).or_default() += 1;
-                } else {
-                    found.entry(shard).or_default().push(meta.applied_index);
-                }
-            }
+        let held = records(&*cluster.disks(node)?.store().view()).unwrap_or_default();
+        let is_final = |state| matches!(state, ReplicaState::Hosted | ReplicaState::Destroyed);
+        if let Some((shard, state)) = held.into_iter().find(|(_, state)| !is_final(*state)) {
+            return Some(format!(
+                "removed-are-gone: shard {shard} is {state:?} on host {}",
+                node.0
+            ));
         }
     }
-    let unequal = wanted.iter().find_map(|(shard, nodes)| {
-        let stopped = stopped.get(shard).copied().unwrap_or_default();
-        unequal(*shard, nodes, stopped, found.get(shard))
-    });
-    unequal.or_else(|| still_prepared(cluster))
+    let mut shards = tables.iter().flat_map(Table::shard_ids);
+    let unsettled = shards.find_map(|(id, shard)| unsettled(cluster, id, shard));
+    unsettled.or_else(|| still_prepared(cluster))
 }
 
 /// A prepared transaction on a node. The ledger may have finished it already. If the router that
@@ -92,22 +80,38 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
 fn still_prepared(cluster: &Cluster) -> Option<String> {
     cluster.nodes().into_iter().find_map(|node| {
         let store = cluster.disks(node)?.store();
-        let left = intents(store, |shard| cluster.is_without_log(node, shard));
+        let left = intents(store);
         let left = left.unwrap_or_else(Some)?;
         Some(format!("host {} has {left}", node.0))
     })
 }
 
-fn unequal(
-    shard: ShardId,
-    nodes: &[NodeId],
-    stopped: usize,
-    found: Option<&Vec<u64>>,
-) -> Option<String> {
-    let found = found.cloned().unwrap_or_default();
-    let equal = found.windows(2).all(|pair| pair[0] == pair[1]);
-    (found.len() + stopped != nodes.len() || !equal)
-        .then(|| format!("shard {shard} of {nodes:?} has applied {found:?}"))
+/// A settled shard has all its replicas and no others, and they have the members that ZooKeeper names.
+fn unsettled(cluster: &Cluster, id: ShardId, shard: &Shard) -> Option<String> {
+    let mut applied = Vec::new();
+    for node in cluster.nodes() {
+        let view = cluster.disks(node)?.store().view();
+        let Ok(Some((_, meta))) = load_meta(&*view, id) else {
+            continue;
+        };
+        let group = shard::membership(id, &meta).unwrap_or_default();
+        let voters = group.voters.iter().map(|voter| NodeId(voter.node));
+        if group.version != shard.version
+            || !group.is_stable()
+            || !voters.eq(shard.nodes.iter().copied())
+        {
+            return Some(format!(
+                "map-follows: host {} has {group:?}, ZooKeeper has {shard:?}",
+                node.0
+            ));
+        }
+        if !cluster.is_without_log(node, id) {
+            applied.push(meta.applied_index);
+        }
+    }
+    let are_equal = applied.windows(2).all(|pair| pair[0] == pair[1]);
+    (applied.len() != shard.nodes.len() || !are_equal)
+        .then(|| format!("redundancy-returns: the replicas of shard {id} have applied {applied:?}"))
 }
 
 /// Data in a store that the clients did not read: a settled cluster stores nothing for absent
@@ -151,10 +155,7 @@ pub(super) fn unlike_what_was_read(
         .filter(|table| expected.contains_key(&table.id))
     {
         for (shard, _) in table.shard_ids() {
-            let running = nodes
-                .iter()
-                .filter(|node| !cluster.is_without_log(**node, shard));
-            for &node in running {
+            for &node in &nodes {
                 for key in items_of(cluster, node, shard)? {
                     if !expected[&table.id].contains(&key) {
                         return Some(format!(

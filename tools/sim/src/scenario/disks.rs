@@ -28,6 +28,7 @@ pub(super) fn lost_log() -> Scenario {
     Scenario {
         faults: vec![
             (Kind::LoseLog, 1),
+            (Kind::DamageLog, 2),
             (Kind::KillNode, 3),
             (Kind::PowerNode, 3),
             (Kind::PauseNode, 3),
@@ -35,9 +36,10 @@ pub(super) fn lost_log() -> Scenario {
             (Kind::CutOneWay, 2),
         ],
         fault_millis: 1_500,
+        replace_millis: Some(4_000),
         ..base(
             "lost-log",
-            "a node whose log is lost while the rest of its data stays",
+            "a node whose log is lost or damaged, so that its replicas are replaced",
         )
     }
 }

@@ -256,3 +256,42 @@ pub(super) fn moves() -> Scenario {
         )
     }
 }
+
+pub(super) fn busy_moves() -> Scenario {
+    let mut faults = moves().faults;
+    faults.extend([
+        (Kind::MoveReplicas, 20),
+        (Kind::HuntLeaders, 3),
+        (Kind::SlowDisk, 4),
+        (Kind::PauseRouter, 3),
+        (Kind::LateWrites, 2),
+        (Kind::DiskFull, 2),
+        (Kind::DamageLog, 1),
+        (Kind::RestoreTable, 1),
+    ]);
+    let mut scenario = base(
+        "busy-moves",
+        "replicas that move all the time, under transactions and short faults",
+    );
+    scenario.workload.transactions = super::everything().workload.transactions;
+    Scenario {
+        nodes: 5,
+        faults,
+        replace_millis: Some(2_000),
+        ..scenario
+    }
+}
+
+pub(super) fn calm_moves() -> Scenario {
+    let mut scenario = base(
+        "calm-moves",
+        "replicas that move, while no write may wait longer than an election",
+    );
+    scenario.workload.pulses = true;
+    scenario.workload.longest_write = Some(1_000_000);
+    Scenario {
+        nodes: 5,
+        faults: vec![(Kind::MoveReplicas, 1)],
+        ..scenario
+    }
+}

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `writes-throughout` | a put succeeds within [`PATIENCE`], for any fault of one node and any duration |
 //! | `reads-throughout` | the same for an eventual get |
+//! | `writes-go-on` | while replicas move and nothing fails, a put takes no longer than an election |
 //! | `own-writes` | an eventual get or scan through the router that has written returns the last write |
 //! | `reads-are-fresh` | an eventual get through another router returns every write that was confirmed at least [`OLD`] before it began |
 
@@ -44,7 +45,7 @@ fn key_in(range: HashRange) -> Bytes {
 
 impl Worker {
     /// Writes and reads a key until the run stops it.
-    pub async fn pulse(mut self, (table, key): Place) {
+    pub async fn pulse(mut self, (table, key): Place, longest_write: Option<u64>) {
         // No router fails, so each of them must serve.
         let mut routers = self.each_router.iter().cycle().skip(self.number as usize);
         let routers = [routers.next(), routers.next()];
@@ -61,6 +62,7 @@ impl Worker {
             tokio::time::sleep(INTERVAL).await;
             // A transaction is sent to both routers, so that both have written the key.
             let by_both = round % 4 == 3;
+            let asked = self.record.time.micros();
             let version = match self.write(&table, &key, by_both).await {
                 Ok(version) => version,
                 Err(error) => {
@@ -70,6 +72,10 @@ impl Worker {
             };
             confirmed.push_back((self.record.time.micros(), version));
             let begun = self.record.time.micros();
+            if longest_write.is_some_and(|longest| begun - asked > longest) {
+                let what = format!("a put of {key:?} took {} ms", (begun - asked) / 1000);
+                return self.complain("writes-go-on", what);
+            }
             let reads = futures::join!(
                 read(&self.client, &table, &key),
                 scan(&self.client, &table, &key),

@@ -34,6 +34,7 @@ fn replicas(store: &MemoryStore) -> Replicas {
     let failed = Failed::default();
     let (clock, offload) = (environment.clock.clone(), environment.offload);
     let store: Arc<dyn StateStore> = Arc::new(store.clone());
+    let reader = log.reader();
     let parts = Parts {
         node: OWN,
         tuning: tuning.clone(),
@@ -51,6 +52,7 @@ fn replicas(store: &MemoryStore) -> Replicas {
         tuning,
         store,
         runtime: Arc::new(runtime),
+        log: reader,
         workers,
         clock,
         offload,
@@ -160,8 +162,17 @@ fn only_a_snapshot_that_knows_an_expected_replica_creates_it() {
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
-    assert!(is_noticed(
+    for mutant in [
         Mutant::FirstSnapshotBeforeEntry,
-        only_a_snapshot_that_knows_an_expected_replica_creates_it
-    ));
+        Mutant::WithdrawnIdReturns,
+        Mutant::ReplicaIdIsNodeId,
+    ] {
+        assert!(
+            is_noticed(
+                mutant,
+                only_a_snapshot_that_knows_an_expected_replica_creates_it
+            ),
+            "{mutant}"
+        );
+    }
 }

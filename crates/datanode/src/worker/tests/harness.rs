@@ -17,11 +17,11 @@ use storage::state::{MemoryStore, StateStore};
 
 use crate::applier::Applier;
 use crate::failure::Failed;
-use crate::node::raft_config;
 use crate::operation::tests::Collected;
 use crate::operation::{Answer, Reply, Request};
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::raft_entry;
+use crate::tuning::raft_config;
 use crate::tuning::{ReadMode, Tuning};
 use crate::wire::PeerMessage;
 use crate::wire::replica_id;

@@ -22,7 +22,7 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
-    let cases: &[(Mutant, fn())] = &[
+    let cases: &[(Mutant, fn())] = &[(Mutant::LevelUnchecked, members::a_leader_uses_only_what_all_members_know), (Mutant::VersionRefreshed, members::a_late_change_is_refused_after_a_withdrawal), (Mutant::LearnerOutrun, members::writers_wait_for_a_learner_that_the_log_has_outrun_twice),
         (
             Mutant::AnswersByIndex,
             a_leader_of_two_terms_does_not_mix_up_what_it_proposed_in_each,

@@ -142,6 +142,13 @@ impl Cluster {
             format!("--listen=127.0.0.1:{}", free_port()),
             "--admin-listen=127.0.0.1:0".to_owned(),
         ];
+        // Replicas must move on a machine with little free space too.
+        if !arguments
+            .iter()
+            .any(|argument| argument.starts_with("--min-free-space"))
+        {
+            all.push("--min-free-space=256MiB".to_owned());
+        }
         all.extend(self.session_timeout());
         all.extend(arguments.iter().map(|&argument| argument.to_owned()));
         Process::new(&self.directory, &name, all)

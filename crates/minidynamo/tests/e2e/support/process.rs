@@ -73,6 +73,11 @@ impl Process {
         &self.name
     }
 
+    /// Uses another version from the next start on.
+    pub(crate) fn set_binary(&mut self, path: &str) {
+        path.clone_into(&mut self.command[0]);
+    }
+
     /// Starts the process without waiting for it.
     pub(crate) fn spawn(&mut self) {
         assert!(self.running.is_none(), "{} runs already", self.name);

@@ -39,8 +39,6 @@ pub struct Cluster {
 /// A data node that keeps its data in memory.
 pub struct Node {
     pub id: NodeId,
-    /// Its connection to the store.
-    pub way: Flaky,
     options: datanode::Options,
     running: Option<DataNodeService>,
 }
@@ -83,8 +81,6 @@ pub fn timing() -> Timing {
         seal_timeout: millis(1000),
         destroy_timeout: millis(1000),
         describe_timeout: millis(500),
-        // Tests of lost tables look at them first.
-        relist_after: Duration::from_hours(1),
         coordination_backoff: (millis(10), millis(50)),
         shutdown_grace: millis(3000),
         ..Timing::default()
@@ -146,8 +142,7 @@ impl Cluster {
 
 impl Node {
     async fn start(number: usize, store: &Embedded, peers: &Peers) -> Self {
-        let way = Flaky::new(store);
-        let coordination: Arc<dyn Connect> = Arc::new(way.clone());
+        let coordination: Arc<dyn Connect> = Arc::new(Flaky::new(store));
         let listen = "127.0.0.1:0".parse().unwrap();
         let mut options = datanode::Options::new(coordination, format!("/{number}").into(), listen);
         options.storage = Arc::new(InMemory::default());
@@ -164,7 +159,6 @@ impl Node {
         };
         let mut node = Self {
             id: NodeId(0),
-            way,
             options,
             running: None,
         };

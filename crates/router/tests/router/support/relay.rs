@@ -206,6 +206,13 @@ impl DataNode for Passage {
         self.node.clone().change_members(request).await
     }
 
+    async fn stored(
+        &self,
+        request: Request<internal::StoredRequest>,
+    ) -> Results<internal::StoredResponse> {
+        self.node.clone().stored(request).await
+    }
+
     async fn raft(&self, _: Request<Streaming<internal::PeerFrame>>) -> Results<internal::PeerEnd> {
         Err(Status::unimplemented("routers don't ask for this"))
     }

@@ -66,7 +66,7 @@ fn to_record(view: &View<'_>) -> Record {
         Body::Purge((index, term)) => Record::Purge { group, index, term },
         Body::Reset((index, term)) => Record::Reset { group, index, term },
         Body::Forget => Record::Forget { group },
-        Body::Keep(_) | Body::State(..) => unreachable!(),
+        Body::Directory(..) | Body::Keep(_) | Body::State(..) => unreachable!(),
     }
 }
 

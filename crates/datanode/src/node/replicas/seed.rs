@@ -1,0 +1,159 @@
+//! Creates the first replica of a recovered shard from a replica of the shard that was given up.
+//!
+//! 1. The old replica stops for good. Otherwise it could form a majority with one that returns, and
+//!    two groups would serve the same keys.
+//! 2. Its state is copied.
+//! 3. The copy applies all of the old log that is readable. Entries that are not known to be
+//!    committed may still have been confirmed to clients.
+//! 4. The copy becomes the only voter of the new group.
+//!
+//! After a crash, all steps are repeated.
+
+use std::sync::Arc;
+
+use model::{ShardId, Table};
+use raft::{Membership, Term};
+use shard::{Broken, StateMachine};
+use storage::Fault;
+use storage::keys::Key;
+use storage::log::{LogError, LogReader, Read};
+use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
+use storage::snapshot::copy_shard;
+use storage::state::{Batch, StateStore, StoreError};
+
+use super::{Held, Replicas};
+use crate::node::plan::Standing;
+use crate::runtime::raft_entry;
+use crate::wire;
+
+impl Replicas {
+    pub(super) async fn seed(&mut self, shard: ShardId, table: &Table) -> Result<(), String> {
+        let Some((placed, mut record)) = table.shard(shard.number).zip(self.record(shard, table))
+        else {
+            return Ok(());
+        };
+        record.version = placed.version;
+        let held = Held {
+            standing: Standing::HalfMade,
+            record: record.clone(),
+            dormant: None,
+        };
+        self.held.insert(shard, held);
+        self.save(&[(shard, record.clone())].into()).await?;
+        let mut sources = Vec::new();
+        for &number in placed.given_up.iter().rev() {
+            let old = ShardId { number, ..shard };
+            if let Some(held) = self.held.get(&old).filter(|held| has_state(&held.record)) {
+                self.condemn(
+                    old,
+                    held.record.clone(),
+                    "its shard was given up".to_owned(),
+                )
+                .await?;
+                sources.push(old);
+            }
+        }
+        let membership = Membership {
+            version: placed.version,
+            ..Membership::new([wire::replica_id(self.hands.node)])
+        };
+        let log = self.hands.log.clone();
+        let built = self.blocking(move |store| build(&store, &log, &sources, shard, &membership));
+        match built.await {
+            Ok((generation, meta)) => {
+                tracing::warn!(%shard, items = meta.items, "recovered a shard from this node's replica");
+                self.host(shard, record, generation, &meta, Term(0)).await
+            }
+            // The node restarts, and then tries again.
+            Err(reason) if self.hands.failed.get().is_some() => Err(reason),
+            Err(reason) => {
+                self.condemn(
+                    shard,
+                    record,
+                    format!("it can't be recovered here: {reason}"),
+                )
+                .await?;
+                self.start(shard);
+                Ok(())
+            }
+        }
+    }
+
+    /// Stops a replica durably, and keeps its data.
+    async fn condemn(
+        &mut self,
+        shard: ShardId,
+        mut record: ReplicaRecord,
+        reason: String,
+    ) -> Result<(), String> {
+        (record.state, record.condemned) = (ReplicaState::Hosted, Some(reason.clone()));
+        self.save(&[(shard, record.clone())].into()).await?;
+        self.leave_worker(shard).await;
+        let held = Held {
+            standing: Standing::Dormant,
+            record,
+            dormant: Some(Err(reason)),
+        };
+        self.held.insert(shard, held);
+        self.publish_expected();
+        // Waits for the replica's last entries.
+        self.hands.runtime.write_log(Vec::new()).await
+    }
+}
+
+fn has_state(record: &ReplicaRecord) -> bool {
+    record.state == ReplicaState::Hosted
+        || record.state == ReplicaState::Expected && record.condemned.is_some()
+}
+
+/// Builds the new shard's state from the first of `sources` that has one. Returns its generation.
+fn build(
+    store: &Arc<dyn StateStore>,
+    log: &LogReader,
+    sources: &[ShardId],
+    shard: ShardId,
+    membership: &Membership,
+) -> Result<(u32, ShardMeta), Broken> {
+    for &source in sources {
+        if !copy_shard(&**store, source, shard)? {
+            continue;
+        }
+        let mut machine =
+            StateMachine::open(store.clone(), shard)?.ok_or(Broken::NotThere(shard))?;
+        apply_rest(&mut machine, log, source)?;
+        let (generation, mut meta) = (machine.generation(), machine.meta().clone());
+        // New items must not get the versions of lost writes, or conditional writes would wrongly
+        // succeed. The configuration's version is 2^32 higher with each recovery.
+        meta.last_lsn.0 = meta.last_lsn.0.saturating_add(membership.version);
+        meta.configuration = membership.encode();
+        let mut batch = Batch::new();
+        batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
+        store.write(batch)?;
+        return Ok((generation, meta));
+    }
+    Err(Broken::NotThere(shard))
+}
+
+/// Applies a group's log up to its end, or up to the first damage.
+fn apply_rest(machine: &mut StateMachine, log: &LogReader, group: ShardId) -> Result<(), Broken> {
+    loop {
+        let (applied, term) = (machine.meta().applied_index, machine.meta().applied_term);
+        let entries = match log.read(group, applied + 1, 1) {
+            // With another term, the log is from before the snapshot that brought this state.
+            Ok(Read::Entries {
+                previous_term,
+                entries,
+            }) if previous_term == term => entries,
+            Ok(_) | Err(LogError::Damaged { .. }) => return Ok(()),
+            Err(error) => return Err(StoreError::Failed(error.to_string()).into()),
+        };
+        let Some(Ok(entry)) = entries.into_iter().next().map(raft_entry) else {
+            return Ok(());
+        };
+        match machine.apply(&[entry]) {
+            Ok(_) => {}
+            Err(Broken::Store(error)) if error.fault() != Fault::Damage => return Err(error.into()),
+            Err(_) => return Ok(()),
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Scenario tests for changes of a group's members.
+
+use api::Reason;
+use model::{Level, NodeId};
+use raft::{Index, Learner, Member, ReplicaId};
+
+use super::ELECTION;
+use super::harness::{Harness, SHARD, put};
+use crate::worker::{Input, MemberChange};
+
+const NEW: Member = Member {
+    id: ReplicaId(40),
+    node: 4,
+};
+
+fn add(replaces: u64) -> MemberChange {
+    MemberChange::Add(Learner {
+        member: NEW,
+        replaces: ReplicaId(replaces),
+    })
+}
+
+fn change(harness: &mut Harness, change: MemberChange, version: u64) -> Result<(), String> {
+    let (answer, answered) = std::sync::mpsc::channel();
+    let answer = Box::new(move |changed| answer.send(changed).unwrap());
+    let leader = harness.leader().unwrap();
+    harness.input(
+        leader,
+        Input::ChangeMembers {
+            shard: SHARD,
+            change,
+            version,
+            answer,
+        },
+    );
+    harness.settle();
+    answered.try_recv().unwrap()
+}
+
+#[test]
+pub(super) fn a_leader_uses_only_what_all_members_know() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    let levels =
+        |levels: [u32; 4]| Input::Levels((1..).map(NodeId).zip(levels.map(Level)).collect());
+    harness.input(leader, levels([2, 2, 0, 2]));
+    let refused = harness.ask(leader, put("a", "1"));
+    harness.settle();
+    assert_eq!(harness.reason(refused), Some(Reason::InvalidRequest));
+    harness.input(leader, levels([2, 2, 1, 2]));
+    harness.settle_write(leader, "a", "1");
+    let grown = change(&mut harness, add(NEW.id.0), 0);
+    assert!(grown.unwrap_err().contains("03 runs an older version"));
+    harness.input(leader, levels([2, 2, 2, 1]));
+    let moved = change(&mut harness, add(3), 0);
+    assert!(moved.unwrap_err().contains("04 runs an older version"));
+    harness.input(leader, levels([2, 2, 1, 1]));
+    change(&mut harness, add(3), 0).unwrap();
+}
+
+#[test]
+pub(super) fn a_late_change_is_refused_after_a_withdrawal() {
+    let mut harness = Harness::new(3);
+    harness.elect();
+    change(&mut harness, MemberChange::Withdraw, 0).unwrap();
+    change(&mut harness, add(3), 0).unwrap_err();
+}
+
+#[test]
+fn the_leadership_follows_another_preferred_leader() {
+    let mut harness = Harness::with(3, 1, Some(NodeId(1)));
+    harness.elect();
+    for (version, node) in [(0, 3), (1, 2)] {
+        change(&mut harness, MemberChange::Prefer(ReplicaId(node)), version).unwrap();
+        harness.ticks(400);
+        assert_eq!(harness.leader(), Some(NodeId(node)));
+    }
+}
+
+#[test]
+pub(super) fn writers_wait_for_a_learner_that_the_log_has_outrun_twice() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    change(&mut harness, add(3), 0).unwrap();
+    let value = "v".repeat(100 << 10);
+    let accepted = |harness: &mut Harness| {
+        let is_accepted = |_: &u32| {
+            let asked = harness.ask(leader, put("a", &value));
+            harness.settle();
+            harness.reason(asked) != Some(Reason::Overloaded)
+        };
+        (0..10).filter(is_accepted).count()
+    };
+    // Each snapshot is useless once it has arrived.
+    let sent = || Input::SnapshotSent {
+        shard: SHARD,
+        to: NEW.id,
+        installed: Some(Index(0)),
+    };
+    for _ in 0..2 {
+        harness.ticks(ELECTION);
+        assert_eq!(accepted(&mut harness), 10);
+        harness.input(leader, sent());
+    }
+    harness.ticks(ELECTION);
+    assert_eq!((harness.snapshots_asked(), accepted(&mut harness)), (3, 1));
+    harness.ticks(60);
+    assert!((2..5).contains(&accepted(&mut harness)));
+    harness.input(leader, sent());
+    assert_eq!(accepted(&mut harness), 10);
+}

@@ -1,0 +1,49 @@
+//! `recover-shard TABLE SHARD --from NODE [--yes]`
+
+use serde_json::json;
+
+use super::Context;
+use super::confirm::confirm;
+use crate::failure::Failure;
+use crate::{number, output};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Name of the table
+    pub table: String,
+    /// Number of the shard, from describe-table
+    #[arg(value_parser = number::any::<u32>)]
+    pub shard: u32,
+    /// Id of the node that has the replica, from list-nodes
+    #[arg(long, value_name = "NODE")]
+    pub from: String,
+    /// Don't ask for confirmation. The command only asks on a terminal
+    #[arg(long)]
+    pub yes: bool,
+}
+
+/// Returns once the new shard serves.
+pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    let Args {
+        table,
+        shard,
+        from,
+        yes,
+    } = args;
+    if !yes
+        && !confirm("Writes that this replica lacks will be lost. Are the others gone for good?")?
+    {
+        return Err(Failure::new("not confirmed: nothing was changed"));
+    }
+    let new = context.client.recover_shard(table, *shard, from).await?;
+    output::print(&if context.json() {
+        json!({"table": table, "shard": new.shard, "items": new.items}).to_string()
+    } else {
+        format!(
+            "shard {shard} is now shard {}, and serves {}\n\
+             It begins with one replica: status shows when it has the others.\n",
+            new.shard,
+            output::units::count(new.items, "item")
+        )
+    })
+}

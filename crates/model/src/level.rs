@@ -1,0 +1,25 @@
+//! Levels of the protocol between routers and data nodes, for upgrades without downtime.
+//!
+//! Each process announces its level in ZooKeeper. A message, command or record of a new level is
+//! only used when all processes that must read it know that level.
+
+use serde::{Deserialize, Serialize};
+
+/// The messages, commands and records that a process knows. A level includes all lower ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Level(pub u32);
+
+impl Level {
+    /// The level of processes that announce none.
+    pub const FIRST: Self = Self(1);
+    /// Groups can grow, which recovered shards need. Voters can be reordered.
+    pub const GROWING_GROUPS: Self = Self(2);
+    /// The level of this version.
+    pub const CURRENT: Self = Self::GROWING_GROUPS;
+}
+
+impl Default for Level {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}

@@ -1,0 +1,395 @@
+//! The planner against a model of ZooKeeper and of the groups. Replicas have the ids of their nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaStatus};
+use api::v1::ReplicaState;
+use coordination::records::MemberRecord;
+use model::{Level, NodeId, Table, TableId, TableState};
+
+use super::planner::Planner;
+use crate::data_nodes::replicas::Change;
+use crate::directory::{Snapshot, TableEntry};
+use crate::options::Timing;
+use crate::placement::Cluster;
+
+const GIB: u64 = 1 << 30;
+
+struct World {
+    snapshot: Snapshot,
+    table: Table,
+    /// Each shard's group, and the voter that its learner replaces.
+    groups: Vec<(Configuration, Option<Member>)>,
+    bytes: Vec<u64>,
+    disks: BTreeMap<u64, Disk>,
+    /// Shards and nodes.
+    stopped: Vec<(usize, u64)>,
+    /// Whether learners catch up.
+    transfers: bool,
+    planner: Planner,
+    now: Duration,
+    changes: Vec<(u32, Change)>,
+}
+
+fn member(node: u64) -> Member {
+    Member {
+        replica: node,
+        node,
+    }
+}
+
+fn disk(size: u64, room: u64) -> Disk {
+    Disk {
+        size_bytes: size * GIB,
+        free_bytes: room * GIB,
+        room_bytes: room * GIB,
+    }
+}
+
+impl World {
+    /// A node in each of these zones, numbered from 1, and a table with shards on these nodes.
+    fn new(zones: &str, shards: &[&[u64]]) -> Self {
+        let mut snapshot = Snapshot::default();
+        for (id, zone) in (1..).map(NodeId).zip(zones.chars()) {
+            let record = MemberRecord {
+                id,
+                address: format!("host:{}", id.0),
+                zone: Some(zone.into()),
+                epoch: None,
+                void_to: None,
+                draining: false,
+                level: Level::CURRENT,
+            };
+            snapshot.members.insert(id, record);
+            snapshot.live.insert(id);
+        }
+        let nodes = shards
+            .iter()
+            .map(|nodes| nodes.iter().copied().map(NodeId).collect());
+        let mut table = Table::new(TableId(7), "people".parse().unwrap(), nodes.collect());
+        table.state = TableState::Available;
+        let group = |nodes: &[u64]| Configuration {
+            voters: nodes.iter().copied().map(member).collect(),
+            ..Configuration::default()
+        };
+        Self {
+            snapshot,
+            table,
+            groups: shards.iter().map(|nodes| (group(nodes), None)).collect(),
+            bytes: vec![0; shards.len()],
+            disks: BTreeMap::new(),
+            stopped: Vec::new(),
+            transfers: true,
+            planner: Planner::new(Timing::default()),
+            now: Duration::ZERO,
+            changes: Vec::new(),
+        }
+    }
+
+    fn record(&mut self, node: u64) -> &mut MemberRecord {
+        self.snapshot.members.get_mut(&NodeId(node)).unwrap()
+    }
+
+    fn kill(&mut self, node: u64) {
+        self.snapshot.live.remove(&NodeId(node));
+    }
+
+    fn forget(&mut self, node: u64) {
+        self.kill(node);
+        self.snapshot.members.remove(&NodeId(node));
+    }
+
+    fn describe(&self, node: u64) -> DescribeResponse {
+        let replicas = self
+            .groups
+            .iter()
+            .enumerate()
+            .filter_map(|(shard, (group, _))| {
+                let works = |node: &u64| {
+                    self.snapshot.live.contains(&NodeId(*node))
+                        && !self.stopped.contains(&(shard, *node))
+                };
+                let working: Vec<_> = group
+                    .voters
+                    .iter()
+                    .map(|voter| voter.node)
+                    .filter(works)
+                    .collect();
+                let leads = working.iter().position(|one| *one == node)? == 0
+                    && 2 * working.len() > group.voters.len();
+                let state = if leads {
+                    ReplicaState::Leader
+                } else {
+                    ReplicaState::Follower
+                };
+                Some(ReplicaStatus {
+                    table: 7,
+                    shard: shard as u32,
+                    state: state.into(),
+                    bytes: self.bytes[shard],
+                    configuration: Some(group.clone()),
+                    ..ReplicaStatus::default()
+                })
+            });
+        DescribeResponse {
+            replicas: replicas.collect(),
+            disk: self.disks.get(&node).copied(),
+            ..DescribeResponse::default()
+        }
+    }
+
+    fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.now += Duration::from_secs(1);
+            let entry = TableEntry {
+                value: self.table.clone(),
+                version: 0,
+            };
+            self.snapshot.set_table(TableId(7), Some(Arc::new(entry)));
+            let answers = self
+                .snapshot
+                .live
+                .iter()
+                .map(|&node| (node, Ok(self.describe(node.0))))
+                .collect();
+            let mut plan = self
+                .planner
+                .plan(self.now, &mut Cluster::new(&self.snapshot, &answers));
+            self.continue_replacements();
+            for planned in plan.changes {
+                self.change(planned.shard.number, planned.change);
+            }
+            if let Some(table) = plan.tables.pop() {
+                self.table = table;
+            }
+        }
+    }
+
+    fn change(&mut self, shard: u32, change: Change) {
+        self.changes.push((shard, change));
+        let (group, replaces) = &mut self.groups[shard as usize];
+        group.version += 1;
+        match change {
+            Change::Add(node, voter) => {
+                assert!(self.table.shards[shard as usize].holders().contains(&node));
+                (group.learner, *replaces) = (Some(member(node.0)), voter);
+            }
+            Change::Withdraw => group.learner = None,
+            Change::Prefer(voter) => group.voters.sort_by_key(|other| *other != voter),
+        }
+    }
+
+    fn continue_replacements(&mut self) {
+        for (shard, (group, replaces)) in self.groups.iter_mut().enumerate() {
+            if let Some(new) = group.learner.take_if(|_| self.transfers) {
+                self.stopped.retain(|stopped| *stopped != (shard, new.node));
+                group.outgoing = group.voters.clone();
+                group.voters.retain(|voter| Some(*voter) != *replaces);
+                group.voters.push(new);
+            } else if std::mem::take(&mut group.outgoing).is_empty() {
+                continue;
+            }
+            group.version += 1;
+        }
+    }
+
+    /// The number of replicas on each of the first nodes.
+    fn held<const N: usize>(&self) -> [usize; N] {
+        let nodes = self.table.shards.iter().flat_map(|shard| &shard.nodes);
+        std::array::from_fn(|i| nodes.clone().filter(|node| node.0 == i as u64 + 1).count())
+    }
+}
+
+const FIRST: &[u64] = &[1, 2, 3];
+
+#[test]
+fn a_node_is_replaced_after_ten_minutes_or_at_once_if_it_has_a_new_disk() {
+    let mut world = World::new("abcd", &[FIRST]);
+    world.kill(1);
+    world.run(599);
+    assert_eq!(world.changes, []);
+    world.run(10);
+    assert_eq!(
+        (world.held(), world.table.shards[0].version),
+        ([0, 1, 1, 1], 3)
+    );
+    assert_eq!(world.table.former, [NodeId(1)].into());
+    world.snapshot.live.insert(NodeId(1));
+    world.run(15);
+    assert_eq!(world.table.former, [].into());
+    world.kill(2);
+    world.record(1).address = world.record(2).address.clone();
+    world.run(10);
+    assert_eq!(world.held(), [1, 0, 1, 1]);
+}
+
+#[test]
+fn nothing_is_replaced_while_many_nodes_are_away_unless_they_are_forgotten() {
+    let mut world = World::new("abcdef", &[FIRST, &[4, 5, 6]]);
+    world.kill(1);
+    world.kill(4);
+    world.run(1000);
+    assert_eq!(world.changes, []);
+    world.forget(1);
+    world.run(10);
+    assert_eq!(world.held(), [0]);
+}
+
+#[test]
+fn the_weakest_shards_come_first_and_a_node_gets_two_at_a_time() {
+    let (weak, other): (&[u64], &[u64]) = (&[1, 2, 3, 4, 5], &[1, 3, 4, 5, 6]);
+    let mut world = World::new("abcdefg", &[other, other, other, weak]);
+    world.disks.insert(6, disk(100, 0));
+    world.transfers = false;
+    world.forget(1);
+    world.kill(2);
+    world.run(20);
+    let begun: Vec<_> = world.changes.iter().map(|(shard, _)| *shard).collect();
+    assert_eq!(begun, [3, 0]);
+}
+
+#[test]
+fn a_move_is_withdrawn_if_its_node_dies_fills_up_is_drained_or_takes_too_long() {
+    let faults: [fn(&mut World); 4] = [
+        |world| world.kill(4),
+        |world| _ = world.disks.insert(4, disk(100, 0)),
+        |world| world.record(4).draining = true,
+        |world| world.run(30 * 60),
+    ];
+    for fault in faults {
+        let mut world = World::new("abcde", &[FIRST]);
+        world.transfers = false;
+        world.forget(1);
+        world.run(5);
+        fault(&mut world);
+        world.run(5);
+        let add = |node| (0, Change::Add(NodeId(node), Some(member(1))));
+        assert_eq!(world.changes, [add(4), (0, Change::Withdraw), add(5)]);
+    }
+}
+
+#[test]
+fn a_node_that_returns_in_time_keeps_its_replica() {
+    let mut world = World::new("abcd", &[FIRST]);
+    world.kill(1);
+    world.run(601);
+    world.snapshot.live.insert(NodeId(1));
+    world.run(5);
+    assert_eq!(world.changes, [(0, Change::Withdraw)]);
+    assert_eq!(world.table.shards[0].incoming, None);
+}
+
+#[test]
+fn new_replicas_avoid_full_disks_older_versions_and_used_zones() {
+    let mut world = World::new("abcaaba", &[FIRST; 6]);
+    world.disks.insert(4, disk(100, 0));
+    world.record(5).level = Level::FIRST;
+    world.forget(1);
+    world.run(30);
+    assert_eq!(world.held(), [0, 6, 6, 0, 0, 0, 6]);
+    world.forget(7);
+    world.run(25);
+    assert_eq!(
+        world.held(),
+        [0, 6, 6, 0, 0, 6],
+        "a used zone is better than none"
+    );
+    world.record(5).level = Level::CURRENT;
+    world.run(200);
+    assert_eq!(world.held(), [0, 3, 6, 0, 6, 3]);
+}
+
+#[test]
+fn a_damaged_replica_is_replaced_where_it_is_after_a_minute() {
+    let mut world = World::new("abcd", &[FIRST]);
+    world.stopped.push((0, 2));
+    world.run(59);
+    assert_eq!(world.changes, []);
+    world.run(100);
+    assert_eq!(
+        world.changes,
+        [(0, Change::Add(NodeId(2), Some(member(2))))]
+    );
+}
+
+#[test]
+fn a_new_node_gets_its_share_of_replicas_and_leaders_and_then_nothing_moves() {
+    let mut world = World::new("abcde", &[FIRST; 12]);
+    // A node without replicas is no obstacle.
+    world.kill(5);
+    world.run(200);
+    assert_eq!(world.held(), [9; 4]);
+    let led = |node| {
+        world
+            .table
+            .shards
+            .iter()
+            .filter(|shard| shard.nodes[0].0 == node)
+            .count()
+    };
+    assert_eq!([1, 2, 3, 4].map(led), [3; 4]);
+    let moves = world
+        .changes
+        .drain(..)
+        .filter(|(_, change)| matches!(change, Change::Add(..)));
+    assert_eq!(moves.count(), 9);
+    world.run(200);
+    assert_eq!(world.changes, []);
+}
+
+#[test]
+fn disks_of_different_sizes_fill_evenly() {
+    let mut world = World::new("abcde", &[FIRST; 16]);
+    world.bytes.fill(GIB);
+    world.disks = (1..)
+        .zip([50, 50, 100, 100, 100].map(|size| disk(size, 20)))
+        .collect();
+    world.run(400);
+    let even = [6, 6, 12, 12, 12].into_iter().zip(world.held::<5>());
+    assert!(
+        even.clone().all(|(even, held)| held.abs_diff(even) <= 1),
+        "{even:?}"
+    );
+}
+
+#[test]
+fn a_record_that_is_a_hundred_moves_old_follows_the_logs_also_in_the_middle_of_a_move() {
+    let mut world = World::new("abcde", &[FIRST; 4]);
+    let backup = world.table.clone();
+    for node in (1..=5).cycle().take(50) {
+        world.record(node).draining = true;
+        world.run(15);
+        world.record(node).draining = false;
+    }
+    assert!(world.changes.len() > 100);
+    world.transfers = false;
+    world.forget(1);
+    world.run(5);
+    let places = |table: &Table| {
+        table
+            .shards
+            .iter()
+            .map(model::Shard::holders)
+            .collect::<Vec<_>>()
+    };
+    let present = std::mem::replace(&mut world.table, backup);
+    assert!(present.shards.iter().any(|shard| shard.incoming.is_some()));
+    world.changes.clear();
+    world.run(1);
+    assert_eq!(
+        (places(&world.table), world.changes),
+        (places(&present), vec![])
+    );
+}
+
+#[test]
+fn a_leader_with_an_older_configuration_changes_nothing() {
+    let mut world = World::new("abcd", &[FIRST]);
+    world.table.shards[0].version = 3;
+    world.forget(1);
+    let before = world.table.clone();
+    world.run(5);
+    assert_eq!((world.table, world.changes), (before, vec![]));
+}

@@ -1,0 +1,183 @@
+//! Where the replicas of existing tables are, and which data nodes can take another one.
+
+use std::collections::BTreeMap;
+
+use api::internal::{Configuration, DescribeResponse, Disk, ReplicaStatus};
+use api::v1::ReplicaState;
+use model::{Level, NodeId, Shard, ShardId, Table, TableState};
+
+use crate::data_nodes::describe::Answers;
+use crate::directory::Snapshot;
+
+/// A replica weighs 1, and 1 more for each this many bytes. So small replicas are spread by their
+/// number, and large ones by their size.
+const REPLICA_BYTES: u64 = 16 << 20;
+
+/// ZooKeeper's records, together with what the data nodes report.
+pub(crate) struct Cluster<'a> {
+    pub(crate) snapshot: &'a Snapshot,
+    answers: &'a Answers,
+    replicas: BTreeMap<ShardId, BTreeMap<NodeId, &'a ReplicaStatus>>,
+    /// The average size of the nodes' disks, in bytes.
+    usual_disk: f64,
+    /// The sum of the [weights](Self::weight) of each node's replicas.
+    loads: BTreeMap<NodeId, u64>,
+}
+
+impl<'a> Cluster<'a> {
+    pub(crate) fn new(snapshot: &'a Snapshot, answers: &'a Answers) -> Self {
+        let disks = answers.values().flatten().filter_map(|answer| answer.disk);
+        let sizes: Vec<f64> = disks.map(|disk| disk.size_bytes as f64).collect();
+        let mut cluster = Self {
+            snapshot,
+            answers,
+            replicas: BTreeMap::new(),
+            usual_disk: sizes.iter().sum::<f64>() / sizes.len().max(1) as f64,
+            loads: BTreeMap::new(),
+        };
+        for (&node, answer) in answers {
+            for replica in answer.iter().flat_map(|answer| &answer.replicas) {
+                let id = ShardId::new(replica.table, replica.shard);
+                cluster
+                    .replicas
+                    .entry(id)
+                    .or_default()
+                    .insert(node, replica);
+            }
+        }
+        for (id, shard) in cluster.tables().flat_map(Table::shard_ids) {
+            for node in shard.holders() {
+                cluster.add(id, node);
+            }
+        }
+        cluster
+    }
+
+    /// The available tables.
+    pub(crate) fn tables(&self) -> impl Iterator<Item = &'a Table> + use<'a> {
+        let tables = self.snapshot.tables().map(|entry| &entry.value);
+        tables.filter(|table| table.state == TableState::Available)
+    }
+
+    /// What a node reports, if it answers.
+    pub(crate) fn answer(&self, node: NodeId) -> Option<&'a DescribeResponse> {
+        self.answers.get(&node)?.as_ref().ok()
+    }
+
+    pub(crate) fn disk(&self, node: NodeId) -> Option<Disk> {
+        self.answer(node)?.disk
+    }
+
+    /// `None` for a forgotten node.
+    pub(crate) fn level(&self, node: NodeId) -> Option<Level> {
+        Some(self.snapshot.members.get(&node)?.level)
+    }
+
+    pub(crate) fn replica(&self, id: ShardId, node: NodeId) -> Option<&'a ReplicaStatus> {
+        self.replicas.get(&id)?.get(&node).copied()
+    }
+
+    /// Whether a node reports a replica that runs.
+    pub(crate) fn works(&self, id: ShardId, node: NodeId) -> bool {
+        self.replica(id, node)
+            .is_some_and(|replica| replica.state() != ReplicaState::Stopped)
+    }
+
+    /// The number of a shard's replicas that run.
+    pub(crate) fn working(&self, id: ShardId, shard: &Shard) -> usize {
+        shard
+            .nodes
+            .iter()
+            .filter(|node| self.works(id, **node))
+            .count()
+    }
+
+    /// Whether a node answers, and its replica is stopped or missing.
+    pub(crate) fn is_damaged(&self, id: ShardId, node: NodeId) -> bool {
+        self.answer(node).is_some() && !self.works(id, node)
+    }
+
+    /// A shard's leader, and the members of its group.
+    pub(crate) fn group(&self, id: ShardId) -> Option<(NodeId, &'a Configuration)> {
+        let replicas = self.replicas.get(&id)?.iter();
+        let leaders = replicas.filter(|(_, replica)| replica.state() == ReplicaState::Leader);
+        // A leader that was deposed may not know it yet.
+        let (&node, replica) = leaders.max_by_key(|(_, replica)| replica.term)?;
+        Some((node, replica.configuration.as_ref()?))
+    }
+
+    /// The size of a shard's largest replica.
+    pub(crate) fn bytes(&self, id: ShardId) -> u64 {
+        let replicas = self.replicas.get(&id).into_iter().flatten();
+        replicas
+            .map(|(_, replica)| replica.bytes)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// What a replica adds to a node's load. Its bytes count more on a small disk.
+    pub(crate) fn weight(&self, id: ShardId, node: NodeId) -> u64 {
+        let factor = self
+            .disk(node)
+            .map_or(1.0, |disk| self.usual_disk / disk.size_bytes.max(1) as f64);
+        let replicas = (self.bytes(id) as f64 * factor / REPLICA_BYTES as f64) as u32;
+        1 + u64::from(replicas)
+    }
+
+    pub(crate) fn load(&self, node: NodeId) -> u64 {
+        self.loads.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Counts a replica that a node has or will get.
+    pub(crate) fn add(&mut self, id: ShardId, node: NodeId) {
+        *self.loads.entry(node).or_default() += self.weight(id, node);
+    }
+
+    /// The number of a shard's nodes in the zone of `node`, apart from the one that is `leaving`.
+    pub(crate) fn neighbours(&self, shard: &Shard, leaving: Option<NodeId>, node: NodeId) -> usize {
+        let zone = |node| self.snapshot.members.get(&node)?.zone.as_deref();
+        let staying = shard.nodes.iter().filter(|other| Some(**other) != leaving);
+        staying
+            .filter(|other| zone(node).is_some() && zone(**other) == zone(node))
+            .count()
+    }
+
+    /// The nodes that can get a replica of a shard.
+    pub(crate) fn takers(&self, id: ShardId, shard: &Shard) -> impl Iterator<Item = NodeId> {
+        let live = self.snapshot.live.iter().copied();
+        live.filter(move |&node| self.obstacle(id, shard, node).is_none())
+    }
+
+    /// Why a node can't get a replica of a shard, and what an operator can do about it.
+    pub(crate) fn obstacle(
+        &self,
+        id: ShardId,
+        shard: &Shard,
+        node: NodeId,
+    ) -> Option<&'static str> {
+        let Some(member) = self.snapshot.members.get(&node) else {
+            return Some("does not exist: see list-nodes");
+        };
+        let used = shard
+            .nodes
+            .iter()
+            .filter_map(|node| self.level(*node))
+            .min();
+        if shard.nodes.contains(&node) || self.replica(id, node).is_some() {
+            Some("has a replica of the shard: choose another node")
+        } else if !self.snapshot.live.contains(&node) || self.answer(node).is_none() {
+            Some("is down: start it")
+        } else if member.draining {
+            Some("is being drained: choose another node")
+        } else if self
+            .disk(node)
+            .is_some_and(|disk| disk.room_bytes <= self.bytes(id))
+        {
+            Some("has too little free disk space: choose another node")
+        } else if Some(member.level) < used {
+            Some("runs an older version than the shard's nodes: upgrade it first")
+        } else {
+            None
+        }
+    }
+}

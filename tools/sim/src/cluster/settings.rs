@@ -1,0 +1,91 @@
+//! The settings of the simulated processes, and the bounds that follow from them.
+
+use std::time::Duration;
+
+use datanode::Tuning;
+use storage::log::LogOptions;
+
+use crate::invariants::Bounds;
+use crate::scenario::Scenario;
+use crate::workload::ITEM_SHARDS;
+
+/// Maximum number of bytes that may wait for a node's disks.
+const BACKLOG_BYTES: usize = 4 << 20;
+
+/// Small logs, so that compaction and snapshots happen within seconds. Groups quiesce and
+/// leadership returns to the preferred leader after about a second, so that both happen often.
+pub(super) fn tuning(scenario: &Scenario) -> Tuning {
+    Tuning {
+        log_budget_bytes: 2 << 20,
+        group_log_bytes: scenario.group_log_bytes,
+        checkpoint_interval_millis: 2_000,
+        quiesce_ticks: 30,
+        store_persist_interval_millis: scenario.persist_millis,
+        snapshot_chunk_bytes: 8 << 10,
+        preferred_leader_ticks: 20,
+        max_backlog_bytes: BACKLOG_BYTES,
+        read_mode: scenario.read_mode,
+        ..Tuning::default()
+    }
+}
+
+/// The timing of production, except for what a scenario makes happen sooner.
+pub(super) fn timing(scenario: &Scenario) -> router::Timing {
+    let mut timing = router::Timing::default();
+    if let Some(millis) = scenario.replace_millis {
+        timing.replace_after = Duration::from_millis(millis);
+        timing.replace_stopped_after = 2 * timing.replace_after;
+        timing.balance_every = Duration::from_secs(30);
+    }
+    if let Some(millis) = scenario.recovery_millis {
+        let after = Duration::from_millis(millis);
+        let transactions = &mut timing.transactions;
+        transactions.sweep_interval = after / 2;
+        transactions.takeover_jitter = after / 2;
+        transactions.undecided_after = after;
+        transactions.entry_after = after / 2;
+        transactions.pending_after = after;
+        transactions.decided_after = after;
+    }
+    timing
+}
+
+pub(super) fn log_options() -> LogOptions {
+    LogOptions {
+        segment_bytes: 128 << 10,
+        spare_segments: 1,
+        memory_tail_bytes: 16 << 10,
+        ..LogOptions::default()
+    }
+}
+
+/// Upper bounds for the size of a node's log.
+///
+/// A group is compacted beyond `group_log_bytes`, or beyond four times that while a follower
+/// receives a snapshot. Compaction frees stretches of 64 KiB; the first and the last stretch may be
+/// needed in part.
+///
+/// Entries that are not yet applied and durable are needed too. Their size is limited by what a
+/// node accepts while its disks are slow.
+///
+/// The log rewrites entries that pin old segments once the files exceed three times the needed
+/// bytes plus three segments. Of these segments, one is active and one is spare. A separate reserve
+/// allows a start on a full disk.
+pub(super) fn bounds(scenario: &Scenario) -> Bounds {
+    let work = &scenario.workload;
+    let tables = work.tables.iter().map(|table| u64::from(table.shards));
+    let churned = work.churners * (scenario.churn.names + 1) * u64::from(scenario.churn.shards);
+    let items = if work.items > 0.0 {
+        u64::from(ITEM_SHARDS)
+    } else {
+        0
+    };
+    let groups = tables.sum::<u64>() + churned + items;
+    let backlog_bytes = 2 * BACKLOG_BYTES as u64;
+    let live_bytes = groups * (4 * scenario.group_log_bytes + 2 * (64 << 10)) + backlog_bytes;
+    Bounds {
+        live_bytes,
+        log_bytes: 3 * live_bytes + 6 * log_options().segment_bytes,
+        backlog_bytes,
+    }
+}

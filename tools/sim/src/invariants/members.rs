@@ -1,0 +1,201 @@
+//! The invariants of groups whose members change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use coordination::Znode;
+use datanode::worker::ApplyJob;
+use model::{NodeId, ShardId, Table, TableState};
+use raft::{Index, Member, Membership, ReplicaId};
+
+use super::{Invariant, Turn};
+use crate::cluster::tables_of;
+
+/// The latest committed configuration of each group.
+#[derive(Default)]
+struct Committed(BTreeMap<ShardId, Membership>);
+
+impl Committed {
+    /// Returns the changes that a turn has committed: the configuration before, and after.
+    fn update(&mut self, turn: &Turn<'_>) -> Vec<(ShardId, Membership, Membership)> {
+        let mut changes = Vec::new();
+        for (shard, replica) in turn.worker.replicas() {
+            let now = replica.committed_membership();
+            let known = self.0.entry(shard).or_insert_with(|| now.clone());
+            if known.version <= now.version && known != now {
+                changes.push((shard, std::mem::replace(known, now.clone()), now.clone()));
+            }
+        }
+        changes
+    }
+}
+
+/// A configuration has the next version, and needs a majority of a set of voters of which the one
+/// before it needs a majority too (Raft §6).
+#[derive(Default)]
+pub(super) struct ConfigurationsMeet(Committed);
+
+impl Invariant for ConfigurationsMeet {
+    fn name(&self) -> &'static str {
+        "configurations-meet"
+    }
+
+    fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
+        let ids = |members: &[Member]| {
+            members
+                .iter()
+                .map(|member| member.id)
+                .collect::<BTreeSet<_>>()
+        };
+        for (shard, old, new) in self.0.update(turn) {
+            let meet = [ids(&new.voters), ids(&new.outgoing)].contains(&ids(&old.voters));
+            if new.version != old.version + 1 || !meet {
+                return Err(format!("shard {shard} had {old:?}, and then {new:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A replica id enters a group through one entry only.
+#[derive(Default)]
+pub(super) struct IdsAreUsedOnce {
+    committed: Committed,
+    used: BTreeSet<(ShardId, ReplicaId)>,
+}
+
+impl Invariant for IdsAreUsedOnce {
+    fn name(&self) -> &'static str {
+        "ids-are-used-once"
+    }
+
+    fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
+        for (shard, old, new) in self.committed.update(turn) {
+            self.used
+                .extend(old.members().map(|member| (shard, member.id)));
+            if let Some(learner) = new
+                .learner
+                .filter(|learner| self.used.contains(&(shard, learner.member.id)))
+            {
+                return Err(format!("{learner:?} enters shard {shard} a second time"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A replica that joins an existing group takes part only once a snapshot has created it.
+pub(super) struct UncreatedAreSilent;
+
+impl Invariant for UncreatedAreSilent {
+    fn name(&self) -> &'static str {
+        "uncreated-are-silent"
+    }
+
+    fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
+        let mut joined = turn
+            .worker
+            .replicas()
+            .filter(|(_, replica)| replica.id().0 != turn.node.0);
+        match joined.find(|(_, replica)| replica.applied_index() == Index(0)) {
+            Some((shard, _)) => Err(format!(
+                "{} runs an empty replica of shard {shard}",
+                turn.node
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// ZooKeeper names the node of every member, unless it was restored from a backup.
+#[derive(Default)]
+pub(super) struct RowsCoverVoters {
+    committed: Committed,
+    was_restored: bool,
+}
+
+impl Invariant for RowsCoverVoters {
+    fn name(&self) -> &'static str {
+        "rows-cover-voters"
+    }
+
+    fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
+        self.committed.update(turn);
+        Ok(())
+    }
+
+    fn restored(&mut self) {
+        self.was_restored = true;
+    }
+
+    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
+        if self.was_restored || self.committed.0.values().all(|group| group.version == 0) {
+            return Ok(());
+        }
+        for (id, shard) in tables_of(tree)?.iter().flat_map(Table::shard_ids) {
+            let mut members = self
+                .committed
+                .0
+                .get(&id)
+                .into_iter()
+                .flat_map(Membership::members);
+            if let Some(member) =
+                members.find(|member| !shard.holders().contains(&NodeId(member.node)))
+            {
+                return Err(format!(
+                    "shard {id} has {member:?}, and ZooKeeper has {shard:?}"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// No member of a group is destroyed, unless it has stopped or its table is deleted.
+#[derive(Default)]
+pub(super) struct MembersStay {
+    committed: Committed,
+    /// The replicas that run in each process.
+    running: BTreeMap<(u64, ShardId), ReplicaId>,
+    /// The members that were destroyed since the last check of the tables.
+    destroyed: Vec<(NodeId, ShardId)>,
+}
+
+impl Invariant for MembersStay {
+    fn name(&self) -> &'static str {
+        "members-stay"
+    }
+
+    fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
+        self.committed.update(turn);
+        for (shard, _) in &turn.outputs.stopped {
+            self.running.remove(&(turn.process, *shard));
+        }
+        for job in &turn.outputs.apply {
+            if let ApplyJob::Close { shard, .. } = job
+                && let Some(id) = self.running.remove(&(turn.process, *shard))
+                && self
+                    .committed
+                    .0
+                    .get(shard)
+                    .is_some_and(|group| group.contains(id))
+            {
+                self.destroyed.push((turn.node, *shard));
+            }
+        }
+        let running = turn.worker.replicas();
+        self.running
+            .extend(running.map(|(shard, replica)| ((turn.process, shard), replica.id())));
+        Ok(())
+    }
+
+    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
+        for (node, shard) in self.destroyed.drain(..) {
+            let is_in_use =
+                |table: &Table| table.id == shard.table && table.state == TableState::Available;
+            if tables_of(tree)?.iter().any(is_in_use) {
+                return Err(format!("{node} destroys a member of shard {shard}"));
+            }
+        }
+        Ok(())
+    }
+}
