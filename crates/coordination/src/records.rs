@@ -174,6 +174,10 @@ pub struct NameRecord {
 pub struct DeletedRecord {
     /// The table's former name, for operators.
     pub name: TableName,
+    /// Forgotten nodes that still have replicas. Level 1 lists them here instead of keeping their
+    /// tombstones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forgotten: Vec<NodeId>,
 }
 
 /// A record together with its format number.
@@ -287,7 +291,7 @@ mod tests {
             epoch: None,
             void_to: None,
             draining: false,
-            level: Level::CURRENT,
+            level: Level(2),
         };
         let held = MemberRecord {
             zone: None,
@@ -297,7 +301,7 @@ mod tests {
             }),
             void_to: Some(5),
             draining: false,
-            level: Level::CURRENT,
+            level: Level(2),
             ..member.clone()
         };
         let cases = [
@@ -307,11 +311,11 @@ mod tests {
             ),
             (
                 member.encode(),
-                r#"{"format":1,"id":"0000000000000005","address":"h:1","zone":"b"}"#,
+                r#"{"format":1,"id":"0000000000000005","address":"h:1","zone":"b","level":2}"#,
             ),
             (
                 held.encode(),
-                r#"{"format":1,"id":"0000000000000005","address":"h:1","epoch":{"number":3,"incarnation":4},"void_to":5}"#,
+                r#"{"format":1,"id":"0000000000000005","address":"h:1","epoch":{"number":3,"incarnation":4},"void_to":5,"level":2}"#,
             ),
             (
                 live().encode(),
@@ -319,21 +323,21 @@ mod tests {
             ),
             (
                 RouterRecord {
-                    level: Level::CURRENT,
+                    level: Level(2),
                     address: "h:2".into(),
                     dynamodb: None,
                 }
                 .encode(),
-                r#"{"format":1,"address":"h:2"}"#,
+                r#"{"format":1,"address":"h:2","level":2}"#,
             ),
             (
                 RouterRecord {
-                    level: Level::CURRENT,
+                    level: Level(2),
                     address: "h:2".into(),
                     dynamodb: Some("h:3".into()),
                 }
                 .encode(),
-                r#"{"format":1,"address":"h:2","dynamodb":"h:3"}"#,
+                r#"{"format":1,"address":"h:2","dynamodb":"h:3","level":2}"#,
             ),
             (
                 NameRecord { table: TableId(9) }.encode(),
@@ -341,6 +345,7 @@ mod tests {
             ),
             (
                 DeletedRecord {
+                    forgotten: Vec::new(),
                     name: "people".parse().unwrap(),
                 }
                 .encode(),

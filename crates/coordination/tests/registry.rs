@@ -393,6 +393,34 @@ async fn a_parent_of_tombstones_that_was_left_behind_is_swept() {
     assert_eq!(left, [(TableId(2), [NodeId(3)].into())].into());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_the_last_release_lists_as_forgotten_get_tombstones() {
+    on_both(|stores| async move {
+        let store = &*stores.ready(0).await;
+        let old = r#"{"format":1,"name":"people","forgotten":["0000000000000002"]}"#;
+        store
+            .create(
+                &Node::Tombstones(TableId(7)).path(),
+                old.into(),
+                CreateMode::Persistent,
+            )
+            .await
+            .unwrap();
+        sweep_tombstones(store, &read_tombstones(store).await.unwrap())
+            .await
+            .unwrap();
+        assert_eq!(
+            tombstones_of(store, NodeId(2)).await,
+            Ok([TableId(7)].into())
+        );
+        confirm_destroyed(store, TableId(7), NodeId(2))
+            .await
+            .unwrap();
+        assert_eq!(read_tombstones(store).await, Ok([].into()));
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_record_that_can_t_be_read_does_not_hide_the_others() {
     let directory = tempfile::tempdir().unwrap();

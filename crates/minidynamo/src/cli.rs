@@ -115,7 +115,7 @@ pub enum Command {
     ForgetNode(commands::forget_node::Args),
     /// Move one replica to another data node
     MoveReplica(commands::move_replica::Args),
-    /// Rebuild a shard that has lost its majority; this can lose writes
+    /// Rebuild a shard from its last replica; this can lose writes
     RecoverShard(commands::recover_shard::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),

@@ -1,4 +1,4 @@
-//! Prints the table of mutants: the property that caught each one, and the number of seeds it took.
+//! Prints the table of mutants: the property that caught each one, and the seed.
 
 use std::process::ExitCode;
 
@@ -21,6 +21,20 @@ const FOUND_BY_TESTS: &[Mutant] = &[
     Mutant::BehindReplicaAnswers,
     Mutant::CheckWithoutTimestamp,
     Mutant::ResponseNotStored,
+    Mutant::LongWorkUntold,
+    Mutant::FullDiskLeads,
+    Mutant::FullFollowerAccepts,
+    Mutant::HomeBeforeApplied,
+    Mutant::SnapshotAgainAtOnce,
+    Mutant::SupersededWait,
+    Mutant::LeadershipToCondemned,
+    Mutant::CondemnedReplicaRuns,
+    Mutant::LateDecisionForgotten,
+    Mutant::WindowFullOfFuture,
+    Mutant::SnapshotLeavesTerm,
+    Mutant::LevelUnchecked,
+    Mutant::LearnerOutrun,
+    Mutant::VersionRefreshed,
 ];
 
 /// Runs the seeds with each mutant until it is caught.
@@ -32,14 +46,19 @@ pub(crate) fn mutants(arguments: &Arguments) -> ExitCode {
         mutants.filter(|mutant| !FOUND_BY_TESTS.contains(mutant))
     };
     let (mut missed, mut blamed) = (0, 0);
-    println!("| mutant | caught by | scenario | seeds |\n|---|---|---|---|");
+    println!("| mutant | caught by | scenario | seed |\n|---|---|---|---|");
     for mutant in simulated() {
+        let (scenario, from) = last_caught(*mutant)
+            .filter(|_| arguments.scenario.is_none())
+            .unzip();
         let arguments = Arguments {
+            scenario: scenario.or(arguments.scenario.clone()),
+            from: from.unwrap_or(arguments.from),
             mutant: Some(mutant.name().to_owned()),
             ..arguments.clone()
         };
         let summary = runner::run(&arguments, false);
-        let row = row(arguments.from, &summary);
+        let row = row(&summary);
         missed += usize::from(row.is_none());
         blamed += summary.failed_anyway().len();
         let row = row.unwrap_or_else(|| format!("**not caught** | | {}", summary.runs()));
@@ -56,11 +75,27 @@ pub(crate) fn mutants(arguments: &Arguments) -> ExitCode {
     ExitCode::from(u8::from(missed + blamed > 0))
 }
 
-fn row(from: u64, summary: &Summary) -> Option<String> {
+/// The scenario and the seed in the documentation's table. Other scenarios may lack the faults that
+/// the mutant needs.
+fn last_caught(mutant: Mutant) -> Option<(String, u64)> {
+    let mut rows = include_str!("../../../docs/simulation.md").lines();
+    rows.find_map(
+        |row| match row.split('|').map(str::trim).collect::<Vec<_>>()[..] {
+            ["", name, _, scenario, seed, ""] if name == mutant.name() => {
+                Some((scenario.to_owned(), seed.parse().ok()?))
+            }
+            _ => None,
+        },
+    )
+}
+
+fn row(summary: &Summary) -> Option<String> {
     let caught = summary.first_failure()?;
     let property = &caught.report.failure.as_ref()?.property;
-    let seeds = caught.seed.wrapping_sub(from) + 1;
-    Some(format!("{property} | {} | {seeds}", caught.scenario))
+    Some(format!(
+        "{property} | {} | {}",
+        caught.scenario, caught.seed
+    ))
 }
 
 /// A row for each seed that also fails without the mutant.
@@ -113,7 +148,7 @@ mod tests {
     #[test]
     fn a_seed_that_fails_without_the_mutant_too_has_caught_nothing() {
         let anyway_only = summary([outcome(5, Some("versions"), true), outcome(6, None, false)]);
-        assert_eq!(row(5, &anyway_only), None);
+        assert_eq!(row(&anyway_only), None);
         assert_eq!(anyway_only.failures(), 0);
         let said = anyway(&anyway_only);
         let expected = "| | versions, but seed 5 **fails without it too** | cuts | |";
@@ -127,7 +162,7 @@ mod tests {
             outcome(9, Some("bounded"), false),
             outcome(7, Some("no-orphans"), false),
         ];
-        let row = row(5, &summary(caught));
-        assert_eq!(row.as_deref(), Some("no-orphans | cuts | 3"));
+        let row = row(&summary(caught));
+        assert_eq!(row.as_deref(), Some("no-orphans | cuts | 7"));
     }
 }

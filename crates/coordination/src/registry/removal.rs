@@ -97,7 +97,10 @@ async fn removal(
     if !unconfirmed.is_empty() && !is_removed(store, *id).await? {
         let (parent, record) = (
             Node::Tombstones(*id).path(),
-            DeletedRecord { name: name.clone() },
+            DeletedRecord {
+                name: name.clone(),
+                forgotten: Vec::new(),
+            },
         );
         operations.push(Operation::create(
             parent,
@@ -105,10 +108,7 @@ async fn removal(
             CreateMode::Persistent,
         ));
     }
-    for node in unconfirmed - &tombstones(store, *id).await? {
-        let tombstone = Node::Tombstone(*id, node).path();
-        operations.push(Operation::create(tombstone, "", CreateMode::Persistent));
-    }
+    operations.extend(missing_tombstones(store, *id, unconfirmed).await?);
     for &node in forgotten {
         operations.extend(absent(&Node::Member(node)));
         operations.extend(absent(&Node::Live(node)));
@@ -125,7 +125,7 @@ pub async fn confirm_destroyed(
 ) -> Result<(), Error> {
     // Paths with ids are never reused, so a late delete finds nothing.
     delete_if_present(store, &Node::Tombstone(table, node)).await?;
-    delete_if_present(store, &Node::Tombstones(table)).await
+    clear_parent(store, table).await
 }
 
 /// Deletes parents without tombstones, from the result of [`read_tombstones`]. Such a parent
@@ -139,7 +139,7 @@ pub async fn sweep_tombstones(
     found: &BTreeMap<TableId, BTreeSet<NodeId>>,
 ) -> Result<(), Error> {
     for (table, _) in found.iter().filter(|(_, nodes)| nodes.is_empty()) {
-        delete_if_present(store, &Node::Tombstones(*table)).await?;
+        clear_parent(store, *table).await?;
     }
     Ok(())
 }
@@ -153,6 +153,46 @@ async fn delete_if_present(store: &dyn Coordination, node: &Node) -> Result<(), 
                 return Ok(());
             }
             Err(error) => attempts.look(store, error).await?,
+        }
+    }
+}
+
+async fn missing_tombstones(
+    store: &dyn Coordination,
+    table: TableId,
+    nodes: &BTreeSet<NodeId>,
+) -> Result<Vec<Operation>, Error> {
+    let missing = nodes - &tombstones(store, table).await?;
+    let create = |node| {
+        Operation::create(
+            Node::Tombstone(table, node).path(),
+            "",
+            CreateMode::Persistent,
+        )
+    };
+    Ok(missing.into_iter().map(create).collect())
+}
+
+/// Deletes the parent of a table's tombstones if none is left. Nodes that it lists as forgotten get
+/// tombstones first.
+async fn clear_parent(store: &dyn Coordination, table: TableId) -> Result<(), Error> {
+    let parent = Node::Tombstones(table);
+    let mut attempts = Attempts::new();
+    loop {
+        let mut found = match read::<DeletedRecord>(store, &parent).await {
+            Ok(Some(found)) if !found.value.forgotten.is_empty() => found,
+            Ok(_) | Err(Error::Record(_)) => return delete_if_present(store, &parent).await,
+            Err(error) => return Err(error),
+        };
+        let forgotten = found.value.forgotten.drain(..).collect();
+        let mut operations = missing_tombstones(store, table, &forgotten).await?;
+        operations.push(Operation::set(
+            parent.path(),
+            found.value.encode(),
+            found.version,
+        ));
+        if let Err(error) = store.multi(operations).await {
+            attempts.look(store, error).await?;
         }
     }
 }

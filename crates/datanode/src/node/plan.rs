@@ -11,7 +11,7 @@
 //! | listed, and this node has had a place in the shard since its creation | create | create | start | nothing: it is never built again |
 //! | listed, and this node has no such place | – | – | start | – |
 //! | listed, and the shard is recovered from this node | seed | seed | start | – |
-//! | listed, but the shard was given up | – | | quarantine; destroy once its successor has all replicas | – |
+//! | listed, but the shard was given up | – | | stop for good; destroy once its successor has all replicas | – |
 //! | listed as `deleting`, with a place for this node | – | – | start | – |
 //! | listed, but its record is unreadable | – | – | start if not started yet, otherwise unchanged | – |
 //! | tombstoned | confirm | destroy, confirm | destroy, confirm | confirm |
@@ -70,6 +70,8 @@ pub(super) struct Plan {
     pub(super) create: BTreeSet<ShardId>,
     /// Replicas to create from those of shards that were given up.
     pub(super) seed: BTreeSet<ShardId>,
+    /// Replicas of shards that were given up. They must never run again.
+    pub(super) give_up: BTreeSet<ShardId>,
     pub(super) start: BTreeSet<ShardId>,
     pub(super) quarantine: BTreeSet<ShardId>,
     /// Half-made replicas of tables that the coordination store does not know.
@@ -110,13 +112,22 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         let absent = mutant!(AbsenceDestroys) && !wanted.tables.contains_key(&shard.table);
         let tombstoned = absent || wanted.tombstones.contains(&shard.table);
         let listed = listed.get(&shard);
+        let table = wanted.tables.get(&shard.table).filter(|_| listed.is_none());
+        let successor =
+            table.and_then(|table| Some((table.successor(shard.number)?.1, table.replicas)));
+        // Until then the successor may be lost too, and an operator may need the old replicas again.
+        let is_superseded = successor
+            .is_some_and(|(new, replicas)| replicas > 1 && new.nodes.len() == replicas as usize);
         match standing {
             Standing::Destroyed => {}
             Standing::HalfDestroyed => {
                 plan.destroy.insert(shard);
             }
-            _ if tombstoned || listed.is_none() && is_superseded(shard, wanted) => {
+            _ if tombstoned || is_superseded => {
                 plan.destroy.insert(shard);
+            }
+            _ if successor.is_some() => {
+                plan.give_up.insert(shard);
             }
             _ if wanted.unreadable.contains(&shard.table) => {
                 if standing == Standing::Dormant {
@@ -140,15 +151,6 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         }
     }
     plan
-}
-
-/// Whether a shard was given up, and its successor has all its replicas. Until then, the successor
-/// may be lost too, and an operator may need the old replicas again.
-fn is_superseded(shard: ShardId, wanted: &Wanted) -> bool {
-    wanted.tables.get(&shard.table).is_some_and(|table| {
-        let successor = table.successor(shard.number);
-        successor.is_some_and(|(_, successor)| successor.nodes.len() == table.replicas as usize)
-    })
 }
 
 #[cfg(test)]
@@ -298,6 +300,23 @@ mod tests {
             plan(ME, &listed(), &held(Standing::Destroyed)),
             Plan::default()
         );
+    }
+
+    #[test]
+    fn a_replica_of_a_shard_that_was_given_up_stays_until_others_have_its_data() {
+        for (replicas, nodes, stays) in [(1, 1, true), (3, 1, true), (3, 2, true), (3, 3, false)] {
+            let mut wanted = listed();
+            let table = wanted.tables.get_mut(&TableId(7)).unwrap();
+            let mut new = table.shards[0].recovered(ME, 0);
+            new.nodes
+                .extend((1..nodes).map(|other| NodeId(100 + other)));
+            table.replicas = replicas;
+            table.place(new);
+            let plan = plan(ME, &wanted, &held(Standing::Running));
+            assert_eq!(plan.give_up.contains(&shard(0)), stays);
+            assert_eq!(plan.destroy.is_empty(), stays);
+            assert_eq!(plan.seed.is_empty(), nodes > 1);
+        }
     }
 
     #[cfg(feature = "mutants")]

@@ -152,6 +152,9 @@ impl Replicas {
         for &shard in &plan.quarantine {
             self.keep_out(shard);
         }
+        for &shard in &plan.give_up {
+            self.give_up(shard).await?;
+        }
         for &shard in &plan.seed {
             if let Some(table) = tables.get(&shard.table) {
                 self.seed(shard, table).await?;

@@ -177,9 +177,13 @@ impl Group {
                 behind: group.freshness.is_behind(group.is_quiesced),
                 seal_in_log: group.quarantined && has_seal_to_apply(&group.replica),
                 removed: group.removed,
-                membership: group
-                    .is_leader()
-                    .then(|| group.replica.committed_membership().clone()),
+                membership: if group.is_leader() {
+                    Some(group.replica.committed_membership().clone())
+                } else {
+                    Some(group.replica.membership())
+                        .filter(|latest| !latest.is_stable())
+                        .cloned()
+                },
             },
         }
     }

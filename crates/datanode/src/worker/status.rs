@@ -43,7 +43,8 @@ pub struct ReplicaStatus {
     pub seal_in_log: bool,
     /// Another replica has taken its place in the group, so it can be destroyed.
     pub removed: bool,
-    /// If it leads: the members of the group, as far as they are committed.
+    /// If it leads: the members of the group, as far as they are committed. Otherwise the latest
+    /// ones, but only while they are changing.
     pub membership: Option<Membership>,
 }
 

@@ -344,6 +344,7 @@ impl Cluster {
         let session = self.coordination.connect().await.unwrap();
         let parent = Node::Tombstones(table).path();
         let record = DeletedRecord {
+            forgotten: Vec::new(),
             name: "people".parse().unwrap(),
         };
         let parent_record = record.encode();

@@ -309,7 +309,8 @@ impl Drive {
             } => {
                 if !leaderless.is_empty() && !mutant!(AvailableWithoutLeaders) {
                     if asked.is_empty() && now >= *poll_at {
-                        *asked = nodes_of(&self.entry.value);
+                        // If the record is from an old backup, the replicas may have moved since.
+                        *asked = &nodes_of(&self.entry.value) | &nodes.live;
                         effects.extend(asked.iter().map(|&node| Effect::Poll { table, node }));
                     }
                     return;

@@ -158,7 +158,7 @@ fn a_table_becomes_available_when_every_shard_has_had_a_leader() {
                 node: B,
             },
         )
-        .wakes_at(Some(60_000))
+        .wakes_at(None)
         .at(10, polled(C, &[2]))
         .trace(&[])
         .wakes_at(Some(110))

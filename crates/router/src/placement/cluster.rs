@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::internal::{Configuration, DescribeResponse, Disk, ReplicaStatus};
+use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaStatus};
 use api::v1::ReplicaState;
 use model::{Level, NodeId, Shard, ShardId, Table, TableState};
 
@@ -22,6 +22,8 @@ pub(crate) struct Cluster<'a> {
     usual_disk: f64,
     /// The sum of the [weights](Self::weight) of each node's replicas.
     loads: BTreeMap<NodeId, u64>,
+    /// The bytes of the replicas that each node will get.
+    reserved: BTreeMap<NodeId, u64>,
 }
 
 impl<'a> Cluster<'a> {
@@ -34,6 +36,7 @@ impl<'a> Cluster<'a> {
             replicas: BTreeMap::new(),
             usual_disk: sizes.iter().sum::<f64>() / sizes.len().max(1) as f64,
             loads: BTreeMap::new(),
+            reserved: BTreeMap::new(),
         };
         for (&node, answer) in answers {
             for replica in answer.iter().flat_map(|answer| &answer.replicas) {
@@ -106,6 +109,30 @@ impl<'a> Cluster<'a> {
         Some((node, replica.configuration.as_ref()?))
     }
 
+    /// Whether a shard has a leader, or may still elect one.
+    pub(crate) fn may_have_majority(&self, id: ShardId, shard: &Shard) -> bool {
+        let may_work = |node| {
+            self.works(id, node)
+                || self.snapshot.live.contains(&node) && self.answer(node).is_none()
+        };
+        let replicas = self.replicas.get(&id).into_iter().flatten();
+        let groups = replicas.filter_map(|(_, replica)| replica.configuration.as_ref());
+        let groups = groups.filter(|group| group.version >= shard.version);
+        let Some(group) = groups.max_by_key(|group| group.version) else {
+            return shard.nodes.iter().filter(|node| may_work(**node)).count() >= shard.majority();
+        };
+        // Of two members on one node, only the new one runs.
+        let runs = |voter: &&Member| {
+            let mut members = group.learner.iter().chain(&group.voters);
+            let newest = members.find(|member| member.node == voter.node);
+            newest.is_none_or(|newest| newest == *voter) && may_work(NodeId(voter.node))
+        };
+        let has_majority = |voters: &[Member]| {
+            voters.is_empty() || 2 * voters.iter().filter(runs).count() > voters.len()
+        };
+        self.group(id).is_some() || has_majority(&group.voters) && has_majority(&group.outgoing)
+    }
+
     /// The size of a shard's largest replica.
     pub(crate) fn bytes(&self, id: ShardId) -> u64 {
         let replicas = self.replicas.get(&id).into_iter().flatten();
@@ -131,6 +158,15 @@ impl<'a> Cluster<'a> {
     /// Counts a replica that a node has or will get.
     pub(crate) fn add(&mut self, id: ShardId, node: NodeId) {
         *self.loads.entry(node).or_default() += self.weight(id, node);
+        if self.replica(id, node).is_none() {
+            *self.reserved.entry(node).or_default() += self.bytes(id);
+        }
+    }
+
+    /// Whether a node's disk has room for one more copy of a shard.
+    pub(crate) fn has_room(&self, id: ShardId, node: NodeId) -> bool {
+        let needed = self.bytes(id) + self.reserved.get(&node).unwrap_or(&0);
+        self.disk(node).is_none_or(|disk| disk.room_bytes > needed)
     }
 
     /// The number of a shard's nodes in the zone of `node`, apart from the one that is `leaving`.
@@ -169,10 +205,7 @@ impl<'a> Cluster<'a> {
             Some("is down: start it")
         } else if member.draining {
             Some("is being drained: choose another node")
-        } else if self
-            .disk(node)
-            .is_some_and(|disk| disk.room_bytes <= self.bytes(id))
-        {
+        } else if !self.has_room(id, node) {
             Some("has too little free disk space: choose another node")
         } else if Some(member.level) < used {
             Some("runs an older version than the shard's nodes: upgrade it first")

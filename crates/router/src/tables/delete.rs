@@ -94,7 +94,15 @@ async fn condemn(
 /// Whether a table is being created and has no items. With items it is in use, and ZooKeeper was
 /// restored from an old backup.
 async fn is_unused(database: &Database, table: &TableEntry) -> bool {
-    table.value.state == TableState::Creating && describe::size(database, table).await.0 == 0
+    if table.value.state != TableState::Creating {
+        return false;
+    }
+    let live = database.directory.snapshot().live.clone();
+    let answers = database
+        .data_nodes
+        .describe_all(live, Some(table.value.id))
+        .await;
+    answers.values().flatten().all(|answer| answer.items == 0)
 }
 
 /// Replaces a table's record by tombstones, and waits for the live nodes to destroy their replicas.
@@ -103,9 +111,9 @@ async fn remove(
     session: &Session,
     table: &TableEntry,
 ) -> Result<(), RegistryError> {
-    let nodes = nodes_of(&table.value);
+    let live = database.directory.snapshot().live.clone();
+    let nodes = &nodes_of(&table.value) | &live;
     registry::remove_table(&*session.store, table, &nodes, &BTreeSet::new()).await?;
-    let live = &nodes & &database.directory.snapshot().live;
     let destroy = |node| database.data_nodes.destroy(node, table.value.id);
     join_all(live.into_iter().map(destroy)).await;
     Ok(())

@@ -68,9 +68,8 @@ pub(crate) fn table_of(
         settings: codec::decode(&first.table_settings).map_err(|error| error.to_string())?,
         replicas: shards
             .iter()
-            .map(intended_replicas)
-            .max()
-            .unwrap_or_default(),
+            .min_by_key(|shard| shard.is_recovered())
+            .map_or(0, intended_replicas),
         created_millis: created.min().unwrap_or_default(),
         shards,
         former: BTreeSet::new(),

@@ -123,28 +123,10 @@ async fn check_recovery(
         .describe_all(members, Some(id.table))
         .await;
     let cluster = Cluster::new(&snapshot, &answers);
-    let may_work = |node: &&NodeId| {
-        cluster.works(id, **node) || snapshot.live.contains(node) && !cluster.is_damaged(id, **node)
-    };
-    let alive = shard.nodes.iter().filter(may_work).count();
-    // In the middle of a move, the group can also need the new replica for its majority.
-    let needed =
-        shard.majority() + usize::from(shard.incoming.as_ref().is_some_and(|new| !may_work(&new)));
-    if cluster.group(id).is_some() || alive >= needed {
+    if cluster.may_have_majority(id, shard) {
         return Err(refused(
             "a majority of the shard's replicas is alive, so the shard needs no recovery. If a node has \
              just ended, try again in some seconds",
-        ));
-    }
-    let routers = registry::read_routers(&*database.sessions.connected()?.store).await;
-    let routers = routers.map_err(unavailable)?.entries.into_values();
-    let nodes = snapshot.live.iter().filter_map(|node| cluster.level(*node));
-    if nodes
-        .chain(routers.map(|router| router.value.level))
-        .any(|level| level < Level::GROWING_GROUPS)
-    {
-        return Err(refused(
-            "some processes run an older version: upgrade them first, see status",
         ));
     }
     if cluster.answer(seed).is_none() || !snapshot.live.contains(&seed) {
@@ -175,6 +157,26 @@ async fn check_recovery(
     Err(refused(format!(
         "data node {seed} has no data of the shard: see describe-table"
     )))
+}
+
+/// Older versions would ignore or refuse the records that these commands write.
+async fn check_levels(database: &Database) -> Result<(), Error> {
+    let routers = registry::read_routers(&*database.sessions.connected()?.store).await;
+    let routers = routers.map_err(unavailable)?.entries.into_values();
+    let snapshot = database.directory.snapshot();
+    let nodes = snapshot
+        .live
+        .iter()
+        .filter_map(|node| Some(snapshot.members.get(node)?.level));
+    if nodes
+        .chain(routers.map(|router| router.value.level))
+        .any(|level| level < Level::GROWING_GROUPS)
+    {
+        return Err(refused(
+            "some processes run an older version: upgrade them first, see status",
+        ));
+    }
+    Ok(())
 }
 
 /// Waits until a recovered shard has a leader, and returns its number of items.
@@ -219,6 +221,9 @@ async fn available(
 ) -> Result<Arc<TableEntry>, Error> {
     let entry = database.directory.look_up(name.clone(), deadline).await?;
     let entry = entry.ok_or_else(|| not_found(name))?;
+    timeout_at(deadline, check_levels(database))
+        .await
+        .map_err(unavailable)??;
     match entry.value.state {
         TableState::Available => Ok(entry),
         state => Err(Error::new(

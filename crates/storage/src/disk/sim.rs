@@ -260,7 +260,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Lets every read fail that includes this byte of a file.
+    /// Lets every read fail that includes a part of the 4 KiB at this offset of a file.
     pub fn make_unreadable(&self, path: &Path, offset: u64) -> io::Result<()> {
         let mut state = self.state();
         state.bad_sector = Some((state.find(path)?, offset));
@@ -371,7 +371,7 @@ impl Drop for SimFile {
 impl DiskFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.state();
-        let wanted = offset..offset + buffer.len() as u64;
+        let wanted = offset.saturating_sub(4095)..offset + buffer.len() as u64;
         if state
             .bad_sector
             .is_some_and(|(file, at)| file == self.id && wanted.contains(&at))

@@ -18,6 +18,8 @@
 //! has reached the disk, *and* a bit flips in exactly that last batch. The batch is then treated as
 //! torn. Only a second sync could prevent this.
 
+use std::collections::BTreeSet;
+
 use super::LogError;
 use super::batch::{self, HEADER_LEN, Header, PAGE, SECTOR};
 use super::record::{self, View};
@@ -30,8 +32,8 @@ const MAX_BAD_PAGES: usize = 16;
 /// A part of a file in memory that moves forward during reading.
 struct Window<'a> {
     segment: &'a Segment,
-    /// The offset after the last page that the disk could not read.
-    unreadable: u64,
+    /// The numbers of the pages that the disk could not read.
+    unreadable: BTreeSet<u64>,
     buffer: Vec<u8>,
     start: u64,
 }
@@ -68,7 +70,7 @@ impl Window<'_> {
                     return Err(error);
                 }
                 page.fill(0);
-                self.unreadable = self.unreadable.max(end);
+                self.unreadable.insert(start / PAGE);
             }
             at = until;
         }
@@ -104,7 +106,7 @@ impl<'a> Scanner<'a> {
             segment,
             window: Window {
                 segment,
-                unreadable: 0,
+                unreadable: BTreeSet::new(),
                 buffer: Vec::new(),
                 start: 0,
             },
@@ -187,9 +189,9 @@ impl<'a> Scanner<'a> {
     /// Called at an unreadable batch of the last segment. Searches all data after it for proof that
     /// the batch was durable, and raises `synced`. Returns whether there is any valid header.
     pub(super) fn search_rest(&mut self) -> Result<bool, LogError> {
-        let is_marked = self
+        let has_begun = self
             .header_at(self.offset)?
-            .is_some_and(|header| header.is_mark);
+            .is_some_and(|header| !header.is_mark);
         let mut found = false;
         for offset in (self.offset..self.segment.capacity).step_by(SECTOR as usize) {
             if let Some(header) = self.header_at(offset)? {
@@ -198,8 +200,9 @@ impl<'a> Scanner<'a> {
             }
         }
         // The proof may be in a page that the disk can't read.
-        if self.window.unreadable > self.offset && self.offset < self.segment.capacity && !is_marked
-        {
+        let page = self.offset / PAGE;
+        let unreadable = self.window.unreadable.range(page..).next();
+        if unreadable.is_some_and(|first| *first == page || has_begun) {
             self.synced = self.synced.max(self.next);
         }
         Ok(found)

@@ -26,7 +26,20 @@ use crate::node::plan::Standing;
 use crate::runtime::raft_entry;
 use crate::wire;
 
+const GIVEN_UP: &str = "its shard was given up";
+
 impl Replicas {
+    /// Stops a replica for good. Otherwise an old backup of ZooKeeper could start it again.
+    pub(super) async fn give_up(&mut self, shard: ShardId) -> Result<(), String> {
+        match self.held.get(&shard) {
+            Some(held) if has_state(&held.record) && !is_given_up(held) => {
+                self.condemn(shard, held.record.clone(), GIVEN_UP.to_owned())
+                    .await
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) async fn seed(&mut self, shard: ShardId, table: &Table) -> Result<(), String> {
         let Some((placed, mut record)) = table.shard(shard.number).zip(self.record(shard, table))
         else {
@@ -40,32 +53,41 @@ impl Replicas {
         };
         self.held.insert(shard, held);
         self.save(&[(shard, record.clone())].into()).await?;
-        let mut sources = Vec::new();
-        for &number in placed.given_up.iter().rev() {
-            let old = ShardId { number, ..shard };
-            if let Some(held) = self.held.get(&old).filter(|held| has_state(&held.record)) {
-                self.condemn(
-                    old,
-                    held.record.clone(),
-                    "its shard was given up".to_owned(),
-                )
-                .await?;
-                sources.push(old);
-            }
-        }
+        let old = placed
+            .given_up
+            .iter()
+            .rev()
+            .map(|&number| ShardId { number, ..shard });
+        let sources: Vec<_> = old
+            .filter(|old| self.held.get(old).is_some_and(is_given_up))
+            .collect();
         let membership = Membership {
             version: placed.version,
             ..Membership::new([wire::replica_id(self.hands.node)])
         };
-        let log = self.hands.log.clone();
-        let built = self.blocking(move |store| build(&store, &log, &sources, shard, &membership));
-        match built.await {
+        let (store, log, from) = (
+            self.hands.store.clone(),
+            self.hands.log.clone(),
+            sources.clone(),
+        );
+        let built = self
+            .hands
+            .offload
+            .run(move || build(&store, &log, &from, shard, &membership));
+        match built.await.map_err(|error| error.to_string())? {
             Ok((generation, meta)) => {
                 tracing::warn!(%shard, items = meta.items, "recovered a shard from this node's replica");
-                self.host(shard, record, generation, &meta, Term(0)).await
+                self.host(shard, record, generation, &meta, Term(0)).await?;
+                if table.replicas == 1 {
+                    // No other node will get a copy.
+                    self.destroy(&sources.into_iter().collect()).await?;
+                }
+                Ok(())
             }
             // The node restarts, and then tries again.
-            Err(reason) if self.hands.failed.get().is_some() => Err(reason),
+            Err(Broken::Store(error)) if self.hands.failed.unreadable(error.fault(), &error) => {
+                Err(error.to_string())
+            }
             Err(reason) => {
                 self.condemn(
                     shard,
@@ -99,6 +121,10 @@ impl Replicas {
         // Waits for the replica's last entries.
         self.hands.runtime.write_log(Vec::new()).await
     }
+}
+
+fn is_given_up(held: &Held) -> bool {
+    held.is_kept_out() && held.record.condemned.as_deref() == Some(GIVEN_UP)
 }
 
 fn has_state(record: &ReplicaRecord) -> bool {

@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | is not changing | has other nodes, or an older version | record the present members |
 //! | is not changing | is the same, and a node is lost or lacking | record which node gets a new replica |
-//! | is not changing | is the same, and a replica is damaged | add a new replica on the same node |
+//! | is not changing | is the same, and a replica is damaged | add a new replica on the same node, or elsewhere if it lacks room |
 //! | is not changing | names a new node | add a replica there. Withdraw it if the node fails, or if it is no longer needed |
 //! | is getting a new replica | | wait. Withdraw it if its node fails |
 //! | is exchanging a voter | | wait: this can't be withdrawn |
@@ -39,7 +39,7 @@ const ACCEPTANCE: Duration = Duration::from_mins(1);
 /// How long it may take to receive the data: this long, plus the time at the slowest rate.
 const TRANSFER: Duration = Duration::from_mins(30);
 const SLOWEST_BYTES_PER_SECOND: u64 = 4 << 20;
-/// How long other nodes are preferred after a node took too long.
+/// How long other nodes are preferred after a node has failed to get a replica.
 const FORGIVEN: Duration = Duration::from_mins(10);
 /// After this time, a node that has returned reports all its replicas.
 const SETTLED: Duration = Duration::from_secs(10);
@@ -69,8 +69,8 @@ pub(super) struct Planner {
     damaged: Since<(ShardId, NodeId)>,
     /// New replicas of shards that have a leader.
     arriving: Since<(ShardId, NodeId)>,
-    /// Nodes that took too long to get a replica.
-    slow: Since<NodeId>,
+    /// Live nodes that did not manage to get a replica.
+    failed: Since<NodeId>,
     /// When the cluster was last found to be balanced.
     balanced_at: Duration,
 }
@@ -106,7 +106,7 @@ impl Planner {
         }
         let is_idle = steps.is_empty() && self.arriving.is_empty();
         if is_idle && is_healthy && now >= self.balanced_at + self.timing.balance_every {
-            steps = match balance::replica(cluster, |node| !self.slow.contains_key(&node)) {
+            steps = match balance::replica(cluster, |node| !self.failed.contains_key(&node)) {
                 Some(step) => vec![step],
                 None => balance::leaders(cluster),
             };
@@ -124,7 +124,7 @@ impl Planner {
         let (away, forgotten) = absent.partition(|node| members.contains_key(node));
         note(&mut self.away, &away, self.now);
         note(&mut self.alive, live, self.now);
-        self.slow.retain(|_, since| self.now < *since + FORGIVEN);
+        self.failed.retain(|_, since| self.now < *since + FORGIVEN);
         self.lost = forgotten;
         let draining = members.values().filter(|member| member.draining);
         self.lost.extend(draining.map(|member| member.id));
@@ -195,6 +195,16 @@ impl Planner {
         let add = |node, replaces: Option<NodeId>| {
             Some(Step::Change(Change::Add(node, replaces.and_then(voter))))
         };
+        let is_due = |node: &NodeId| {
+            self.has_lasted(
+                self.damaged.get(&(id, *node)),
+                self.timing.replace_stopped_after,
+            )
+        };
+        let damaged = shard.nodes.iter().copied().find(is_due);
+        // A damaged replica stays until the new one is there, so its node needs room for both.
+        let unfit =
+            damaged.filter(|node| self.failed.contains_key(node) || !cluster.has_room(id, *node));
         let lost = shard
             .nodes
             .iter()
@@ -202,7 +212,8 @@ impl Planner {
             .filter(|node| self.lost.contains(node));
         let leaving = lost
             .min_by_key(|node| cluster.works(id, *node))
-            .or(shard.leaving);
+            .or(shard.leaving)
+            .or(unfit);
         let is_needed = leaving.is_some() || shard.nodes.len() < replicas;
         match shard.incoming {
             Some(node) if is_needed => return add(node, leaving),
@@ -220,17 +231,7 @@ impl Planner {
                 ..present
             }));
         }
-        let is_due = |node: &NodeId| {
-            self.has_lasted(
-                self.damaged.get(&(id, *node)),
-                self.timing.replace_stopped_after,
-            )
-        };
-        let node = shard
-            .nodes
-            .iter()
-            .copied()
-            .find(|node| is_due(node) && self.has_slot(*node))?;
+        let node = damaged.filter(|node| self.has_slot(*node))?;
         self.arriving.insert((id, node), self.now);
         add(node, Some(node))
     }
@@ -252,16 +253,17 @@ impl Planner {
             Some(_) => TRANSFER + Duration::from_secs(cluster.bytes(id) / SLOWEST_BYTES_PER_SECOND),
             None => ACCEPTANCE,
         };
-        if self.has_lasted(self.arriving.get(&(id, node)), limit) {
-            self.slow.insert(node, self.now);
-            return true;
-        }
+        let is_slow = self.has_lasted(self.arriving.get(&(id, node)), limit);
         let is_full = cluster.disk(node).is_some_and(|disk| disk.room_bytes == 0);
-        let is_unfit = shard.incoming.is_some() && (is_full || self.lost.contains(&node));
+        let moves = shard.incoming.is_some();
         let has_stopped = group.learner.is_some()
             && cluster.replica(id, node).is_some()
             && !cluster.works(id, node);
-        is_unfit || has_stopped || !self.alive.contains_key(&node)
+        if is_slow || has_stopped || moves && is_full {
+            self.failed.insert(node, self.now);
+            return true;
+        }
+        moves && self.lost.contains(&node) || !self.alive.contains_key(&node)
     }
 
     /// Whether a node can get one more replica now.
@@ -280,7 +282,7 @@ impl Planner {
     ) -> Option<NodeId> {
         let rank = |node| {
             (
-                self.slow.contains_key(&node),
+                self.failed.contains_key(&node),
                 cluster.neighbours(shard, leaving, node),
             )
         };

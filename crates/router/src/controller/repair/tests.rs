@@ -393,3 +393,36 @@ fn a_leader_with_an_older_configuration_changes_nothing() {
     world.run(5);
     assert_eq!((world.table, world.changes), (before, vec![]));
 }
+
+#[test]
+fn a_node_gets_only_what_fits_and_a_damaged_replica_leaves_a_full_node() {
+    let mut world = World::new("abcd", &[FIRST; 2]);
+    world.bytes.fill(4 * GIB);
+    world.disks = [(1, disk(100, 1)), (4, disk(100, 6))].into();
+    world.stopped = vec![(0, 1), (1, 1)];
+    world.transfers = false;
+    world.run(70);
+    let add = |node| Change::Add(NodeId(node), Some(member(1)));
+    assert_eq!(world.changes, [(1, add(1)), (0, add(4))]);
+}
+
+#[test]
+fn a_new_replica_does_not_count_for_the_one_that_it_replaces_on_its_node() {
+    let mut world = World::new("abc", &[FIRST]);
+    world.kill(2);
+    for learner in [
+        None,
+        Some(Member {
+            replica: 9,
+            node: 1,
+        }),
+    ] {
+        world.groups[0].0.learner = learner;
+        let answers = [1, 3]
+            .map(|node| (NodeId(node), Ok(world.describe(3))))
+            .into();
+        let (id, shard) = world.table.shard_ids().next().unwrap();
+        let cluster = Cluster::new(&world.snapshot, &answers);
+        assert_eq!(cluster.may_have_majority(id, shard), learner.is_none());
+    }
+}

@@ -81,6 +81,8 @@ pub fn timing() -> Timing {
         seal_timeout: millis(1000),
         destroy_timeout: millis(1000),
         describe_timeout: millis(500),
+        // A test hides a table from the routers.
+        relist_after: Duration::from_hours(1),
         coordination_backoff: (millis(10), millis(50)),
         shutdown_grace: millis(3000),
         ..Timing::default()
