@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use coordination::records::RouterRecord;
 use environment::{Incoming, Network, Vital};
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use model::RouterId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -46,7 +46,12 @@ pub struct RouterService {
 /// Starts a router. Returns once it listens. A port in use is an error, an unreachable coordination
 /// store is not: the router becomes ready once it has reached the store, see
 /// [`RouterService::health`].
-pub async fn start(options: Options) -> Result<RouterService, StartError> {
+pub fn start(options: Options) -> BoxFuture<'static, Result<RouterService, StartError>> {
+    // An `async fn`, with all tasks that it spawns, is compiled again in each crate that awaits it.
+    Box::pin(listen(options))
+}
+
+async fn listen(options: Options) -> Result<RouterService, StartError> {
     let listen = options.listen;
     check_advertised(&options)?;
     let failed = |source| StartError::Listen {

@@ -493,7 +493,8 @@ pub struct ReplicaStatus {
     /// replica can answer them. `detail` contains the reason.
     #[prost(bool, tag = "14")]
     pub behind: bool,
-    /// If the replica leads: the members of its group, as far as they are committed.
+    /// If the replica leads: the members of its group, as far as they are committed. Otherwise the
+    /// latest ones, but only while they are changing.
     #[prost(message, optional, tag = "15")]
     pub configuration: ::core::option::Option<Configuration>,
 }

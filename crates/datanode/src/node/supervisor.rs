@@ -57,7 +57,12 @@ pub struct DataNodeService {
 ///
 /// Returns once the node listens. [`DataNodeService::ready`] waits until it is registered and runs
 /// all its replicas.
-pub async fn start(mut options: Options) -> Result<DataNodeService, StartError> {
+pub fn start(options: Options) -> BoxFuture<'static, Result<DataNodeService, StartError>> {
+    // Boxed, so that the node's tasks are compiled here and not in each crate that starts a node.
+    Box::pin(start_supervised(options))
+}
+
+async fn start_supervised(mut options: Options) -> Result<DataNodeService, StartError> {
     match &options.advertise {
         Some(address) => model::address::check_advertised(address)?,
         None if options.listen.ip().is_unspecified() => {
