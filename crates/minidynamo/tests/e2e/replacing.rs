@@ -253,6 +253,8 @@ async fn a_replica_is_moved_by_hand_unless_the_node_cannot_take_it() {
             .ok_or(refused.stderr)
     })
     .await;
+    let status = cli.ok(&["status"]).await;
+    assert_eq!(status.matches("too little free").count(), 1, "{status}");
     command("1", &a, &new)
         .await
         .assert_failed(2, "has no shard 1");

@@ -57,7 +57,9 @@ pub(crate) async fn status(
         .flat_map(|answer| &answer.replicas);
     let cluster_id = database.sessions.cluster();
     let mut notices = notices(database, &tables, &cluster);
-    notices.extend(repairs(&Cluster::new(&snapshot, &answers)));
+    let placed = Cluster::new(&snapshot, &answers);
+    notices.extend(repairs(&placed));
+    notices.extend(without_room(&placed));
     notices.extend(unlisted(&snapshot, &answers));
     Ok(StatusResponse {
         cluster_id: cluster_id.map(ToString::to_string).unwrap_or_default(),
@@ -154,6 +156,25 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
         ),
     ];
     all.into_iter().filter_map(say).collect()
+}
+
+/// Names the nodes that have far fewer replicas than others, and no room for more.
+fn without_room(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
+    let members = cluster
+        .snapshot
+        .members
+        .values()
+        .filter(|node| !node.draining);
+    let most = members.clone().map(|node| cluster.load(node.id)).max();
+    members
+        .filter(move |node| cluster.is_full(node.id) && Some(2 * cluster.load(node.id)) < most)
+        .map(|node| {
+            format!(
+                "Data node {} has too little free disk space to get replicas: free some, or lower its \
+                 --min-free-space.",
+                node.address
+            )
+        })
 }
 
 /// Says why tables with quarantined replicas are not listed again.

@@ -71,6 +71,11 @@ impl<'a> Cluster<'a> {
         self.answer(node)?.disk
     }
 
+    /// Whether a node reports that it has no room for replicas.
+    pub(crate) fn is_full(&self, node: NodeId) -> bool {
+        self.disk(node).is_some_and(|disk| disk.room_bytes == 0)
+    }
+
     /// `None` for a forgotten node.
     pub(crate) fn level(&self, node: NodeId) -> Option<Level> {
         Some(self.snapshot.members.get(&node)?.level)
@@ -164,8 +169,11 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether a node's disk has room for one more copy of a shard.
+    ///
+    /// The store needs more than the items' size while it compacts them. Without a margin, a move that
+    /// just fits would fill the node, be withdrawn, and start again.
     pub(crate) fn has_room(&self, id: ShardId, node: NodeId) -> bool {
-        let needed = self.bytes(id) + self.reserved.get(&node).unwrap_or(&0);
+        let needed = 2 * self.bytes(id) + self.reserved.get(&node).unwrap_or(&0);
         self.disk(node).is_none_or(|disk| disk.room_bytes > needed)
     }
 

@@ -254,12 +254,11 @@ impl Planner {
             None => ACCEPTANCE,
         };
         let is_slow = self.has_lasted(self.arriving.get(&(id, node)), limit);
-        let is_full = cluster.disk(node).is_some_and(|disk| disk.room_bytes == 0);
         let moves = shard.incoming.is_some();
         let has_stopped = group.learner.is_some()
             && cluster.replica(id, node).is_some()
             && !cluster.works(id, node);
-        if is_slow || has_stopped || moves && is_full {
+        if is_slow || has_stopped || moves && cluster.is_full(node) {
             self.failed.insert(node, self.now);
             return true;
         }

@@ -398,7 +398,7 @@ fn a_leader_with_an_older_configuration_changes_nothing() {
 fn a_node_gets_only_what_fits_and_a_damaged_replica_leaves_a_full_node() {
     let mut world = World::new("abcd", &[FIRST; 2]);
     world.bytes.fill(4 * GIB);
-    world.disks = [(1, disk(100, 1)), (4, disk(100, 6))].into();
+    world.disks = [(1, disk(100, 1)), (4, disk(100, 10))].into();
     world.stopped = vec![(0, 1), (1, 1)];
     world.transfers = false;
     world.run(70);
