@@ -17,11 +17,11 @@ use environment::Clock;
 use model::{Key, KeyHash, Partition, TableId};
 use parking_lot::Mutex;
 
-/// How long a write is remembered. Replicas that are further behind don't answer.
-const MEMORY_MILLIS: u64 = 2000;
+/// How long a write is remembered. By default, a replica that is cut off from its leader answers for 3 s.
+const MEMORY_MILLIS: u64 = 4000;
 /// The number of places for writes. Different items can share a place, which only causes
 /// unnecessary consistent reads. There are more places than writes within [`MEMORY_MILLIS`].
-const PLACES: u64 = 1 << 18;
+const PLACES: u64 = 1 << 19;
 /// Stands for the hash of the item if the last write at a place is not known.
 const UNKNOWN: u64 = 0;
 

@@ -11,6 +11,7 @@
 //! | at least one `NO_LEADER` or lost answer | pause, then a new round: an election takes a second |
 //! | `NO_QUORUM`, the others unreachable | return `NO_QUORUM` at once |
 //! | all unreachable | retry until `unreachable_patience` has passed, then return `NO_QUORUM` |
+//! | none, because some are silent | the same, but a consistent read retries [`SILENCE_FACTOR`] times as long |
 //! | `SHARD_NOT_HOSTED`, the others unreachable | read the table's record again, it may be deleted. Then as for `NO_LEADER` |
 //! | `TRANSACTION_CONFLICT` | pause, then ask the same replica again |
 //! | behind (only for eventual reads) | ask the replica that has applied the most again. Now it answers in any case |
@@ -32,6 +33,11 @@ use std::time::Duration;
 use api::{Error, Reason};
 use model::{Consistency, NodeId, Operation, Refusal, Response};
 use rpc::{Answer, NotSent, Outcome};
+
+/// A consistent read waits this many times longer for silent replicas than for unreachable ones.
+/// Followers forward it to their leader. So if the leader's disk hangs, all replicas are silent until it
+/// has handed the shard over.
+const SILENCE_FACTOR: u32 = 4;
 
 /// Determines which replicas can execute an operation, and whether its outcome can be unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -425,7 +431,9 @@ impl Policy {
         if all(Verdict::Damaged) {
             return Some(self.give_up(Reason::Corruption));
         }
-        if now >= self.limits.unreachable_patience {
+        let is_unanswered = self.kind == Kind::ConsistentRead && self.outstanding > 0;
+        let factor = if is_unanswered { SILENCE_FACTOR } else { 1 };
+        if now >= self.limits.unreachable_patience * factor {
             return Some(self.give_up(Reason::NoQuorum));
         }
         None

@@ -347,6 +347,20 @@ fn a_silent_replica_is_kept_listening_to_beside_the_next() {
 }
 
 #[test]
+fn a_consistent_read_outlasts_a_leader_that_hangs() {
+    begin(ConsistentRead)
+        .at(1000)
+        .time_up()
+        .at(2000)
+        .time_up()
+        .at(3000)
+        .time_up()
+        .waits(3010)
+        .succeeds(B)
+        .done();
+}
+
+#[test]
 fn a_late_refusal_of_a_silent_replica_changes_nothing_for_the_current_one() {
     begin(Write)
         .at(1000)
