@@ -75,7 +75,7 @@ fn runnable(command: &str) -> String {
     {
         // A user sees when the process is ready, and stops it. The test has to do both.
         return format!(
-            "setpriv --pdeathsig KILL {dev} >ready 2>log &\n\
+            "rm -f ready; setpriv --pdeathsig KILL {dev} >ready 2>log &\n\
              until grep -s ready: ready; do kill -0 $! || {{ cat log; exit; }}; sleep 0.1; done"
         );
     }
