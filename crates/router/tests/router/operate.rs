@@ -295,7 +295,9 @@ async fn a_router_that_goes_down_says_so_and_leaves_nothing_without_a_result() {
         cluster.relay.operations() > before
     })
     .await;
-    let Client { router, channel } = client;
+    let Client {
+        router, channel, ..
+    } = client;
     let began = std::time::Instant::now();
     let address = router.address();
     let down = tokio::spawn(router.shutdown());

@@ -479,8 +479,11 @@ async fn what_a_fallen_router_has_prepared_is_cancelled_by_another() {
     transact_with(&other, items(), "token", DEADLINE)
         .await
         .unwrap();
-    let counters = other.status().await.unwrap().transactions.unwrap();
-    assert!(counters.recovered >= 1);
+    eventually("the recovery is counted", async || {
+        let counters = other.status().await.unwrap().transactions.unwrap();
+        counters.recovered >= 1
+    })
+    .await;
 }
 
 /// The router's session ends between prepare and decision. The router gives the transaction up and

@@ -14,13 +14,15 @@ use coordination::{Connect, registry};
 use datanode::{DataDirError, DataNodeService, Lock, Place, Storage, Tuning};
 use environment::{Network, Tcp};
 use futures::future::join_all;
+use hyper_util::client::legacy;
+use hyper_util::rt::TokioExecutor;
 use model::{NodeId, TableId};
 use router::{Options, RouterService, Timing};
 use storage::disk::{Disk, SimDisk};
 use storage::log::LogOptions;
 use storage::state::{MemoryStore, StateStore, StoreError};
 use tempfile::TempDir;
-use tonic::transport::Channel;
+use tonic::transport::{Channel, Uri};
 use tonic::{Response, Status};
 
 use super::flaky::Flaky;
@@ -185,7 +187,12 @@ impl Node {
 pub struct Client {
     pub router: RouterService,
     pub channel: Channel,
+    transport: Transport,
+    origin: Uri,
 }
+
+/// Unlike a [`Channel`], it has no timer that can be faster than the router's answer on a busy machine.
+type Transport = legacy::Client<legacy::connect::HttpConnector, tonic::body::Body>;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
@@ -193,28 +200,39 @@ impl Client {
     pub async fn start(options: Options) -> Self {
         let router = router::start(options).await.unwrap();
         router.ready().await.unwrap();
-        let address = format!("http://{}", router.address());
-        let channel = Channel::from_shared(address).unwrap();
-        let channel = channel.connect().await.unwrap();
-        Self { router, channel }
+        let origin: Uri = format!("http://{}", router.address()).parse().unwrap();
+        let channel = Channel::builder(origin.clone()).connect().await.unwrap();
+        let mut connector = legacy::connect::HttpConnector::new();
+        connector.set_nodelay(true);
+        let transport = legacy::Builder::new(TokioExecutor::new())
+            .http2_only(true)
+            .build(connector);
+        Self {
+            router,
+            channel,
+            transport,
+            origin,
+        }
     }
 
-    pub fn key_value(&self) -> KeyValueClient<Channel> {
-        KeyValueClient::new(self.channel.clone())
+    pub fn key_value(&self) -> KeyValueClient<Transport> {
+        KeyValueClient::with_origin(self.transport.clone(), self.origin.clone())
     }
 
-    pub fn tables(&self) -> TablesClient<Channel> {
-        TablesClient::new(self.channel.clone())
+    pub fn tables(&self) -> TablesClient<Transport> {
+        TablesClient::with_origin(self.transport.clone(), self.origin.clone())
     }
 
-    pub fn operator(&self) -> ClusterClient<Channel> {
-        ClusterClient::new(self.channel.clone())
+    pub fn operator(&self) -> ClusterClient<Transport> {
+        ClusterClient::with_origin(self.transport.clone(), self.origin.clone())
     }
 
     pub async fn status(&self) -> Result<v1::StatusResponse, Status> {
-        let mut client = ClusterClient::new(self.channel.clone());
         let request = within(DEADLINE, v1::StatusRequest {});
-        client.status(request).await.map(Response::into_inner)
+        self.operator()
+            .status(request)
+            .await
+            .map(Response::into_inner)
     }
 
     pub async fn create(&self, name: &str, shards: u32) -> Result<TableDescription, Status> {
