@@ -407,16 +407,36 @@ async fn who_comes_with_a_token_that_is_on_its_way_waits_for_its_end() {
 /// A mutant is active on one thread, so the routers run on this one.
 #[cfg(feature = "mutants")]
 #[test]
-fn a_repeated_transaction_that_is_confirmed_early_is_noticed() {
-    let test = || {
+fn wrong_answers_to_a_repeated_transaction_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    fn run(test: impl Future<Output = ()>) {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_all().build().unwrap();
-        runtime.block_on(repeated_while_a_shard_is_late());
-    };
-    assert!(mutants::is_noticed(
-        mutants::Mutant::RepeatConfirmedEarly,
-        test
-    ));
+        runtime.enable_all().build().unwrap().block_on(test);
+    }
+    let late = || run(repeated_while_a_shard_is_late());
+    assert!(is_noticed(Mutant::RepeatConfirmedEarly, late));
+    let silent = || run(repeated_while_all_shards_are_silent());
+    assert!(is_noticed(Mutant::CancelledUnasked, silent));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answered() {
+    repeated_while_all_shards_are_silent().await;
+}
+
+async fn repeated_while_all_shards_are_silent() {
+    let stage = stage().await;
+    let other = stage.another().await;
+    let items = || vec![item(0, "x"), item(1, "x")];
+    let first = transact_with(&stage.client, items(), "token", DEADLINE).await;
+    first.unwrap();
+    stage.at_rest().await;
+    stage.cluster.relay.rule(|_, operation| match operation {
+        Operation::Command(command) if prepares(command) => Fate::Hold,
+        _ => Fate::Pass,
+    });
+    let second = transact_with(&other, items(), "token", millis(4000)).await;
+    assert_eq!(reason(second), Reason::OutcomeUnknown);
 }
 
 async fn repeated_while_a_shard_is_late() {
