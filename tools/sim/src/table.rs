@@ -35,6 +35,12 @@ const FOUND_BY_TESTS: &[Mutant] = &[
     Mutant::LevelUnchecked,
     Mutant::LearnerOutrun,
     Mutant::VersionRefreshed,
+    Mutant::LearnerCounts,
+    Mutant::WithdrawnIdReturns,
+    Mutant::RelistUnfenced,
+    Mutant::SnapshotSwitchNotDurable,
+    Mutant::EntryRemovedEarly,
+    Mutant::CancelledUnasked,
 ];
 
 /// Runs the seeds with each mutant until it is caught.

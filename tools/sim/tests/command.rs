@@ -96,22 +96,21 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("decide-without-window", "decided-once", "lost-entries", "3"),
     ("cancel-leaves-placeholder", "placeholders-have-intents", "snapshots", "1"),
     ("intents-not-in-snapshot", "applied-with-data", "snapshots", "1"),
-    ("absent-without-lsn", "strict-serializability", "absences", "1"),
-    ("decision-unchecked", "decided-once", "impatient", "2"),
-    ("lease-from-receipt", "versions", "leases", "15"),
+    ("absent-without-lsn", "strict-serializability", "absences", "12"),
+    ("decision-unchecked", "decided-once", "impatient", "3"),
+    ("lease-from-receipt", "linearizability", "leases", "15"),
     ("lease-after-transfer", "versions", "leases", "24"),
-    ("lease-counted-in-ticks", "versions", "leases", "1"),
+    ("lease-counted-in-ticks", "versions", "leases", "11"),
     ("missing-taken-for-cancelled", "decided-once", "lost-entries", "3"),
     ("unfit-leader-stays", "writes-throughout", "one-node", "1"),
     ("failed-store-stays", "writes-throughout", "one-node", "7"),
     ("floor-stays-in-future", "serves-again", "all-nodes", "5"),
     ("invocation-forgotten", "repeated-updates", "items", "1"),
-    ("response-of-entry", "repeated-updates", "items", "4"),
+    ("response-of-entry", "repeated-updates", "items", "1"),
     ("batch-unread", "replicas-run", "items", "1"),
     ("token-forgotten", "tokens-hold", "items", "1"),
     ("token-depends-on-order", "tokens-hold", "items", "1"),
     ("cancelled-token-stays", "decided-once", "items", "1"),
-    ("cancelled-unasked", "tokens-hold", "items", "44"),
     ("check-unlocked", "versions", "transactions", "1"),
     ("backward-ignored", "pages-are-in-order", "items", "1"),
     ("page-repeats-last", "pages-are-in-order", "items", "1"),
@@ -122,6 +121,10 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("own-writes-forgotten", "own-writes", "one-node", "1"),
     ("pages-without-own-writes", "own-writes", "one-node", "1"),
     ("configuration-when-applied", "no-orphans", "moves", "2"),
+    ("damaged-batch-skipped", "log-can-be-read", "lost-log", "1"),
+    ("message-makes-replica", "uncreated-are-silent", "busy-moves", "1"),
+    ("replica-id-is-node-id", "ids-are-used-once", "busy-moves", "1"),
+    ("target-after-change", "rows-cover-voters", "moves", "1"),
     ("repeat-not-an-own-write", "own-writes", "one-node", "1"),
 ];
 
@@ -187,29 +190,22 @@ const REGRESSIONS: &[(&str, &str, &str)] = &[
 #[test]
 fn a_violation_is_shown_with_its_seed_its_history_and_the_command_that_repeats_it() {
     let run = |more: &[&str]| {
-        let all = [
-            "--seeds",
-            "3",
-            "--from",
-            "20",
-            "--scenario",
-            "stale-leaders",
-        ];
+        let all = ["--seeds", "2", "--from", "1", "--scenario", "elections"];
         sim(&[&all[..], more].concat())
     };
-    let output = run(&["--mutant", "read-without-round"]);
+    let output = run(&["--mutant", "retry-applied-twice"]);
     let said = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains(" (stale-leaders) violates "), "{said}");
+    assert!(said.contains(" (elections) violates "), "{said}");
     assert!(said.contains("invoked  returned  client"), "{said}");
     let again = said.lines().find(|line| line.starts_with("again: "));
     let again = again.unwrap();
-    assert!(again.ends_with("--scenario stale-leaders --mutant read-without-round --trace"));
+    assert!(again.ends_with("--scenario elections --mutant retry-applied-twice --trace"));
     let output = run(&[]);
     let said = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(0), "{said}");
     let summary = said.lines().last().unwrap();
-    assert!(summary.starts_with("3 seeds from 20"), "{summary}");
+    assert!(summary.starts_with("2 seeds from 1"), "{summary}");
     assert!(summary.contains(" 0 failures"), "{summary}");
 }
 
