@@ -98,6 +98,11 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Whether disk space, memory or file descriptors were lacking, so that a later start may succeed.
+    pub fn is_shortage(&self) -> bool {
+        self.fault() == Fault::Shortage
+    }
+
     /// Determines how the node can recover.
     fn fault(&self) -> Fault {
         match self {

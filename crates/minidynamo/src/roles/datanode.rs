@@ -1,6 +1,7 @@
 //! `minidynamo datanode`
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use datanode::DataNodeService;
 
@@ -69,10 +70,20 @@ fn print(
     })
 }
 
+/// Starts a data node. If disk space or file descriptors are lacking, waits for them.
 pub(super) async fn start(options: datanode::Options) -> Result<DataNodeService, Failure> {
-    datanode::start(options)
-        .await
-        .map_err(|error| Failure::new(error.to_string()))
+    let mut has_warned = false;
+    loop {
+        match datanode::start(options.clone()).await {
+            Err(error) if error.is_shortage() => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!("can't start yet, retrying every second: {error}");
+                }
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            started => return started.map_err(|error| Failure::new(error.to_string())),
+        }
+    }
 }
 
 /// Returns a function that reports the data node's health.

@@ -10,6 +10,7 @@ mod deletion;
 mod dev;
 mod dynamodb;
 mod failover;
+mod full_disk;
 mod leases;
 mod lifecycle;
 mod lost_answers;
