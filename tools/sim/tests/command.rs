@@ -78,6 +78,7 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("vote-twice", "one-vote-per-term", "elections", "1"),
     ("commit-without-majority", "leader-completeness", "elections", "1"),
     ("previous-term-unchecked", "log-matching", "compaction", "2"),
+    ("read-without-round", "versions", "stale-leaders", "12"),
     ("retry-applied-twice", "versions", "elections", "2"),
     ("router-denies", "eventual-reads", "elections", "1"),
     ("quiesce-without-last-commit", "quiesced-are-level", "idle", "14"),

@@ -8,18 +8,13 @@ use crate::support::{ClusterOptions, Output, eventually};
 const FULL: &str =
     "mkdir -p \"$0\" && mount -t tmpfs -o size=512m,nr_inodes=1 tmpfs \"$0\" && exec \"$@\"";
 
-async fn succeeds(words: &[&str]) -> bool {
-    let mut command = tokio::process::Command::new(words[0]);
-    command.args(&words[1..]);
-    Output::of_command(command).await.code == 0
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_room_to_start_waits_for_it() {
     let mut cluster = ClusterOptions::new(1, 0).prepare().await;
     let dir = cluster.data_dir(0).display().to_string();
     let wrapper = ["unshare", "--mount", "sh", "-c", FULL, &dir];
-    if !succeeds(&[&wrapper[..], &["true"]].concat()).await {
+    let trial = [&wrapper[..], &["true"]].concat();
+    if Output::of_words(&trial).await.code != 0 {
         return eprintln!("skipped: no mount namespaces here");
     }
     let mut node = cluster.nodes.remove(0).under(&wrapper);
@@ -31,6 +26,6 @@ async fn a_node_without_room_to_start_waits_for_it() {
     .await;
     let id = node.id().to_string();
     let room = ["mount", "-N", &id, "-o", "remount,nr_inodes=1000", &dir];
-    assert!(succeeds(&room).await);
+    assert_eq!(Output::of_words(&room).await.code, 0);
     node.wait_ready().await;
 }

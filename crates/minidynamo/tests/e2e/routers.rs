@@ -179,9 +179,8 @@ async fn without_writable_files(probe: &str) -> Vec<&str> {
     ];
     for namespace in namespaces {
         let wrapper = [namespace, &script].concat();
-        let mut command = tokio::process::Command::new(wrapper[0]);
-        command.args(&wrapper[1..]).arg("true");
-        if Output::of_command(command).await.code == 0 {
+        let trial = [&wrapper[..], &["true"]].concat();
+        if Output::of_words(&trial).await.code == 0 {
             return wrapper;
         }
     }

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use api::Reason;
 use router::{Options, StartError};
+use tonic::transport::Channel;
 use tonic_health::pb::health_client::HealthClient;
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
@@ -176,9 +177,13 @@ async fn a_shut_down_router_is_gone_from_the_store_and_another_leads() {
 async fn health_and_reflection_are_served_to_generic_clients() {
     let cluster = Cluster::start(3).await;
     let client = cluster.router().await;
+    let channel = Channel::builder(client.origin.clone())
+        .connect()
+        .await
+        .unwrap();
     for service in ["", "minidynamo.v1.KeyValue"] {
         eventually("it serves", async || {
-            let mut health = HealthClient::new(client.channel.clone());
+            let mut health = HealthClient::new(channel.clone());
             let service = service.to_owned();
             let answer = health.check(HealthCheckRequest { service }).await.unwrap();
             answer.into_inner().status() == ServingStatus::Serving
@@ -195,7 +200,7 @@ async fn health_and_reflection_are_served_to_generic_clients() {
                 host: String::new(),
                 message_request: Some(MessageRequest::ListServices(String::new())),
             };
-            let channel = client.channel.clone();
+            let channel = channel.clone();
             let mut reflection = pb::server_reflection_client::ServerReflectionClient::new(channel);
             let answers = reflection.server_reflection_info(tokio_stream::once(request));
             let answer = answers.await.unwrap().into_inner().message().await;

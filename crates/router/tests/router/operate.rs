@@ -296,7 +296,7 @@ async fn a_router_that_goes_down_says_so_and_leaves_nothing_without_a_result() {
     })
     .await;
     let Client {
-        router, channel, ..
+        router, transport, ..
     } = client;
     let began = std::time::Instant::now();
     let address = router.address();
@@ -316,7 +316,7 @@ async fn a_router_that_goes_down_says_so_and_leaves_nothing_without_a_result() {
     while stream.receive().await.unwrap() {}
     assert_eq!(stream.results.keys().collect::<Vec<_>>(), [&1, &2]);
     assert!(stream.results.values().all(Result::is_ok));
-    drop(channel);
+    drop(transport);
     down.await.unwrap();
     // The grace period is three seconds.
     assert!(began.elapsed() < 5 * SECOND / 2, "{:?}", began.elapsed());

@@ -409,22 +409,18 @@ async fn who_comes_with_a_token_that_is_on_its_way_waits_for_its_end() {
 #[test]
 fn wrong_answers_to_a_repeated_transaction_are_noticed() {
     use mutants::{Mutant, is_noticed};
-    fn run(test: impl Future<Output = ()>) {
+    let late = || {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        runtime.enable_all().build().unwrap().block_on(test);
-    }
-    let late = || run(repeated_while_a_shard_is_late());
+        let runtime = runtime.enable_all().build().unwrap();
+        runtime.block_on(repeated_while_a_shard_is_late());
+    };
     assert!(is_noticed(Mutant::RepeatConfirmedEarly, late));
-    let silent = || run(repeated_while_all_shards_are_silent());
+    let silent = a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answered;
     assert!(is_noticed(Mutant::CancelledUnasked, silent));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answered() {
-    repeated_while_all_shards_are_silent().await;
-}
-
-async fn repeated_while_all_shards_are_silent() {
     let stage = stage().await;
     let other = stage.another().await;
     let items = || vec![item(0, "x"), item(1, "x")];

@@ -63,6 +63,13 @@ impl Output {
         Self::from(output.unwrap())
     }
 
+    /// Runs any program. The first word is its name.
+    pub(crate) async fn of_words(words: &[&str]) -> Self {
+        let mut command = Command::new(words[0]);
+        command.args(&words[1..]);
+        Self::of_command(command).await
+    }
+
     /// Checks that a command failed as documented: this exit code, nothing on stdout, and one line
     /// on stderr that contains `words`.
     #[track_caller]

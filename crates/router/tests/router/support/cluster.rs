@@ -22,7 +22,7 @@ use storage::disk::{Disk, SimDisk};
 use storage::log::LogOptions;
 use storage::state::{MemoryStore, StateStore, StoreError};
 use tempfile::TempDir;
-use tonic::transport::{Channel, Uri};
+use tonic::transport::Uri;
 use tonic::{Response, Status};
 
 use super::flaky::Flaky;
@@ -186,12 +186,11 @@ impl Node {
 /// A router, with clients for its services.
 pub struct Client {
     pub router: RouterService,
-    pub channel: Channel,
-    transport: Transport,
-    origin: Uri,
+    pub transport: Transport,
+    pub origin: Uri,
 }
 
-/// Unlike a [`Channel`], it has no timer that can be faster than the router's answer on a busy machine.
+/// Unlike tonic's `Channel`, it has no timer that can be faster than the router's answer on a busy machine.
 type Transport = legacy::Client<legacy::connect::HttpConnector, tonic::body::Body>;
 
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -201,7 +200,6 @@ impl Client {
         let router = router::start(options).await.unwrap();
         router.ready().await.unwrap();
         let origin: Uri = format!("http://{}", router.address()).parse().unwrap();
-        let channel = Channel::builder(origin.clone()).connect().await.unwrap();
         let mut connector = legacy::connect::HttpConnector::new();
         connector.set_nodelay(true);
         let transport = legacy::Builder::new(TokioExecutor::new())
@@ -209,7 +207,6 @@ impl Client {
             .build(connector);
         Self {
             router,
-            channel,
             transport,
             origin,
         }
