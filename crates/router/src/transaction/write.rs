@@ -67,6 +67,9 @@ pub(crate) async fn write(
     let mut retries = 0;
     let mut started = false;
     let mut token_pause = TOKEN_PAUSE.0;
+    let least = transactions.timing.transactions.least;
+    // The answer if a retry begins too late, for example because this process was paused.
+    let mut last_failure: Option<WriteFailure> = None;
     loop {
         let keys = tables.iter().zip(&writes);
         let keys: Vec<_> = keys.map(|(table, item)| (*table, &item.key)).collect();
@@ -82,6 +85,9 @@ pub(crate) async fn write(
             && transactions.was_committed(token)?
         {
             return Ok(Vec::new());
+        }
+        if plan.groups.len() > 1 && Instant::now() + least > deadline {
+            return Err(last_failure.unwrap_or_else(|| too_short(least).into()));
         }
         let participants = plan.participants.clone();
         let work = Work {
@@ -109,12 +115,14 @@ pub(crate) async fn write(
                     && reasons.iter().flatten().all(CancellationReason::passes)
                     && reasons.iter().any(Option::is_some)
                     && retries < MAX_RETRIES
-                    && Instant::now() + transactions.timing.transactions.least < deadline;
+                    && Instant::now() + least < deadline;
+                let error = cancelled(reasons, error);
                 if again {
                     retries += 1;
+                    let rejected = Some(rejected);
+                    last_failure = Some(WriteFailure { error, rejected });
                     continue;
                 }
-                let error = cancelled(reasons, error);
                 let error = clocks_compared(error, reasons, transactions.now_millis());
                 counters.cancelled(first_reason(reasons, &error));
                 let rejected = Some(rejected);
@@ -136,10 +144,11 @@ pub(crate) async fn write(
             }
             Outcome::TokenUsed(TokenUse::Mismatch) => return Err(tokens::mismatch().into()),
             Outcome::TokenUsed(TokenUse::Pending(_)) | Outcome::TokenUnclear => {
-                let least = transactions.timing.transactions.least;
+                let failure = tokens::still_running().into();
                 if Instant::now() + token_pause + least >= deadline {
-                    return Err(tokens::still_running().into());
+                    return Err(failure);
                 }
+                last_failure = Some(failure);
                 sleep(token_pause.mul_f64(rand::random_range(0.5..=1.0))).await;
                 token_pause = (token_pause * 2).min(TOKEN_PAUSE.1);
             }
@@ -170,7 +179,8 @@ fn has_written(
 /// Executes one attempt. `None`: an obstacle has gone, so a new attempt may succeed.
 async fn attempt(transactions: &Arc<Transactions>, work: Work) -> Result<Option<Outcome>, Error> {
     let [group] = &work.plan.groups[..] else {
-        return with_ledger(transactions, work).await.map(Some);
+        let session = transactions.sessions.connected()?;
+        return Ok(Some(transactions.coordinate(&session, work).await));
     };
     let deadline = work.deadline;
     match transactions
@@ -183,18 +193,11 @@ async fn attempt(transactions: &Arc<Transactions>, work: Work) -> Result<Option<
     }
 }
 
-/// Executes a transaction with a ledger entry.
-async fn with_ledger(transactions: &Arc<Transactions>, work: Work) -> Result<Outcome, Error> {
-    let least = transactions.timing.transactions.least;
-    if Instant::now() + least > work.deadline {
-        let millis = least.as_millis();
-        let message = format!(
-            "a transaction over several shards needs {millis} ms or more: give it more time"
-        );
-        return Err(Error::too_short_deadline(message));
-    }
-    let session = transactions.sessions.connected()?;
-    Ok(transactions.coordinate(&session, work).await)
+fn too_short(least: Duration) -> Error {
+    let millis = least.as_millis();
+    Error::too_short_deadline(format!(
+        "a transaction over several shards needs {millis} ms or more: give it more time"
+    ))
 }
 
 fn check_bytes(writes: &[Write]) -> Result<(), Error> {

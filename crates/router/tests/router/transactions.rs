@@ -435,6 +435,28 @@ async fn a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answe
     assert_eq!(reason(second), Reason::OutcomeUnknown);
 }
 
+#[tokio::test]
+async fn a_router_that_is_paused_while_it_waits_for_a_token_does_not_call_the_request_invalid() {
+    let stage = stage().await;
+    let mut options = hurried(stage.cluster.options());
+    options.timing.transactions.least = DEADLINE.saturating_sub(millis(3000));
+    let other = Client::start(options).await;
+    stage.cluster.relay.rule(|_, operation| match operation {
+        Operation::Command(command) if decides(command) => Fate::Hold,
+        _ => Fate::Pass,
+    });
+    let items = || vec![item(0, "x"), item(1, "x")];
+    let first = transact_with(&stage.client, items(), "token", millis(2000)).await;
+    assert_eq!(reason(first), Reason::OutcomeUnknown);
+    let second = transact_with(&other, items(), "token", DEADLINE);
+    let (second, ()) = tokio::join!(second, async {
+        tokio::time::sleep(millis(2000)).await;
+        // The router runs on this thread. Afterwards it is too late for another attempt.
+        std::thread::sleep(millis(1100));
+    });
+    assert_eq!(reason(second), Reason::OutcomeUnknown);
+}
+
 async fn repeated_while_a_shard_is_late() {
     let stage = stage().await;
     let other = stage.another().await;
@@ -443,11 +465,11 @@ async fn repeated_while_a_shard_is_late() {
         let items = || vec![item(0, "x"), item(1, "x")];
         let token = format!("token {round}");
         stage.hold(stage.table, held, decides);
-        let first = transact_with(&stage.client, items(), &token, millis(500)).await;
+        let first = transact_with(&stage.client, items(), &token, millis(1000)).await;
         assert_eq!(reason(first), Reason::OutcomeUnknown);
         // ZooKeeper may lose the transaction's entry, so its absence does not say that all is applied.
         stage.lose_ledger().await;
-        let second = transact_with(&other, items(), &token, millis(300)).await;
+        let second = transact_with(&other, items(), &token, millis(1000)).await;
         assert_eq!(reason(second), Reason::OutcomeUnknown);
         let third = transact_with(&other, items(), &token, DEADLINE);
         let (third, ()) = tokio::join!(third, async {
