@@ -127,13 +127,12 @@ pub(crate) async fn gone(
     deadline: Instant,
 ) -> Result<(), Error> {
     let mut changes = database.directory.changes();
-    // The directory may not know a new table yet. After the look-up, a missing table is a removed
-    // one.
-    let mut known = database
-        .directory
-        .look_up(name.clone(), deadline)
-        .await
-        .is_ok();
+    // The directory may not know a new table yet. After the look-up, a missing table is removed or
+    // unreadable.
+    let found = database.directory.look_up(name.clone(), deadline).await;
+    let mut known = found
+        .err()
+        .is_none_or(|error| error.reason == Reason::Corruption);
     // Reserve time to find out what the deletion waits for.
     let left = deadline.saturating_duration_since(Instant::now());
     let look_at = deadline - LOOK_FOR.min(left / 2);
