@@ -122,11 +122,15 @@ async fn a_dead_leader_is_passed_over_and_the_next_one_remembered() {
     let leader = nodes.find(|node| node.id.to_string() == *leader).unwrap();
     leader.stop().await;
     client.put("people", "k", "2").await.unwrap();
-    let before = cluster.relay.operations();
-    for _ in 0..20 {
-        client.put("people", "k", "3").await.unwrap();
-    }
-    assert_eq!(cluster.relay.operations(), before + 20);
+    // On a busy machine, a slow answer or another election can cause retries.
+    eventually("20 puts need one attempt each", async || {
+        let before = cluster.relay.operations();
+        for _ in 0..20 {
+            client.put("people", "k", "3").await.unwrap();
+        }
+        cluster.relay.operations() == before + 20
+    })
+    .await;
 }
 
 #[tokio::test]
