@@ -252,6 +252,11 @@ catalogue! {
         caught_by: "a replica id is used once",
         needs: "a move that is withdrawn and begun again",
     }
+    CompletionForSuccessor "completion-for-successor" {
+        mistake: "A node does not wait until the applier has closed a replica, so late results count for the next replica of the shard.",
+        caught_by: "leader completeness",
+        needs: "a slow applier, and a replica that is replaced on the same node",
+    }
     TargetAfterChange "target-after-change" {
         mistake: "The controller adds a replica to a group before ZooKeeper names its node.",
         caught_by: "ZooKeeper names every node that may vote",
@@ -500,6 +505,11 @@ catalogue! {
         mistake: "A router calls a repeated transaction cancelled although no shard has said whether its token was used.",
         caught_by: "strict serializability: a cancelled transaction has taken effect",
         needs: "transactions that are sent again, and a shard that is slow",
+    }
+    SilenceIsAbsence "silence-is-absence" {
+        mistake: "A consistent read waits no longer for silent replicas than for unreachable ones.",
+        caught_by: "a client reads its own writes",
+        needs: "a leader whose disk hangs",
     }
     OwnWritesForgotten "own-writes-forgotten" {
         mistake: "A router does not remember what it has written.",

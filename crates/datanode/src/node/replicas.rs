@@ -545,6 +545,8 @@ impl Replicas {
         Ok(())
     }
 
+    /// Returns when the applier has reported all its work for the replica. Its reports name only the
+    /// shard, so a later one would count for the next replica of that shard.
     async fn leave_worker(&mut self, shard: ShardId) {
         if let Some(held) = self.held.get_mut(&shard) {
             held.dormant = None;
@@ -555,8 +557,10 @@ impl Replicas {
         self.hands
             .workers
             .send(shard, Input::Remove { shard, answer });
-        // A worker that has ended no longer uses the replica.
-        let _ = wait.await;
+        if !mutant!(CompletionForSuccessor) {
+            // A worker that has ended no longer uses the replica.
+            let _ = wait.await;
+        }
     }
 
     async fn save(&self, records: &BTreeMap<ShardId, ReplicaRecord>) -> Result<(), String> {

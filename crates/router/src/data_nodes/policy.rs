@@ -431,7 +431,8 @@ impl Policy {
         if all(Verdict::Damaged) {
             return Some(self.give_up(Reason::Corruption));
         }
-        let is_unanswered = self.kind == Kind::ConsistentRead && self.outstanding > 0;
+        let is_unanswered =
+            self.kind == Kind::ConsistentRead && self.outstanding > 0 && !mutant!(SilenceIsAbsence);
         let factor = if is_unanswered { SILENCE_FACTOR } else { 1 };
         if now >= self.limits.unreachable_patience * factor {
             return Some(self.give_up(Reason::NoQuorum));

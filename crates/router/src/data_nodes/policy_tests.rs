@@ -707,7 +707,10 @@ mod properties {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn the_mutant_is_noticed() {
+fn the_mutants_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    let test = a_consistent_read_outlasts_a_leader_that_hangs;
+    assert!(is_noticed(Mutant::SilenceIsAbsence, test));
     let test = a_write_that_still_waits_for_an_answer_is_unknown_at_the_deadline;
-    assert!(mutants::is_noticed(mutants::Mutant::RouterDenies, test));
+    assert!(is_noticed(Mutant::RouterDenies, test));
 }

@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use environment::Environment;
+use futures::FutureExt;
 use raft::Membership;
 use storage::disk::SimDisk;
 use storage::log::{Log, LogOptions};
@@ -158,10 +159,36 @@ fn only_a_snapshot_that_knows_an_expected_replica_creates_it() {
     });
 }
 
+#[tokio::test]
+async fn a_replica_is_not_gone_before_its_applier_has_finished() {
+    let mut replicas = replicas(&MemoryStore::new());
+    let listed = listed();
+    let wanted = plan(OWN, &listed, &replicas.standings());
+    replicas.carry_out(&wanted, &listed.tables).await.unwrap();
+    let shard = *wanted.create.first().unwrap();
+    let workers = replicas.hands.workers.clone();
+    let (resume, paused) = std::sync::mpsc::channel::<()>();
+    let slow_job = ApplyJob::Close {
+        shard: ShardId { number: 1, ..shard },
+        answer: Box::new(move |()| paused.recv().unwrap_or_default()),
+    };
+    workers.apply(shard, slow_job);
+
+    let mut leaving = Box::pin(replicas.leave_worker(shard));
+    assert!((&mut leaving).now_or_never().is_none());
+    assert!(workers.describe(None).await.is_empty());
+    assert!((&mut leaving).now_or_never().is_none());
+    drop(resume);
+    leaving.await;
+    replicas.hands.runtime.stop();
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
+    let waits = a_replica_is_not_gone_before_its_applier_has_finished;
+    assert!(is_noticed(Mutant::CompletionForSuccessor, waits));
     for mutant in [
         Mutant::FirstSnapshotBeforeEntry,
         Mutant::WithdrawnIdReturns,
