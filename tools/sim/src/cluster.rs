@@ -555,7 +555,10 @@ impl Cluster {
             self.say(|| format!("host {} ends by itself: {reason}", id.0));
             // Clients and operators may end by themselves when they are done.
             if id < CLIENTS {
-                let hangs = self.hosts.get(&id).is_some_and(|host| host.speed.is_none());
+                let hangs = self
+                    .hosts
+                    .get(&id)
+                    .is_some_and(|host| host.has_just_hung(now));
                 let failed = hangs || self.disks.get(&id).is_some_and(NodeDisks::have_failed);
                 self.invariants.ended(id, &reason, failed);
             }

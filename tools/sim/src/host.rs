@@ -31,6 +31,8 @@ pub struct Host {
     paused: bool,
     /// The speed of this host's stages.
     pub speed: Speed,
+    /// The last time at which its disk hung, in microseconds.
+    hung_at: Option<u64>,
     rng: Rng,
 }
 
@@ -44,6 +46,9 @@ pub struct Speed {
     /// Making the state store durable.
     pub store: u64,
 }
+
+/// A data node that gives up on its disk hands its shards over first. It ends within this time.
+const ENDING_MICROS: u64 = 5_000_000;
 
 /// Longer than any run.
 const FOREVER: u64 = 1 << 40;
@@ -111,6 +116,7 @@ impl Host {
             process: None,
             paused: false,
             speed: Speed::default(),
+            hung_at: None,
             rng,
         }
     }
@@ -121,6 +127,12 @@ impl Host {
 
     pub fn clock(&self) -> &HostClock {
         &self.clock
+    }
+
+    /// Whether a hanging disk can be the reason for a process that ends now.
+    pub fn has_just_hung(&self, now_micros: u64) -> bool {
+        self.hung_at
+            .is_some_and(|at| now_micros <= at + ENDING_MICROS)
     }
 
     /// Whether a process runs here, paused or not.
@@ -209,6 +221,9 @@ impl Host {
             }
         });
         let _context = process.runtime.enter();
+        if self.speed.is_none() {
+            self.hung_at = Some(now_micros);
+        }
         process.stages.step(now_micros, self.speed);
         process.exit.reason()
     }

@@ -6,7 +6,7 @@
 //! | `writes-throughout` | a put succeeds within [`PATIENCE`], for any fault of one node and any duration |
 //! | `reads-throughout` | the same for an eventual get |
 //! | `writes-go-on` | while replicas move and nothing fails, a put takes no longer than an election |
-//! | `own-writes` | an eventual get or scan through the router that has written returns the last write |
+//! | `own-writes` | an eventual get or scan through a router that has confirmed the last write returns it |
 //! | `reads-are-fresh` | an eventual get through another router returns every write that was confirmed at least [`OLD`] before it began |
 
 use std::collections::VecDeque;
@@ -63,8 +63,8 @@ impl Worker {
             // A transaction is sent to both routers, so that both have written the key.
             let by_both = round % 4 == 3;
             let asked = self.record.time.micros();
-            let version = match self.write(&table, &key, by_both).await {
-                Ok(version) => version,
+            let (version, by_own) = match self.write(&table, &key, by_both).await {
+                Ok(written) => written,
                 Err(error) => {
                     let what = format!("a put of {key:?}: {error}");
                     return self.complain("writes-throughout", what);
@@ -88,10 +88,8 @@ impl Worker {
                     return self.complain("reads-throughout", what);
                 }
             };
-            let outdated = found < version
-                || scanned.is_some_and(|scanned| scanned < version)
-                || by_both && elsewhere < version;
-            if outdated {
+            let outdated = found < version || scanned.is_some_and(|scanned| scanned < version);
+            if by_own && outdated || by_both && elsewhere < version {
                 let what = format!(
                     "{key:?} got version {version}, then the same router finds {found} and {scanned:?} in a scan, and another one {elsewhere} (written through both: {by_both})"
                 );
@@ -113,17 +111,22 @@ impl Worker {
         }
     }
 
-    /// Writes a key and returns its version.
-    async fn write(&mut self, table: &str, key: &Bytes, by_both: bool) -> Result<u64, Error> {
+    /// Writes a key. Returns its version, and whether this client's own router has confirmed the write.
+    async fn write(
+        &mut self,
+        table: &str,
+        key: &Bytes,
+        by_both: bool,
+    ) -> Result<(u64, bool), Error> {
         if by_both {
             let write = TransactItem::new(table, key.clone(), self.value(20));
             let token = self.token();
-            let versions = self.transact_put(vec![write], Some(&token)).await?;
-            return Ok(versions.first().copied().unwrap_or_default());
+            let (versions, by_own) = self.transact_write(vec![write], Some(&token), false).await;
+            return Ok((versions?.first().copied().unwrap_or_default(), by_own));
         }
         self.put(table, table, key.clone(), 20).await?;
         let place = (table.to_owned(), key.clone());
-        Ok(self.seen.get(&place).copied().unwrap_or_default())
+        Ok((self.seen.get(&place).copied().unwrap_or_default(), true))
     }
 }
 

@@ -90,17 +90,17 @@ impl Worker {
         writes: Vec<Write>,
         token: Option<&str>,
     ) -> Result<Vec<u64>, Error> {
-        self.transact_write(writes, token, false).await
+        self.transact_write(writes, token, false).await.0
     }
 
     /// Writes all items or none, by gRPC or in DynamoDB's protocol. With a token, the request is sent
-    /// twice, whatever the first result was.
+    /// twice, whatever the first result was. Also returns whether the first request was confirmed.
     pub(super) async fn transact_write(
         &self,
         writes: Vec<Write>,
         token: Option<&str>,
         dynamodb: bool,
-    ) -> Result<Vec<u64>, Error> {
+    ) -> (Result<Vec<u64>, Error>, bool) {
         let record = self.record.begin(self.number, self.call_of(&writes));
         let place = record.place();
         // Some clients don't wait for the first response.
@@ -108,12 +108,13 @@ impl Worker {
         let patience = if hurried { HURRIED } else { pulse::PATIENCE };
         let client = self.client.with_timeout(patience);
         let first = self.send(&client, &writes, token, dynamodb).await;
+        let is_first_confirmed = first.is_ok();
         let Some(token) = token else {
             self.note_conflict(place, &first);
             self.ended(record, first.clone());
-            return first;
+            return (first, is_first_confirmed);
         };
-        match &first {
+        let result = match &first {
             // The first answer is final, whatever the second one is.
             Ok(_) => {
                 self.ended(record, first.clone());
@@ -139,7 +140,8 @@ impl Worker {
                 self.ended(record, settled.clone());
                 settled
             }
-        }
+        };
+        (result, is_first_confirmed)
     }
 
     async fn send(
