@@ -96,12 +96,9 @@ impl Cost {
     pub fn set_item(&mut self, table: &Table, write: &Write, old: Option<&EncodedItem>) {
         let new = match &write.action {
             Action::Put(item) => Some(EncodedItem::from_bytes(item.clone())),
-            Action::Update(update) if old.is_some() || update.program.creates() => {
-                let key = EncodedItem::from_bytes(update.key.clone());
-                update.program.update(old.unwrap_or(&key), &mut 0).ok()
-            }
+            Action::Update(update) => update.apply(old, &mut 0).ok().flatten(),
             Action::Delete => None,
-            Action::Update(_) | Action::Keep => old.cloned(),
+            Action::Keep => old.cloned(),
         };
         let images = [old, new.as_ref()];
         let sizes = images.into_iter().flatten().map(EncodedItem::size);
@@ -144,11 +141,7 @@ fn index_units(
     images: [Option<&EncodedItem>; 2],
 ) -> Option<f64> {
     let projection = index.projection(&table.settings.schema);
-    let [old, new] = images.map(|item| {
-        let (item, key) = (item?, index.key(&write.key, item?)?);
-        let projected = projection.as_ref().map(|parts| parts.apply(item));
-        Some((key, projected.unwrap_or_else(|| item.clone())))
-    });
+    let [old, new] = images.map(|item| index.entry(projection.as_ref(), &write.key, item?));
     let [before, after] = [&old, &new].map(|entry| {
         let entry = entry.as_ref();
         entry.map_or(0.0, |(_, entry)| capacity::write(entry.size()))

@@ -28,6 +28,7 @@ pub mod stream;
 pub mod table;
 mod table_name;
 pub mod tags;
+mod time;
 pub mod transaction;
 pub mod write;
 

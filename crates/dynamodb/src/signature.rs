@@ -10,7 +10,7 @@ use quick_cache::sync::Cache;
 use ring::{digest, hmac};
 
 use crate::access::{AccessKey, AccessKeys};
-use crate::{Error, Exception};
+use crate::{Error, Exception, time};
 
 #[cfg(test)]
 mod tests;
@@ -290,20 +290,8 @@ fn decode_hex(text: &str) -> Vec<u8> {
 }
 
 /// Seconds since the Unix epoch like `20150830T123600Z`.
-///
-/// The calendar is that of Howard Hinnant's `civil_from_days`.
 fn format_time(seconds: u64) -> String {
-    let days = seconds / 86_400 + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    // The year begins in March, so that a leap day is its last day.
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let year = era * 400 + year + month / 10;
-    let month = (month + 2) % 12 + 1;
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
+    time::format(seconds).replace(['-', ':'], "") + "Z"
 }
 
 fn invalid(message: impl Into<String>) -> Error {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Exception, member, table, table_name};
+use crate::{Error, Exception, member, table, table_name, time};
 
 pub use records::{GetRecords, GetShardIterator};
 pub use shards::{DescribeStream, ListStreams};
@@ -183,17 +183,7 @@ fn view(stream: &Stream) -> &'static str {
 
 /// The time at which the stream was enabled, such as `2026-01-31T23:59:59.000`.
 fn label(stream: &Stream) -> String {
-    let (seconds, millis) = (stream.id / 1000, stream.id % 1000);
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    // Howard Hinnant's `civil_from_days`: eras of 400 years, and years that begin in March.
-    let days = seconds / 86_400 + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (year, month) = (400 * era + year + month / 10, (month + 2) % 12 + 1);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}")
+    format!("{}.{:03}", time::format(stream.id / 1000), stream.id % 1000)
 }
 
 fn shard_id(stream: &Stream, number: u32) -> String {

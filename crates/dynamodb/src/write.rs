@@ -174,6 +174,9 @@ impl WriteItem {
         }
 
         let image = written.and_then(|written| written.image.clone());
+        if image.is_none() && self.wanted == Wanted::default() {
+            return b"{}".to_vec();
+        }
         let image = image.map(EncodedItem::from_bytes);
         let bytes = written.map_or(0, |written| written.bytes as usize);
         let cost = cost.unwrap_or(Cost::UNKNOWN);

@@ -98,6 +98,19 @@ impl Index {
         })
     }
 
+    /// The [key](Self::key) and the attributes of the entry for the item under `own`. `projection` is
+    /// the index's [own](Self::projection), which the caller computes once for many items.
+    pub fn entry(
+        &self,
+        projection: Option<&Projection>,
+        own: &Key,
+        item: &EncodedItem,
+    ) -> Option<(Key, EncodedItem)> {
+        let key = self.key(own, item)?;
+        let entry = projection.map_or_else(|| item.clone(), |parts| parts.apply(item));
+        Some((key, entry))
+    }
+
     /// The key of the item that has this entry. `None` if it is not a key of this index.
     pub fn item_key(&self, entry: &Key) -> Option<Key> {
         let (mut parts, rest) = split(&entry.sort, self.sort.len() + 1)?;

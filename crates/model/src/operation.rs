@@ -17,7 +17,7 @@ use std::fmt;
 use std::ops::{Bound, Deref};
 
 use bytes::Bytes;
-use items::{EncodedItem, Program, Projection};
+use items::{EncodedItem, Program, Projection, UpdateError};
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Malformed};
@@ -387,6 +387,23 @@ impl Condition {
             Self::VersionIs(wanted) => version == Some(*wanted),
             Self::Holds(program) => return evaluate(program),
         })
+    }
+}
+
+impl Update {
+    /// The item after the update. `None` if there was none, and the update only removes attributes.
+    /// Adds the bytes that the program reads to `work`.
+    pub fn apply(
+        &self,
+        old: Option<&EncodedItem>,
+        work: &mut u64,
+    ) -> Result<Option<EncodedItem>, UpdateError> {
+        let old = match old {
+            Some(old) => old,
+            None if self.program.creates() => &EncodedItem::from_bytes(self.key.clone()),
+            None => return Ok(None),
+        };
+        self.program.update(old, work).map(Some)
     }
 }
 

@@ -210,12 +210,8 @@ impl Step<'_> {
         for (number, index) in (0..).zip(&schema.features.local) {
             let projection = index.projection(&schema.keys);
             let [(old, old_bytes), (new, new_bytes)] = images.map(|item| {
-                let entry = item.and_then(|item| index.key(key, item));
-                let bytes = item.filter(|_| entry.is_some()).map_or(0, |item| {
-                    let projected = projection.as_ref().map(|parts| parts.apply(item));
-                    size(projected.as_ref().unwrap_or(item))
-                });
-                (entry, bytes)
+                let entry = item.and_then(|item| index.entry(projection.as_ref(), key, item));
+                entry.map_or((None, 0), |(key, entry)| (Some(key), size(&entry)))
             });
             let [had, has] = [&old, &new].map(|entry| u64::from(entry.is_some()));
             removed += old_bytes + had * ENTRY_OVERHEAD;

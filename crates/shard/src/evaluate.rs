@@ -103,16 +103,12 @@ impl Step<'_> {
         })
     }
 
-    /// An update as a put of the whole new item. An update that only removes attributes does not
-    /// create an item.
+    /// An update as a put of the whole new item.
     fn updated(&mut self, update: &Update, found: &Found) -> Result<Action, UpdateError> {
-        let old = match found.value() {
-            None if !update.program.creates() => return Ok(Action::Keep),
-            None => &update.key,
-            Some(value) => value,
+        let old = found.value().cloned().map(EncodedItem::from_bytes);
+        let Some(new) = update.apply(old.as_ref(), &mut self.work.read)? else {
+            return Ok(Action::Keep);
         };
-        let old = EncodedItem::from_bytes(old.clone());
-        let new = update.program.update(&old, &mut self.work.read)?;
         let new = new.into_bytes();
         self.work.written += new.len() as u64;
         Ok(Action::Put(new))

@@ -182,9 +182,10 @@ impl<'a> Feeder<'a> {
         }
         let [old, new] = [change.old, change.new].map(|image| {
             let item = EncodedItem::from_bytes(image?);
-            let key = self.index.key(&change.key, &item)?;
-            let projected = self.projection.as_ref().map(|parts| parts.apply(&item));
-            Some((key, projected.unwrap_or(item).into_bytes()))
+            let (key, entry) = self
+                .index
+                .entry(self.projection.as_ref(), &change.key, &item)?;
+            Some((key, entry.into_bytes()))
         });
         // Without a projection the old image may be incomplete, and the item has certainly changed.
         if old == new && self.projection.is_some() {

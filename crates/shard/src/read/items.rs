@@ -246,8 +246,8 @@ impl IndexSum {
             bytes += entry.0.len() + entry.1.len();
             let (key, item) = item(self.shard, entry)?;
             let value = EncodedItem::from_bytes(item.value.unwrap_or_default());
-            if let Some(key) = self.index.key(&key, &value) {
-                let entry = entry_item(project(self.projection.as_ref(), value).into_bytes());
+            if let Some((key, entry)) = self.index.entry(self.projection.as_ref(), &key, &value) {
+                let entry = entry_item(entry.into_bytes());
                 let at = keys::item(self.shard, 0, &key);
                 self.sum += ContentHash::of(keys::item_part(&at), &entry.encode());
             }
