@@ -843,6 +843,11 @@ catalogue! {
         caught_by: "a stream has exactly the changes of the items",
         needs: "a reader or an index that is behind",
     }
+    OutageThrottles "outage-throttles" {
+        mistake: "Writes are throttled whenever an index is 30 s behind, also if it is unavailable.",
+        caught_by: "writes go on",
+        needs: "a long outage of a shard of an index",
+    }
     UnchangedItemLogged "unchanged-item-logged" {
         mistake: "A write that changes nothing appears in the stream.",
         caught_by: "a stream has exactly the changes of the items",

@@ -30,6 +30,8 @@ pub struct Tampering {
     pub double_requests: f64,
     /// A request is delayed by some turns.
     pub delay_requests: f64,
+    /// All messages of this shard are lost.
+    pub silence: Option<ShardId>,
 }
 
 /// Applies the faults to the messages of all nodes. Clones share their state.
@@ -224,11 +226,11 @@ impl Probe {
         let mut state = self.tamper.state.lock();
         let State { rng, now, counts } = &mut *state;
         let mut count = |what| *counts.entry(what).or_default() += 1;
-        if now.lose + now.double + now.delay > 0.0 {
+        if now.lose + now.double + now.delay > 0.0 || now.silence.is_some() {
             for (&to, messages) in &mut outputs.send {
                 messages.retain(|(shard, message)| {
                     let later = turn + rng.between(1, 40);
-                    if rng.chance(now.lose) {
+                    if rng.chance(now.lose) || now.silence == Some(*shard) {
                         count("message lost");
                         return false;
                     }

@@ -309,7 +309,8 @@ impl<'a> Run<'a> {
             let pulses: Vec<_> = pulses.collect();
             let count = workload.thing_writers;
             let things = (0..count + 2).filter(|_| count > 0);
-            let things = use_things(things.filter_map(|number| worker(5000 + number)).collect());
+            let things = things.filter_map(|number| worker(5000 + number));
+            let things = use_things(things.collect(), &workload);
             let serve = async {
                 until(&phase, HEALED).await;
                 first.is_served(&workload, seed % 2 == 1).await;
@@ -364,9 +365,10 @@ impl<'a> Run<'a> {
 }
 
 /// One client reads the stream, one changes the indexes, and the others write.
-async fn use_things(mut clients: Vec<Worker>) -> Option<Replay> {
+async fn use_things(mut clients: Vec<Worker>, workload: &Workload) -> Option<Replay> {
     let (consumer, owner) = (clients.pop()?, clients.pop()?);
-    let writers = futures::future::join_all(clients.into_iter().map(Worker::write_things));
+    let writers = clients.into_iter().map(|it| it.write_things(workload));
+    let writers = futures::future::join_all(writers);
     Some(futures::join!(consumer.consume_things(), owner.own_things(), writers).0)
 }
 

@@ -63,7 +63,7 @@ impl Scenario {
         };
         if has(&[Kind::WrongTime]) || has(&[Kind::NodeHour]) && has(&[Kind::RouterHour]) {
             2 * limits::REQUEST_WINDOW_MILLIS
-        } else if has(&[Kind::ClockLeap, Kind::NodeHour, Kind::FirstNodeHour]) {
+        } else if has(&[Kind::ClockLeap, Kind::NodeHour, Kind::FirstNodeDay]) {
             limits::MAX_CLOCK_AHEAD_MILLIS
         } else {
             0
@@ -109,6 +109,7 @@ pub fn all() -> Vec<Scenario> {
         disks::all_nodes(),
         features::indexes(),
         features::expiry(),
+        features::index_outage(),
     ]
 }
 
@@ -145,6 +146,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             scans: 0.0,
             items: 0.0,
             thing_writers: 0,
+            thing_millis: 150,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,
@@ -185,7 +187,8 @@ fn everything() -> Scenario {
         | Kind::ForgetNode
         | Kind::LoseEntries
         | Kind::RouterHour
-        | Kind::FirstNodeHour
+        | Kind::FirstNodeDay
+        | Kind::IndexOutage
         | Kind::WrongTime
         // Only for nodes with leases.
         | Kind::SlightDrift

@@ -80,6 +80,8 @@ pub struct Workload {
     pub items: f64,
     /// The number of clients that write to a table with indexes, a stream and expiry.
     pub thing_writers: u64,
+    /// The average pause between two writes of such a client, in milliseconds.
+    pub thing_millis: u64,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.
@@ -95,7 +97,7 @@ pub struct Workload {
     /// Each shard has a client that must be served at any time. The faults must therefore leave a
     /// healthy majority.
     pub pulses: bool,
-    /// A stricter limit for the writes of these clients, in microseconds.
+    /// A stricter limit for the writes of these clients, and of the `thing_writers`, in microseconds.
     pub longest_write: Option<u64>,
 }
 

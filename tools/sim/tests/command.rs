@@ -133,7 +133,7 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("trimmed-by-clock", "indexes-follow", "indexes", "1"),
     ("unchanged-item-logged", "stream-is-exact", "indexes", "2"),
     ("expiry-unchecked", "never-expires-early", "expiry", "1"),
-    ("clocks-unasked", "never-expires-early", "expiry", "4"),
+    ("clocks-unasked", "never-expires-early", "expiry", "2"),
 ];
 
 #[test]

@@ -259,9 +259,14 @@ impl Intake {
             self.sink.answer(operation.correlation, None, answer);
             return Ok(None);
         }
+        let board = self.readers.board();
+        let is_behind = || {
+            let behind = board.most_behind(self.clock.now().wall_millis);
+            behind.is_some_and(|(_, millis)| millis > 30_000)
+        };
         if let Operation::Command(command) = &decoded
             && command.is_client_write()
-            && self.readers.board().is_throttled(shard, now)
+            && (board.is_throttled(shard, now) || mutant!(OutageThrottles) && is_behind())
         {
             return Err(overloaded("a global index of the table can't keep up"));
         }

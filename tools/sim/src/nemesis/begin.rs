@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use coordination::simulated::Faults;
+use model::Table;
 
 use super::coordinators::Coordinators;
 use super::deletion::Deletion;
 use super::hunt::Hunt;
 use super::ledger::Losses;
 use super::{Kind, Nemesis, Undo, both_ways};
-use crate::cluster::{CLIENTS, Cluster, Command, Death};
+use crate::cluster::{CLIENTS, Cluster, Command, Death, tables_of};
 use crate::host::Speed;
 use crate::network::{HostId, Quality};
 use crate::probe::Tampering;
@@ -121,7 +122,8 @@ impl Nemesis {
             }
             Kind::ClockLeap | Kind::NodeHour => self.clock(cluster, kind, at.node),
             Kind::RouterHour => self.clock(cluster, kind, at.router),
-            Kind::FirstNodeHour => self.clock(cluster, Kind::NodeHour, cluster.nodes()[0]),
+            Kind::FirstNodeDay => self.clock(cluster, kind, cluster.nodes()[0]),
+            Kind::IndexOutage => self.index_outage(cluster),
             Kind::CutCoordination => self.cut_coordination(cluster, at.server, 100, 10_000),
             Kind::CutCoordinationWidely => {
                 let spared = self.rng.between(0, at.nodes.len() as u64 - 1) as usize;
@@ -318,6 +320,23 @@ impl Nemesis {
         true
     }
 
+    /// Hits the oldest index. The scenario must have no other fault of single messages.
+    fn index_outage(&mut self, cluster: &Cluster) -> bool {
+        let tables = tables_of(&cluster.ensemble.tree()).unwrap_or_default();
+        let indexes = tables.iter().filter(|table| table.is_index());
+        let shards = indexes.flat_map(Table::shard_ids).map(|(shard, _)| shard);
+        let silence = shards.min();
+        if silence.is_none() || !self.running.is_empty() {
+            return false;
+        }
+        cluster.tamper.set(Tampering {
+            silence,
+            ..Tampering::default()
+        });
+        self.running.push((u64::MAX, Undo::Messages));
+        true
+    }
+
     fn slow(&mut self, cluster: &mut Cluster, kind: Kind, node: HostId) -> bool {
         let usual = Speed::default();
         let Some(host) = cluster.host(node) else {
@@ -386,9 +405,14 @@ impl Nemesis {
                 clock.jump(self.rng.between(125_000, 300_000).cast_signed());
                 self.until(cluster, 500, 6_000, Undo::Rate(host));
             }
-            Kind::NodeHour | Kind::RouterHour => {
+            Kind::NodeHour | Kind::RouterHour | Kind::FirstNodeDay => {
+                let millis = HOUR * if kind == Kind::FirstNodeDay { 24 } else { 1 };
                 clock.set_right();
-                clock.jump(if self.rng.chance(0.5) { HOUR } else { -HOUR });
+                clock.jump(if self.rng.chance(0.5) {
+                    millis
+                } else {
+                    -millis
+                });
                 self.until(cluster, 500, 6_000, Undo::Rate(host));
             }
             Kind::SlightDrift => {

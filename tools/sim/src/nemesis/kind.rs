@@ -163,6 +163,8 @@ kinds! {
     MoveReplicas = "replicas moved",
     /// The record of the table that all clients use is restored from before its replicas moved.
     RestoreTable = "old placement restored",
-    /// The clock of the first data node is an hour ahead or behind. The others stay right.
-    FirstNodeHour = "first node an hour off",
+    /// The clock of the first data node is a day ahead or behind. The others stay right.
+    FirstNodeDay = "first node a day off",
+    /// One shard of a global index has no majority until all faults end.
+    IndexOutage = "index shard unavailable",
 }

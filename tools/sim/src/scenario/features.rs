@@ -44,14 +44,34 @@ pub(super) fn indexes() -> Scenario {
 pub(super) fn expiry() -> Scenario {
     Scenario {
         name: "expiry",
-        about: "items expire while the clock of one node is an hour off",
+        about: "items expire while the clock of one node is a day off",
         faults: vec![
-            (Kind::FirstNodeHour, 8),
+            (Kind::FirstNodeDay, 8),
             (Kind::DelayRequests, 6),
             (Kind::SlowNetwork, 2),
             (Kind::KillNode, 2),
             (Kind::PauseNode, 2),
         ],
         ..indexes()
+    }
+}
+
+/// No seed selects it, because a run takes as long as fifty others.
+pub(super) fn index_outage() -> Scenario {
+    let base = indexes();
+    Scenario {
+        name: "index-outage",
+        about: "a shard of an index is unavailable for an hour, and the table's writes go on",
+        workload: Workload {
+            think_millis: 5_000,
+            thing_writers: 1,
+            thing_millis: 1_500,
+            longest_write: Some(1_000_000),
+            ..base.workload
+        },
+        seconds: 3_600,
+        faults: vec![(Kind::IndexOutage, 1)],
+        fault_millis: 5_000,
+        ..base
     }
 }

@@ -11,6 +11,7 @@
 //! | `stream-is-exact` | each record begins with the item that the last one left, and changes it. In the end the copy equals the table |
 //! | `never-expires-early` | the cluster deletes only items whose time has come |
 //! | `expired-items-go` | in the end no expired item is left |
+//! | `writes-go-on` | while only an index is unavailable, each single write succeeds in time |
 //! | `index-equals-table` | in the end each index has exactly the entries of the table's items |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,7 @@ use client::Error;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::Worker;
+use super::{Worker, Workload};
 use crate::system::EPOCH_SECONDS;
 
 const TABLE: &str = "things";
@@ -132,17 +133,27 @@ impl Worker {
         (action, parameters)
     }
 
-    pub async fn write_things(mut self) {
+    pub async fn write_things(mut self, workload: &Workload) {
         while !self.record.stopped() {
-            sleep(Duration::from_millis(self.rng.around(150))).await;
+            sleep(Duration::from_millis(
+                self.rng.around(workload.thing_millis),
+            ))
+            .await;
             let (action, parameters) = self.change_of_thing();
-            let _ = if self.rng.chance(0.2) {
+            if self.rng.chance(0.2) {
                 let (other, its) = self.change_of_thing();
                 let actions = json!({"TransactItems": [{action: parameters}, {other: its}]});
-                self.call("TransactWriteItems", &actions).await
-            } else {
-                self.call(&format!("{action}Item"), &parameters).await
-            };
+                let _ = self.call("TransactWriteItems", &actions).await;
+                continue;
+            }
+            let asked = self.record.time.micros();
+            let written = self.call(&format!("{action}Item"), &parameters).await;
+            let micros = self.record.time.micros() - asked;
+            let misses = |longest| micros > longest || written.is_err();
+            if workload.longest_write.is_some_and(misses) {
+                let what = format!("{action}Item took {} ms: {written:?}", micros / 1000);
+                return self.complain("writes-go-on", what);
+            }
         }
     }
 
