@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fjall::compaction::Leveled;
-use fjall::config::{BlockSizePolicy, CompressionPolicy};
+use fjall::config::{BlockSizePolicy, CompressionPolicy, PartitioningPolicy};
 use fjall::{
     AbstractTree, AnyTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode,
     Readable, Snapshot,
@@ -109,7 +109,13 @@ impl FjallOptions {
 
     fn keyspace(&self) -> KeyspaceCreateOptions {
         let compaction = Leveled::default().with_table_target_size(self.table_bytes);
+        // A table's filter and index can each be larger than what the cache keeps. Unless they are
+        // split into blocks, every get then reads them again. Those of the first level stay in
+        // memory.
+        let partitioned = || PartitioningPolicy::new([false, true]);
         KeyspaceCreateOptions::default()
+            .filter_block_partitioning_policy(partitioned())
+            .index_block_partitioning_policy(partitioned())
             .compaction_strategy(Arc::new(compaction))
             .manual_journal_persist(true)
             .max_memtable_size(self.memtable_bytes)
@@ -411,6 +417,41 @@ mod tests {
         store.keyspace.major_compact().unwrap();
         let found: Vec<_> = scan.map(Result::unwrap).collect();
         assert_eq!(found, [("key".into(), vec![1].into())]);
+    }
+
+    #[test]
+    fn a_get_reads_little_although_the_filter_of_its_table_is_larger_than_the_cache() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = FjallOptions {
+            cache_bytes: 64 << 10,
+            recent_bytes: 0,
+            ..FjallOptions::default()
+        };
+        let store = FjallStore::open(dir.path(), &options).unwrap();
+        let key = |number: u32| number.reverse_bits().to_be_bytes().to_vec();
+        for table in 0..24 {
+            let mut batch = Batch::new();
+            for number in 0..5000 {
+                batch.put(key(table * 5000 + number), "value");
+            }
+            store.write(batch).unwrap();
+            store.keyspace.rotate_memtable_and_wait().unwrap();
+        }
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while store.keyspace.tree.l0_run_count() >= 4 {
+            assert!(Instant::now() < deadline, "no compaction");
+            std::thread::sleep(BULK_POLL);
+        }
+        let bytes_read = || -> u64 {
+            let io = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+            io.split_whitespace().nth(1).unwrap().parse().unwrap()
+        };
+        let before = bytes_read();
+        for number in 0..100 {
+            assert!(store.get(&key(number)).unwrap().is_some());
+        }
+        let each = (bytes_read() - before) / 100;
+        assert!(each < 32 << 10, "{each} bytes for each get");
     }
 
     #[test]
