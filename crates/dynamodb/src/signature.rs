@@ -291,7 +291,7 @@ fn decode_hex(text: &str) -> Vec<u8> {
 
 /// Seconds since the Unix epoch like `20150830T123600Z`.
 fn format_time(seconds: u64) -> String {
-    time::format(seconds).replace(['-', ':'], "") + "Z"
+    time::format(seconds, ["", ""], "Z")
 }
 
 fn invalid(message: impl Into<String>) -> Error {

@@ -183,7 +183,8 @@ fn view(stream: &Stream) -> &'static str {
 
 /// The time at which the stream was enabled, such as `2026-01-31T23:59:59.000`.
 fn label(stream: &Stream) -> String {
-    format!("{}.{:03}", time::format(stream.id / 1000), stream.id % 1000)
+    let millis = format!(".{:03}", stream.id % 1000);
+    time::format(stream.id / 1000, ["-", ":"], &millis)
 }
 
 fn shard_id(stream: &Stream, number: u32) -> String {

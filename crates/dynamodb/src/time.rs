@@ -1,9 +1,10 @@
 //! Times as text, in UTC.
 
-/// Seconds since the Unix epoch like `2015-08-30T12:36:00`.
+/// Seconds since the Unix epoch like `2015-08-30T12:36:00`, with these separators in place of `-`
+/// and `:`, and followed by `end`.
 ///
 /// The calendar is that of Howard Hinnant's `civil_from_days`.
-pub(crate) fn format(seconds: u64) -> String {
+pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> String {
     let days = seconds / 86_400 + 719_468;
     let (era, day) = (days / 146_097, days % 146_097);
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
@@ -14,5 +15,7 @@ pub(crate) fn format(seconds: u64) -> String {
     let year = era * 400 + year + month / 10;
     let month = (month + 2) % 12 + 1;
     let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
+    format!(
+        "{year:04}{dash}{month:02}{dash}{day:02}T{hour:02}{colon}{minute:02}{colon}{second:02}{end}"
+    )
 }
