@@ -10,7 +10,7 @@ use bytes::Bytes;
 use coordination::{Change, Coordination, CreateMode, Error, SessionState};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout};
-use zookeeper::testing::{Ensemble, ZooKeeperServer, eventually};
+use zookeeper::testing::{Ensemble, Proxy, ZooKeeperServer, eventually};
 use zookeeper::{ConnectOptions, ZooKeeper};
 
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -238,4 +238,29 @@ async fn settle(session: &ZooKeeper, version: i32) -> i32 {
     let znode = session.get("/a").await.unwrap().unwrap();
     assert!((version..=version + 1).contains(&znode.stat.version));
     znode.stat.version
+}
+
+/// A silent server costs two fifths of the session timeout at each attempt. A second attempt at it
+/// would leave almost no time to reach another one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_server_that_was_just_lost_is_tried_last() {
+    let server = ZooKeeperServer::start().await;
+    let (a, b) = (
+        Proxy::to(server.port()).await,
+        Proxy::to(server.port()).await,
+    );
+    let session = connect(format!("{},{}", a.hosts(), b.hosts())).await;
+    for cuts in 1..=10 {
+        a.cut();
+        b.cut();
+        eventually("the session goes on", DEADLINE, || async {
+            a.connections() + b.connections() > cuts && session.sync("/").await.is_ok()
+        })
+        .await;
+        let connections = (a.connections(), b.connections());
+        assert!(
+            connections.0.abs_diff(connections.1) <= 1,
+            "{connections:?}"
+        );
+    }
 }

@@ -1,6 +1,7 @@
 //! A TCP proxy between client and server that loses and delays data.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -12,6 +13,7 @@ use tokio::task::JoinHandle;
 pub struct Proxy {
     port: u16,
     faults: Arc<watch::Sender<Faults>>,
+    connections: Arc<AtomicUsize>,
     accepting: JoinHandle<()>,
 }
 
@@ -33,17 +35,24 @@ impl Proxy {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let faults = Arc::new(watch::Sender::new(Faults::default()));
-        let accepting = tokio::spawn(accept(listener, server, Arc::clone(&faults)));
+        let connections = Arc::new(AtomicUsize::new(0));
+        let accepting = accept(listener, server, faults.clone(), connections.clone());
         Self {
             port,
             faults,
-            accepting,
+            connections,
+            accepting: tokio::spawn(accepting),
         }
     }
 
     /// The proxy's address, `127.0.0.1:port`, to use instead of the server's.
     pub fn hosts(&self) -> String {
         format!("127.0.0.1:{}", self.port)
+    }
+
+    /// How many connections clients have opened so far.
+    pub fn connections(&self) -> usize {
+        self.connections.load(Ordering::SeqCst)
     }
 
     /// Breaks all connections. Data held back is lost. Clients can reconnect at once.
@@ -89,9 +98,15 @@ impl Drop for Proxy {
     }
 }
 
-async fn accept(listener: TcpListener, server: u16, faults: Arc<watch::Sender<Faults>>) {
+async fn accept(
+    listener: TcpListener,
+    server: u16,
+    faults: Arc<watch::Sender<Faults>>,
+    connections: Arc<AtomicUsize>,
+) {
     loop {
         let (client, _) = listener.accept().await.unwrap();
+        connections.fetch_add(1, Ordering::SeqCst);
         let now = *faults.borrow();
         if now.refuses {
             continue;
