@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use crate::device::Storage;
 use crate::node::Quarantine;
-use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
+use crate::upkeep::board::Board;
 use crate::worker::ReplicaStatus;
 
 /// How long to wait for the workers and for the disk. A node that hangs must still report the rest.
@@ -65,13 +65,15 @@ pub(crate) struct SnapshotCounters {
 }
 
 /// Reads the metrics of a node until its next restart.
+///
+/// It must not hold the state store: it is still there when the restart opens the store again.
 #[derive(Clone)]
 pub(crate) struct MetricsSource {
     pub(crate) workers: Workers,
     pub(crate) quarantined: Arc<Quarantine>,
     pub(crate) snapshots: Arc<SnapshotCounters>,
     pub(crate) unknown_messages: Arc<AtomicU64>,
-    pub(crate) readers: ReplicaReaders,
+    pub(crate) board: Arc<Board>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) storage: Arc<dyn Storage>,
     pub(crate) dir: PathBuf,
@@ -91,11 +93,10 @@ impl MetricsSource {
             replicas.retain(|replica| !quarantined.contains_key(&replica.shard));
             ReplicaMetrics::of(&replicas)
         });
-        let board = self.readers.board();
-        let behind = board.most_behind(self.clock.now().wall_millis);
+        let behind = self.board.most_behind(self.clock.now().wall_millis);
         Metrics {
             index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
-            change_log_bytes: board.change_log_bytes.load(Ordering::Relaxed),
+            change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             replicas: replicas.ok(),
             quarantined: quarantined.len() as u32,
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),

@@ -323,7 +323,7 @@ impl Opened {
             quarantined: quarantined.clone(),
             snapshots: snapshot_counters,
             unknown_messages: Arc::default(),
-            readers: readers.clone(),
+            board: readers.board().clone(),
             clock: clock.clone(),
             storage: options.storage.clone(),
             dir: data_dir.path().to_owned(),

@@ -38,7 +38,7 @@ pub struct ReplicaReaders {
 struct Shared {
     replicas: RwLock<HashMap<ShardId, Replica>>,
     leaders: Mutex<BTreeMap<ShardId, NodeId>>,
-    board: Board,
+    board: Arc<Board>,
     checkpoints: Mutex<Checkpoints>,
     eventual_reads: AtomicU64,
     /// Problems of the node, by the part that reported them.
@@ -127,7 +127,7 @@ impl ReplicaReaders {
         self.readers(&shards)
     }
 
-    pub(crate) fn board(&self) -> &Board {
+    pub(crate) fn board(&self) -> &Arc<Board> {
         &self.shared.board
     }
 

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -109,6 +109,8 @@ struct Unreliable {
     store: MemoryStore,
     /// Errors to return first when the store is opened.
     refusals: Arc<Mutex<VecDeque<StoreError>>>,
+    /// Like the real store, it can't be opened while anything still holds it.
+    opened: Arc<Mutex<Weak<MemoryStore>>>,
 }
 
 impl Storage for Unreliable {
@@ -116,12 +118,18 @@ impl Storage for Unreliable {
         Arc::new(RealDisk)
     }
 
-    fn open_store(&self, _: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
+    fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
         if let Some(refusal) = self.refusals.lock().pop_front() {
             return Err(refusal);
         }
+        let mut opened = self.opened.lock();
+        if opened.strong_count() > 0 {
+            return Err(StoreError::Locked(dir.to_owned()));
+        }
         self.store.killed();
-        Ok(Arc::new(self.store.clone()))
+        let store = Arc::new(self.store.clone());
+        *opened = Arc::downgrade(&store);
+        Ok(store)
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {

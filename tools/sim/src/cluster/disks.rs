@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use datanode::{Lock, Place, Storage};
 use model::ShardId;
@@ -25,6 +25,8 @@ pub struct NodeDisks {
     host: HostId,
     disk: Arc<Mutex<SimDisk>>,
     store: MemoryStore,
+    /// The store as the current process has opened it.
+    opened: Arc<Mutex<Weak<MemoryStore>>>,
     faults: Arc<Mutex<Faults>>,
 }
 
@@ -45,6 +47,7 @@ impl NodeDisks {
             host,
             disk: Arc::default(),
             store: MemoryStore::new(),
+            opened: Arc::default(),
             faults: Arc::default(),
         }
     }
@@ -153,8 +156,7 @@ impl NodeDisks {
         let copy = disk.copy();
         *disk = copy;
         drop(disk);
-        self.faults.lock().doomed = false;
-        self.still_full();
+        self.process_ended();
     }
 
     /// After a power loss: unsynced data may be there, missing or torn.
@@ -170,6 +172,11 @@ impl NodeDisks {
         let crashed = disk.crash(rng.number());
         *disk = crashed;
         drop(disk);
+        self.process_ended();
+    }
+
+    fn process_ended(&self) {
+        *self.opened.lock() = Weak::new();
         self.faults.lock().doomed = false;
         self.still_full();
     }
@@ -180,13 +187,20 @@ impl Storage for NodeDisks {
         Arc::new(NodeDisks::disk(self))
     }
 
-    /// Opening the store again clears an earlier failure, but not its cause.
-    fn open_store(&self, _: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
+    /// Opening the store again clears an earlier failure, but not its cause. Like the real store,
+    /// it can't be opened while anything in the process still holds it.
+    fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
+        let mut opened = self.opened.lock();
+        if opened.strong_count() > 0 {
+            return Err(StoreError::Locked(dir.to_owned()));
+        }
         if self.store.has_failed() {
             self.store.killed();
             self.still_full();
         }
-        Ok(Arc::new(self.store.clone()))
+        let store = Arc::new(self.store.clone());
+        *opened = Arc::downgrade(&store);
+        Ok(store)
     }
 
     /// The log and the state store share a disk, as on a real machine.
