@@ -133,23 +133,9 @@ async fn check(directory: &Directory, session: &[Step], variables: &[(&str, &str
 async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
-    // Unchanged except for the ports, because another cluster may run on this machine.
-    let address = format!("127.0.0.1:{}", free_port());
-    let variables = [
-        ("MINIDYNAMO_LISTEN", &*address),
-        ("MINIDYNAMO_ADMIN_LISTEN", "127.0.0.1:0"),
-        ("MINIDYNAMO_DYNAMODB_LISTEN", "127.0.0.1:0"),
-        ("MINIDYNAMO_ROUTER", &*address),
-    ];
-    check(&directory, &steps(README), &variables).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn amazons_command_line_works_as_the_documentation_shows() {
-    let _machine = Machine::shared().await;
-    let directory = Directory::of_this_test();
     // Debian's `aws` is version 2. An older one may come first.
     let path = format!("/usr/bin:{}", std::env::var("PATH").unwrap_or_default());
+    // Unchanged except for the ports, because another cluster may run on this machine.
     let [router, address] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
     let variables = [
         ("MINIDYNAMO_LISTEN", &*router),
@@ -158,10 +144,9 @@ async fn amazons_command_line_works_as_the_documentation_shows() {
         ("MINIDYNAMO_ROUTER", &*router),
         ("PATH", &*path),
     ];
-    let page = DYNAMODB.replace("127.0.0.1:8000", &address);
-    let mut session = steps(README);
-    session.truncate(1);
-    session.extend(steps(&page));
+    // The page about DynamoDB's protocol continues the README's session.
+    let pages = [README, DYNAMODB].concat();
+    let session = steps(&pages.replace("127.0.0.1:8000", &address));
     check(&directory, &session, &variables).await;
 }
 
