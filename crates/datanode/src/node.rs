@@ -338,6 +338,7 @@ impl Opened {
             offload,
             workers: workers.clone(),
             readers: readers.clone(),
+            quarantined: quarantined.clone(),
             health: health.clone(),
             takes_snapshots: takes_snapshots.clone(),
             disk: watch::Sender::new(None),
@@ -601,6 +602,22 @@ impl Instance {
                 PATIENCE.as_secs()
             ))),
         }
+    }
+
+    /// The same, and closes the store, so that this process can open it again. Connections whose
+    /// peer is silent hold it for some seconds more.
+    async fn end_and_close_store(self) -> Result<(), Failure> {
+        let (store, offload) = (Arc::clone(&self.store), self.offload);
+        self.end().await?;
+        let closed = async move {
+            while Arc::strong_count(&store) > 1 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            let _ = offload.run(move || drop(store)).await;
+        };
+        // If it stays open, the restart says so.
+        let _ = tokio::time::timeout(PATIENCE, closed).await;
+        Ok(())
     }
 
     /// Leaves the cluster and closes all connections. Does not wait for threads that wait for a

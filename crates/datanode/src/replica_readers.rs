@@ -127,6 +127,15 @@ impl ReplicaReaders {
         self.readers(&shards)
     }
 
+    /// The replicas that know that their data is old.
+    pub(crate) fn behind(&self) -> Vec<ShardId> {
+        let replicas = self.shared.replicas.read();
+        let behind = replicas.iter().filter_map(|(shard, replica)| {
+            matches!(replica, Replica::Serving(_, DataAge::Behind { .. })).then_some(*shard)
+        });
+        behind.collect()
+    }
+
     pub(crate) fn board(&self) -> &Arc<Board> {
         &self.shared.board
     }

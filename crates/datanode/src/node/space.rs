@@ -11,6 +11,7 @@
 //! compacted, and the state store writes new tables before it can remove old ones. All sizes depend
 //! on the log's segment size, which is smaller on a small disk.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,9 +21,11 @@ use std::time::Duration;
 
 use api::internal;
 use environment::Offload;
+use model::ShardId;
 use storage::disk::{Disk, Space};
 use tokio::sync::watch;
 
+use super::quarantine::Quarantine;
 use crate::device::Storage;
 use crate::health::Health;
 use crate::options::Options;
@@ -32,6 +35,9 @@ use crate::worker::{Input, Room};
 
 /// Time between two checks. A fast disk writes a few tens of MB in that time.
 const INTERVAL: Duration = Duration::from_millis(250);
+/// Replicas are reported once they were behind at this many checks in a row. New ones always are
+/// for a moment.
+const BEHIND_CHECKS: u32 = 20;
 /// By default, this fraction of the disk is kept free, but at most `USUAL_MOST` bytes.
 const USUAL_PART: u64 = 20;
 const USUAL_MOST: u64 = 10 << 30;
@@ -132,6 +138,7 @@ pub(super) struct Watcher {
     pub(super) offload: Offload,
     pub(super) workers: Workers,
     pub(super) readers: ReplicaReaders,
+    pub(super) quarantined: Arc<Quarantine>,
     pub(super) health: watch::Sender<Health>,
     /// Whether the node accepts snapshots.
     pub(super) takes_snapshots: Arc<AtomicBool>,
@@ -142,6 +149,7 @@ pub(super) struct Watcher {
 impl Watcher {
     pub(super) async fn run(self) -> Infallible {
         let (mut room, mut reserved) = (Room::default(), false);
+        let mut behind = BTreeMap::new();
         loop {
             let (storage, dir, limits) = (self.storage.clone(), self.dir.clone(), self.limits);
             let looked = self.offload.run(move || {
@@ -164,9 +172,27 @@ impl Watcher {
                     room = now;
                 }
             }
+            behind = self.count_behind(&behind);
             self.report();
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    /// Reports replicas that stay behind. Returns at how many checks in a row each one was.
+    fn count_behind(&self, before: &BTreeMap<ShardId, u32>) -> BTreeMap<ShardId, u32> {
+        let quarantined = self.quarantined.of(None);
+        let mut behind = self.readers.behind();
+        behind.retain(|shard| !quarantined.contains_key(shard));
+        let checks = |shard| (shard, before.get(&shard).map_or(1, |checks| checks + 1));
+        let behind: BTreeMap<_, _> = behind.into_iter().map(checks).collect();
+        let lasting = behind.values().filter(|checks| **checks >= BEHIND_CHECKS);
+        let trouble = match lasting.count() {
+            0 => String::new(),
+            1 => "1 replica is behind: it has no leader, or is catching up".to_owned(),
+            many => format!("{many} replicas are behind: they have no leader, or are catching up"),
+        };
+        self.readers.set_trouble("behind", trouble);
+        behind
     }
 
     /// Publishes all problems of the node in its health, for operators and load balancers.

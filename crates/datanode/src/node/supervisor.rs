@@ -206,7 +206,7 @@ impl Supervisor {
                     %failure,
                     "the node's storage has failed, restarting the node"
                 );
-                instance.end().await
+                instance.end_and_close_store().await
             };
             if let Err(hung) = ended {
                 tracing::error!(node = %self.node, failure = %hung, "fatal error, shutting down");

@@ -143,7 +143,9 @@ async fn without_a_majority_no_quorum_is_said_promptly_and_eventual_gets_see_old
     client.put("people", "k", "v").await.unwrap();
     cluster.peers.cut(true);
     eventually("all replicas are behind", async || {
-        client.status().await.unwrap().behind_replicas == 3
+        let status = client.status().await.unwrap();
+        let says_so = |node: &v1::NodeStatus| node.trouble.starts_with("1 replica is behind");
+        status.behind_replicas == 3 && status.nodes.iter().all(says_so)
     })
     .await;
     let begin = Instant::now();
