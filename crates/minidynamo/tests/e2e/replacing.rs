@@ -108,6 +108,8 @@ async fn a_drained_node_can_be_removed_without_a_pause() {
     assert!(said.contains("has no replicas"), "{said}");
     let listed = cli.ok(&["list-nodes"]).await;
     assert!(listed.contains("draining"), "{listed}");
+    let status = cli.ok(&["status"]).await;
+    assert!(status.contains("is empty: stop it"), "{status}");
     cluster.nodes[drained].terminate().await;
     eventually("it is forgotten", WITHIN, || async {
         let forgotten = cli.run(&["forget-node", &id]).await;

@@ -29,18 +29,26 @@ pub(crate) async fn drain_node(
             Some((count, table.value.replicas))
         });
         let placed: Vec<(u32, u32)> = placed.collect();
-        if !request.undo {
-            let needed = placed.iter().map(|(_, replicas)| *replicas).max();
+        let needed = placed.iter().map(|(_, replicas)| *replicas).max();
+        let needed = needed.filter(|_| !request.undo).unwrap_or(0);
+        let check_others = async || {
             let others = candidates(&session).await?;
             let others = others.iter().filter(|other| other.node != node).count() as u32;
-            if let Some(needed) = needed.filter(|needed| others < *needed) {
-                return Err(too_few(node, needed, others));
-            }
+            Ok::<_, Error>((others < needed).then(|| too_few(node, needed, others)))
+        };
+        if let Some(refusal) = check_others().await? {
+            return Err(refusal);
         }
         let is_member = registry::drain_node(store, node, !request.undo).await;
         if !is_member.map_err(unavailable)? {
             let message = format!("there is no data node {node}: see list-nodes");
             return Err(Error::invalid("node", message));
+        }
+        // Another node may have been marked at the same time. The later of the two sees both marks.
+        if let Some(refusal) = check_others().await? {
+            let undone = registry::drain_node(store, node, false).await;
+            undone.map_err(unavailable)?;
+            return Err(refusal);
         }
         let replicas = placed.iter().map(|(count, _)| count).sum();
         Ok(DrainNodeResponse { replicas })

@@ -59,6 +59,7 @@ pub(crate) async fn status(
     let mut notices = notices(database, &tables, &cluster);
     let placed = Cluster::new(&snapshot, &answers);
     notices.extend(repairs(&placed));
+    notices.extend(draining(&placed));
     notices.extend(without_room(&placed));
     notices.extend(unlisted(&snapshot, &answers));
     Ok(StatusResponse {
@@ -156,6 +157,19 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
         ),
     ];
     all.into_iter().filter_map(say).collect()
+}
+
+/// Names the nodes that are being drained, and says when they are empty.
+fn draining(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
+    let members = cluster.snapshot.members.values();
+    members.filter(|node| node.draining).map(|node| {
+        let MemberRecord { id, address, .. } = node;
+        if cluster.tables().any(|table| nodes_of(table).contains(id)) {
+            format!("Data node {address} is being drained.")
+        } else {
+            format!("Data node {address} is empty: stop it, then run forget-node {id}.")
+        }
+    })
 }
 
 /// Names the nodes that have far fewer replicas than others, and no room for more.

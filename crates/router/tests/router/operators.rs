@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use api::Reason;
 use api::v1::{
-    ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest, NodeDescription, TableState,
+    DrainNodeRequest, ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest, NodeDescription,
+    TableState,
 };
 use coordination::ANY_VERSION;
 use coordination::registry;
@@ -271,4 +272,21 @@ async fn a_name_is_free_again_once_its_deletion_is_done_and_not_before() {
     })
     .await;
     assert_eq!(client.get("people", "k").await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn two_drains_at_the_same_time_leave_enough_nodes() {
+    let cluster = Cluster::start(4).await;
+    let client = cluster.router().await;
+    client.create("people", 4).await.unwrap();
+    let drain = async |index: usize| {
+        let node = cluster.nodes[index].id.to_string();
+        let request = within(DEADLINE, DrainNodeRequest { node, undo: false });
+        client.operator().drain_node(request).await.is_ok()
+    };
+    let accepted = tokio::join!(drain(0), drain(1));
+    assert_ne!(accepted, (true, true));
+    let listed = nodes(&client).await;
+    let draining = listed.iter().filter(|node| node.draining).count();
+    assert_eq!(draining, usize::from(accepted.0 || accepted.1));
 }
