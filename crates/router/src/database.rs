@@ -283,7 +283,7 @@ impl Database {
         consistency: Consistency,
         deadline: Instant,
     ) -> Result<Page, Error> {
-        let request = self.requests.begin(Kind::Scan);
+        let request = self.requests.begin(Kind::of_page(&scan));
         let page = self
             .scan_page(Scanned::Table(table), scan, consistency, deadline)
             .await;
@@ -300,7 +300,7 @@ impl Database {
         consistency: Consistency,
         deadline: Instant,
     ) -> Result<Page, Error> {
-        let request = self.requests.begin(Kind::Scan);
+        let request = self.requests.begin(Kind::of_page(&scan));
         let entry = self.directory.snapshot().by_id(table).cloned();
         let page = match &entry {
             Some(entry) => {
@@ -436,12 +436,16 @@ impl Database {
                 _ => Err(unexpected_response("read of a stream")),
             }
         };
-        if self.own_writes.touch(table.id, None)
+        let request = self.requests.begin(Kind::ReadStream);
+        let page = if self.own_writes.touch(table.id, None)
             && let Ok(page) = read(Consistency::Strong, before(deadline)).await
         {
-            return Ok(page);
-        }
-        read(Consistency::Eventual, deadline).await
+            Ok(page)
+        } else {
+            read(Consistency::Eventual, deadline).await
+        };
+        request.end(failure(&page));
+        page
     }
 
     /// The features that a shard has, and the state of its change log.

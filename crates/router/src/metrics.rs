@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use api::{Error, Reason};
-use model::{Action, Response, TableState};
+use model::{Action, Response, Scan, TableState};
 use tokio::time::Instant;
 
 use crate::database::Database;
@@ -61,28 +61,39 @@ impl Metrics {
     }
 }
 
-/// What a request does. DynamoDB's `Query` is a scan.
+/// What a request does.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Kind {
     Get,
     Put,
     Update,
     Delete,
+    Query,
     Scan,
+    ReadStream,
     TransactGet,
     TransactWrite,
 }
 
 impl Kind {
-    const NAMES: [&str; 7] = [
+    const NAMES: [&str; 9] = [
         "get",
         "put",
         "update",
         "delete",
+        "query",
         "scan",
+        "read_stream",
         "transact_get",
         "transact_write",
     ];
+
+    pub(crate) fn of_page(scan: &Scan) -> Self {
+        match scan.partition {
+            Some(_) => Self::Query,
+            None => Self::Scan,
+        }
+    }
 
     pub(crate) fn of(action: &Action) -> Self {
         match action {
