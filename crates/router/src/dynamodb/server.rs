@@ -90,21 +90,22 @@ async fn serve_connection(service: Arc<Service>, socket: Socket, stop: Cancellat
 }
 
 async fn respond(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> Answer {
+    if let Err(message) = check_source(service, request.headers(), request.uri()) {
+        // Without the headers below, a web page can't even read the refusal.
+        return plain(StatusCode::FORBIDDEN, message);
+    }
     let origin = request.headers().get(ORIGIN).cloned();
-    let mut response = match check_source(service, request.headers(), request.uri()) {
-        Err(message) => plain(StatusCode::FORBIDDEN, message),
-        Ok(()) => match *request.method() {
-            Method::POST => {
-                let mut response = post(service, peer, request).await;
-                if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
-                    response.headers_mut().insert("x-amzn-requestid", id);
-                }
-                response
+    let mut response = match *request.method() {
+        Method::POST => {
+            let mut response = post(service, peer, request).await;
+            if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
+                response.headers_mut().insert("x-amzn-requestid", id);
             }
-            Method::GET => healthy(request.headers()),
-            Method::OPTIONS => preflight(),
-            _ => plain(StatusCode::METHOD_NOT_ALLOWED, ""),
-        },
+            response
+        }
+        Method::GET => healthy(request.headers()),
+        Method::OPTIONS => preflight(),
+        _ => plain(StatusCode::METHOD_NOT_ALLOWED, ""),
     };
     if let Some(origin) = origin {
         let allowed = if service.verifier.is_some() {
