@@ -87,7 +87,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
     };
     if let Err(failure) = all.await {
-        return Err(failure.with_advice(&format!("continue with --skip {done}")));
+        let advice = if failure.reason == Reason::TableNotFound.as_str() {
+            format!("create the table {} first", args.table)
+        } else {
+            format!("remove the cause, then continue with --skip {done}")
+        };
+        return Err(failure.with_advice(&advice));
     }
     progress.end();
     if context.json() {

@@ -7,14 +7,14 @@ use client::{Consistency, Scan};
 use super::attributes::{ItemTable, parse};
 use super::{Context, bytes_of};
 use crate::failure::Failure;
-use crate::output;
+use crate::{number, output};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Name of the table
     pub table: String,
     /// Print at most this many items
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", value_parser = number::within::<u32>(1..=u32::MAX.into()))]
     pub limit: Option<u32>,
     /// Print only the keys
     #[arg(long)]

@@ -14,7 +14,7 @@ Examples:
   minidynamo transact-write put orders 17 'a lamp' check people ada --if-present 2
 
 All of it happens, or nothing. A check changes nothing: its condition must hold. Conflicts, tokens and exit codes \
-are those of transact-put.";
+are those of transact-put. With --output json, it prints the new versions. It works on tables of plain values.";
 
 #[derive(Debug, clap::Args)]
 #[command(
