@@ -20,6 +20,10 @@ pub struct DynamoDb {
     pub optional: bool,
     /// `None`: every access key is accepted.
     pub access_keys: Option<Arc<AccessKeys>>,
+    /// The shards of a new table that has no tag for them. `None`: by the size of the cluster.
+    pub default_shards: Option<u32>,
+    /// The replicas of each of its shards. `None`: by the size of the cluster.
+    pub default_replicas: Option<u32>,
 }
 
 /// The configuration of a router. It does not change while the router runs.

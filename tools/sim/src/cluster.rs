@@ -140,7 +140,7 @@ impl Cluster {
             ensemble: Ensemble::new(seed, EnsembleOptions::default()),
             tamper: Tamper::new(Rng::new(seed, "messages")),
             leaders: Leaders::default(),
-            invariants: Invariants::new(bounds(scenario)),
+            invariants: Invariants::new(bounds(scenario), scenario.clients_only),
             trace,
             hosts,
             disks,
@@ -268,6 +268,8 @@ impl Cluster {
                 listen: id.at(DYNAMODB_PORT),
                 optional: false,
                 access_keys: None,
+                default_shards: None,
+                default_replicas: None,
             });
             run_router(options, exit, move |count| {
                 in_flight.lock().insert(id, count);

@@ -158,13 +158,15 @@ pub struct Invariants {
 
 struct State {
     all: Vec<Box<dyn Invariant>>,
+    ignored: bool,
     broken: Option<Broken>,
     commits: Commits,
 }
 
 impl Invariants {
-    /// Creates all invariants. `bounds` limits what a node may use.
-    pub fn new(bounds: Bounds) -> Self {
+    /// Creates all invariants. `bounds` limits what a node may use. If `ignored`, they still
+    /// observe the run, but report nothing.
+    pub fn new(bounds: Bounds, ignored: bool) -> Self {
         let commits = Commits::default();
         let all: Vec<Box<dyn Invariant>> = vec![
             Box::new(members::UncreatedAreSilent),
@@ -196,6 +198,7 @@ impl Invariants {
         ];
         let state = State {
             all,
+            ignored,
             broken: None,
             commits,
         };
@@ -268,9 +271,16 @@ impl Invariants {
 
     fn each(&self, mut look: impl FnMut(&mut dyn Invariant) -> Result<(), String>) {
         let mut state = self.state.lock();
-        let State { all, broken, .. } = &mut *state;
+        let State {
+            all,
+            ignored,
+            broken,
+            ..
+        } = &mut *state;
         for invariant in all {
-            if let Err(detail) = look(&mut **invariant) {
+            if let Err(detail) = look(&mut **invariant)
+                && !*ignored
+            {
                 let property = invariant.name();
                 broken.get_or_insert(Broken { property, detail });
             }

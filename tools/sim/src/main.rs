@@ -35,6 +35,9 @@ pub(crate) struct Arguments {
     /// Run the seeds with each mutant in turn until it is caught, and print a table.
     #[arg(long, conflicts_with_all = ["mutant", "trace"])]
     mutants: bool,
+    /// Ignore the invariants that look into the nodes. This shows what clients notice of a mutant.
+    #[arg(long, requires = "mutant")]
+    clients_only: bool,
     /// Print faults and operations as they happen. Allows only one seed.
     #[arg(long)]
     trace: bool,

@@ -51,7 +51,8 @@ fn simulate(arguments: &Arguments) -> Report {
         Some(name) => scenario::named(name),
         None => None,
     };
-    let scenario = scenario.unwrap_or_else(|| scenario::of_seed(seed));
+    let mut scenario = scenario.unwrap_or_else(|| scenario::of_seed(seed));
+    scenario.clients_only = arguments.clients_only;
     sim::run::run(seed, &scenario, arguments.trace)
 }
 

@@ -112,6 +112,7 @@ fn child(arguments: &Arguments, seed: u64, scenario: &str) -> Result<Report, Str
     command.args(["--one", "--from", &seed.to_string(), "--scenario", scenario]);
     if let Some(mutant) = &arguments.mutant {
         command.args(["--mutant", mutant]);
+        command.args(arguments.clients_only.then_some("--clients-only"));
     }
     let mut child = command
         .stdin(Stdio::null())

@@ -45,6 +45,8 @@ pub struct Scenario {
     pub replace_millis: Option<u64>,
     /// How leaders confirm consistent reads.
     pub read_mode: ReadMode,
+    /// Only what clients see counts, not the invariants that look into the nodes.
+    pub clients_only: bool,
 }
 
 impl Scenario {
@@ -171,6 +173,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         recovery_millis: None,
         replace_millis: None,
         read_mode: ReadMode::Quorum,
+        clients_only: false,
     }
 }
 

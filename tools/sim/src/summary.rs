@@ -27,6 +27,7 @@ impl Outcome {
 
 pub(crate) struct Summary {
     mutant: Option<String>,
+    clients_only: bool,
     from: u64,
     runs: u64,
     micros: u64,
@@ -47,6 +48,7 @@ impl Summary {
     pub(crate) fn new(arguments: &Arguments) -> Self {
         Self {
             mutant: arguments.mutant.clone(),
+            clients_only: arguments.clients_only,
             from: arguments.from,
             runs: 0,
             micros: 0,
@@ -111,6 +113,7 @@ impl Summary {
             return String::new();
         };
         let mutant = match &self.mutant {
+            Some(mutant) if self.clients_only => format!(" --mutant {mutant} --clients-only"),
             Some(mutant) => format!(" --mutant {mutant}"),
             None => String::new(),
         };

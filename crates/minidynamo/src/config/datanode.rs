@@ -4,11 +4,16 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ::datanode::Tuning;
 use serde::{Deserialize, Serialize};
 
 use super::{Common, address, log, timing, zookeeper};
 use crate::duration;
+use crate::failure::Failure;
 use crate::size::Size;
+
+/// Room for a few of the largest log entries.
+const LEAST_BACKLOG_MEMORY: Size = Size(16 << 20);
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = super::AFTER_HELP)]
@@ -105,6 +110,15 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change_log_space: Option<Size>,
+    /// Memory for writes that wait for the disk. Beyond it, writes are refused [default: 128MiB]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        env = "MINIDYNAMO_BACKLOG_MEMORY",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backlog_memory: Option<Size>,
     /// Session timeout: ZooKeeper considers this process dead after this silence [default: 6s]
     #[arg(long, value_name = "DURATION", env = "MINIDYNAMO_SESSION_TIMEOUT", hide_env = true,
         value_parser = duration::parse_positive)]
@@ -124,7 +138,46 @@ impl Settings {
             zone: None,
             min_free_space: None,
             change_log_space: None,
+            backlog_memory: Some(Size(Tuning::default().max_backlog_bytes as u64)),
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
         }
+    }
+
+    /// The timing of `raft` with the limits of these settings.
+    pub fn tuning(&self, raft: &timing::Raft) -> Result<Tuning, Failure> {
+        let mut tuning = raft.tuning()?;
+        if let Some(Size(bytes)) = self.change_log_space {
+            tuning.change_log_bytes = bytes;
+        }
+        if let Some(size) = self.backlog_memory {
+            if size.0 < LEAST_BACKLOG_MEMORY.0 {
+                return Err(Failure::usage(format!(
+                    "--backlog-memory {size} has no room for the largest writes: give at least \
+                     {LEAST_BACKLOG_MEMORY}"
+                )));
+            }
+            tuning.max_backlog_bytes = usize::try_from(size.0).unwrap_or(usize::MAX);
+        }
+        Ok(tuning)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_of_the_settings_reach_the_node() {
+        let raft = timing::Raft::defaults();
+        let mut settings = Settings {
+            change_log_space: Some(Size(1 << 30)),
+            backlog_memory: Some(Size(32 << 20)),
+            ..Settings::defaults()
+        };
+        let tuning = settings.tuning(&raft).unwrap();
+        assert_eq!(tuning.change_log_bytes, 1 << 30);
+        assert_eq!(tuning.max_backlog_bytes, 32 << 20);
+        settings.backlog_memory = Some(Size(1 << 20));
+        assert_eq!(settings.tuning(&raft).unwrap_err().exit, 2);
     }
 }

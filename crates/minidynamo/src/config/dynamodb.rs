@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use model::limits::{MAX_SHARDS, REPLICAS};
 use router::{AccessKeys, DynamoDb};
 use serde::{Deserialize, Serialize};
 
 use super::address;
 use super::defaults::DYNAMODB_LISTEN;
 use crate::failure::Failure;
+use crate::number;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[group(id = "dynamodb_settings")]
@@ -47,6 +49,16 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub insecure_listen: Option<bool>,
+    /// Shards of tables that DynamoDB's protocol creates [default: 4 for each data node, at most 64]
+    #[arg(long, value_name = "N", env = "MINIDYNAMO_DEFAULT_SHARDS", hide_env = true,
+        value_parser = number::any::<u32>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default_shards: Option<u32>,
+    /// Replicas of tables that DynamoDB's protocol creates: 3 or 5 [default: 3]
+    #[arg(long, value_name = "N", env = "MINIDYNAMO_DEFAULT_REPLICAS", hide_env = true,
+        value_parser = number::any::<u32>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default_replicas: Option<u32>,
 }
 
 /// An address, or `off`.
@@ -108,6 +120,13 @@ impl Settings {
                  address of loopback, or allow this with --insecure-listen"
             )));
         }
+        if (self.default_shards).is_some_and(|shards| !(1..=MAX_SHARDS).contains(&shards)) {
+            let message = format!("--default-shards must be from 1 to {MAX_SHARDS}");
+            return Err(Failure::usage(message));
+        }
+        if (self.default_replicas).is_some_and(|replicas| !REPLICAS.contains(&replicas)) {
+            return Err(Failure::usage("--default-replicas must be 3 or 5"));
+        }
         let (listen, optional) = match self.listen {
             Some(Listen::Off) => return Ok(None),
             Some(Listen::At(address)) => (address, false),
@@ -123,6 +142,8 @@ impl Settings {
             listen,
             optional,
             access_keys: access_keys.map(Arc::new),
+            default_shards: self.default_shards,
+            default_replicas: self.default_replicas,
         }))
     }
 
@@ -157,6 +178,7 @@ mod tests {
             listen: listen.map(|text| text.parse().unwrap()),
             access_keys: keys.then(|| file.path().to_owned()),
             insecure_listen: Some(insecure),
+            ..Settings::default()
         };
         let options = settings.options(grpc.parse().unwrap());
         options.map(drop).map_err(|failure| failure.exit)

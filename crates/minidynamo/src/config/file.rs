@@ -130,6 +130,8 @@ mod tests {
                 listen: Some(dynamodb::Listen::Off),
                 access_keys: Some("x".into()),
                 insecure_listen: Some(true),
+                default_shards: Some(1),
+                default_replicas: Some(3),
             },
             zookeeper: zookeeper::Settings {
                 auth_file: Some("x".into()),

@@ -27,6 +27,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.common.print_config {
         return print(settings, zookeeper, raft, log);
     }
+    let tuning = settings.tuning(&raft)?;
     let hosts = config::required(settings.zookeeper, "datanode", "zookeeper")?;
     let data_dir = config::required(settings.data_dir, "datanode", "data-dir")?;
     directory::check_single_node(&data_dir)?;
@@ -38,10 +39,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     options.advertise = settings.advertise;
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
-    if let Some(Size(bytes)) = settings.change_log_space {
-        options.tuning.change_log_bytes = bytes;
-    }
-    options.tuning = raft.tuning()?;
+    options.tuning = tuning;
     let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
     process::run(&log, admin_listen, async {
         let advertised = options.advertise.clone();

@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -359,6 +359,17 @@ async fn a_shop_loses_nothing_while_a_data_node_and_its_router_are_killed_and_co
         (orders > 20).then_some(()).ok_or(found)
     })
     .await;
+    // Orders that were cancelled more than 30 days ago.
+    let expired = UNIX_EPOCH.elapsed().unwrap().as_secs() - 3600;
+    for number in 0..20 {
+        let order = json!({
+            "customer": { "S": format!("former-{number}") }, "order_id": { "S": "1" },
+            "article": { "S": "sold-out" }, "progress": { "S": "cancelled" },
+            "expires": { "N": expired.to_string() },
+        });
+        let put = json!({ "TableName": "shop-orders", "Item": order });
+        assert_eq!(http.call("PutItem", put, "").await, json!({}));
+    }
     let leader = cluster.busiest_leader().await;
     cluster.nodes[leader].kill();
     cluster.nodes[leader].start().await;
@@ -376,6 +387,14 @@ async fn a_shop_loses_nothing_while_a_data_node_and_its_router_are_killed_and_co
     }
     let output = sales.await.unwrap();
     assert!(output.stdout.ends_with("400 pieces sold\n"), "{output:?}");
+    for index in [Value::Null, json!("by-article")] {
+        eventually("the old orders expire", Duration::from_secs(60), || async {
+            let scan = json!({ "TableName": "shop-orders", "IndexName": index, "Select": "COUNT" });
+            let found = http.call("Scan", scan, "").await;
+            (found["Count"] == 400).then_some(()).ok_or(found)
+        })
+        .await;
+    }
     cluster.assert_replicas_equal("shop-orders").await;
 }
 
@@ -517,4 +536,24 @@ async fn a_shard_that_is_recovered_from_an_old_replica_gets_its_index_and_expiry
     call("PutItem", json!({ "Item": expired })).await;
     call("PutItem", json!({ "Item": person("new") })).await;
     until_all_are(&["kept", "new"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_routers_settings_decide_the_shape_of_a_new_table() {
+    let mut cluster = ClusterOptions::new(5, 0).prepare().await;
+    let shape = ["--default-shards=2", "--default-replicas=5"];
+    cluster.add_router(&[&["--dynamodb-listen=127.0.0.1:0"][..], &shape].concat());
+    cluster.start_all().await;
+    let table = json!({
+        "TableName": "people", "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [{ "AttributeName": "name", "AttributeType": "S" }],
+        "KeySchema": [{ "AttributeName": "name", "KeyType": "HASH" }],
+    });
+    let created = Http::of(&cluster.routers[0])
+        .call("CreateTable", table, "")
+        .await;
+    assert!(created["TableDescription"].is_object(), "{created}");
+    let table = cluster.tables(0).describe("people", false).await.unwrap();
+    let replicas = table.shards.iter().map(|shard| shard.replicas.len());
+    assert_eq!(replicas.collect::<Vec<_>>(), [5, 5]);
 }

@@ -101,6 +101,17 @@ impl Service {
         Ok(body.into_bytes())
     }
 
+    /// The numbers of shards and replicas of a new table.
+    fn default_shape(&self) -> (u32, u32) {
+        let snapshot = self.database.directory.snapshot();
+        let (shards, replicas) = default_shape(snapshot.live.len(), snapshot.members.len());
+        let set = self.database.options.dynamodb.as_ref();
+        (
+            set.and_then(|set| set.default_shards).unwrap_or(shards),
+            set.and_then(|set| set.default_replicas).unwrap_or(replicas),
+        )
+    }
+
     /// Usually returns when the table is available. The response still says that it is being
     /// created, as in DynamoDB.
     async fn create_table(&self, request: &Json<'_>, deadline: Instant) -> Result<String, Error> {
@@ -116,10 +127,7 @@ impl Service {
         if features.version > 0 {
             self.check_level(deadline).await?;
         }
-        let (default_shards, replicas) = {
-            let snapshot = self.database.directory.snapshot();
-            default_shape(snapshot.live.len(), snapshot.members.len())
-        };
+        let (default_shards, replicas) = self.default_shape();
         let new = NewTable {
             name: name.clone(),
             shards: shards.unwrap_or(default_shards),
