@@ -16,6 +16,7 @@
 //! | [`applier`], [`log_writer`] | the state store and the log, on behalf of the workers |
 //! | [`runtime`] | the stages and their threads |
 //! | [`node`] | the data directory, the registration, creating and destroying replicas |
+//! | `tasks`, `quarantine` | requests to [`node`] from the network, and the replicas that it has quarantined |
 //! | [`metrics`] | numbers for monitoring |
 //! | [`service`], [`peers`], `senders`, [`forward`], [`snapshot`] | the network |
 //!
@@ -39,11 +40,13 @@ pub mod node;
 pub mod operation;
 pub mod options;
 pub mod peers;
+mod quarantine;
 pub mod replica_readers;
 pub mod runtime;
 mod senders;
 pub mod service;
 pub mod snapshot;
+mod tasks;
 mod tuning;
 mod upkeep;
 pub mod wire;

@@ -11,7 +11,7 @@ use storage::disk::Space;
 use tokio::time::timeout;
 
 use crate::device::Storage;
-use crate::node::Quarantine;
+use crate::quarantine::Quarantine;
 use crate::runtime::Workers;
 use crate::upkeep::board::Board;
 use crate::worker::ReplicaStatus;

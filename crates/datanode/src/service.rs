@@ -26,11 +26,11 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::admission::Admission;
 use crate::device::Place;
-use crate::node::Tasks;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::senders::{Senders, Sending};
 use crate::snapshot::Receiver;
+use crate::tasks::Tasks;
 use crate::wire;
 use crate::worker::Input;
 

@@ -28,12 +28,12 @@ use super::epoch::{self, Refusal};
 use super::original::other_process;
 use super::plan::{Wanted, plan};
 use super::replicas::Replicas;
-use super::tasks::Task;
 use crate::device::DataDirError;
 use crate::forward::Forwarder;
 use crate::health::Health;
 use crate::peers::Peers;
 use crate::runtime::Workers;
+use crate::tasks::Task;
 use crate::upkeep::Tables;
 use crate::worker::Input;
 

@@ -27,11 +27,11 @@ use storage::state::{Batch, StateStore};
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, Standing};
-use super::quarantine::{KeptOut, Quarantine};
 use super::recovery::{Found, Ready};
-use super::tasks::{Expected, FirstSnapshot};
 use crate::failure::Failed;
+use crate::quarantine::{KeptOut, Quarantine};
 use crate::runtime::{Runtime, Workers};
+use crate::tasks::{Expected, FirstSnapshot};
 use crate::tuning::Tuning;
 use crate::wire;
 use crate::worker::{ApplyJob, Held as HeldState, Input, has_seal_to_apply};

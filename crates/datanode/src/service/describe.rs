@@ -11,7 +11,7 @@ use model::{ShardId, TableId, Undecided};
 use raft::Role;
 
 use super::Service;
-use crate::node::KeptOut;
+use crate::quarantine::KeptOut;
 use crate::worker::ReplicaStatus;
 
 impl Service {

@@ -19,8 +19,8 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use crate::failure::Failed;
-use crate::node::{FirstSnapshot, Tasks};
 use crate::runtime::Workers;
+use crate::tasks::{FirstSnapshot, Tasks};
 use crate::wire;
 use crate::worker::{Answer, Input};
 

@@ -15,10 +15,10 @@ use tonic::Status;
 
 use super::Receiver;
 use crate::failure::Failed;
-use crate::node::Tasks;
 use crate::operation::Request;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::{Parts, Runtime, Transport, Workers};
+use crate::tasks::Tasks;
 use crate::tuning::Tuning;
 use crate::tuning::raft_config;
 use crate::wire::PeerMessage;

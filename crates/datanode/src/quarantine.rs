@@ -33,7 +33,7 @@ pub(crate) struct KeptOut {
 
 impl Quarantine {
     /// Replaces the list.
-    pub(super) fn set(&self, replicas: BTreeMap<ShardId, KeptOut>) {
+    pub(crate) fn set(&self, replicas: BTreeMap<ShardId, KeptOut>) {
         *self.replicas.write() = replicas;
     }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use raft::{Index, ReplicaId, Term};
 use tokio::sync::{mpsc, oneshot};
 
-use super::quarantine::Quarantine;
+use crate::quarantine::Quarantine;
 
 /// A request to the reconciler, with the channel for the answer.
 pub(crate) enum Task {
@@ -35,9 +35,9 @@ pub(crate) struct FirstSnapshot {
 /// Sends requests to the reconciler.
 #[derive(Clone)]
 pub(crate) struct Tasks {
-    pub(super) requests: mpsc::Sender<Task>,
-    pub(super) quarantined: Arc<Quarantine>,
-    pub(super) expected: Arc<Expected>,
+    pub(crate) requests: mpsc::Sender<Task>,
+    pub(crate) quarantined: Arc<Quarantine>,
+    pub(crate) expected: Arc<Expected>,
 }
 
 /// The replicas of this node that wait for their first snapshot.
@@ -98,7 +98,7 @@ impl Tasks {
 
 impl Expected {
     /// Replaces the list.
-    pub(super) fn set(&self, replicas: BTreeMap<ShardId, (ReplicaId, u64)>) {
+    pub(crate) fn set(&self, replicas: BTreeMap<ShardId, (ReplicaId, u64)>) {
         *self.0.lock() = replicas;
     }
 }
