@@ -15,17 +15,17 @@ use model::{
 };
 use raft::{Entry, EntryKind, Index};
 use storage::keys;
-use storage::meta::{Remembered, ShardMeta};
+use storage::meta::{Remembered, ResponseBlock, ShardMeta};
 use storage::state::{Batch, StateStore, StoreError};
 
 use super::command::CommandBatch;
-use super::derived::Configured;
+use super::configured::Configured;
 use super::error::{Broken, damaged};
-use super::evaluate::{Found, Work};
 use super::outcome::Applied;
-use super::responses::Responses;
+use super::responses::{self, Responses};
 use super::summary::{Known, Old};
 use super::window::{RequestWindow, Seen};
+use super::work::Work;
 use super::{Prepared, StateMachine, membership};
 
 impl StateMachine {
@@ -190,6 +190,21 @@ pub(super) struct Stored {
     pub(super) old: Old,
 }
 
+/// The content of a key, as far as a write needs it.
+pub(super) struct Found {
+    /// The metadata. `None` if there is nothing.
+    pub(super) old: Option<Old>,
+    /// The whole content, if it was read.
+    pub(super) item: Option<Item>,
+}
+
+impl Found {
+    /// The visible item. `None` if it does not exist or was not read.
+    pub(super) fn value(&self) -> Option<&Bytes> {
+        self.item.as_ref()?.value.as_ref()
+    }
+}
+
 impl Step<'_> {
     fn entry(&mut self, entry: &Entry) -> Result<Applied, Broken> {
         self.check_order(entry)?;
@@ -283,6 +298,45 @@ impl Step<'_> {
         }
         self.meta.request_floor_millis = self.window.floor_millis();
         self.end_responses();
+    }
+
+    /// Stores the current entry's responses, and deletes some old ones.
+    fn end_responses(&mut self) {
+        if let Some(block) = self.responses.end_entry(self.index, self.now_millis) {
+            self.batch.put(self.responses_key(self.index), block);
+        }
+        for dropped in self.responses.drop_blocks(self.now_millis) {
+            self.batch.delete(self.responses_key(dropped));
+        }
+    }
+
+    /// The response to a repeated write, stored with the entry at `index`.
+    pub(super) fn stored_response(
+        &self,
+        request: RequestId,
+        index: u64,
+    ) -> Result<Response, Broken> {
+        let response = if index == self.index {
+            self.responses.current(request)
+        } else {
+            let block = self.stored(&self.responses_key(index))?;
+            let block = block.map(|bytes| ResponseBlock::decode(&bytes)).transpose();
+            let block = block.map_err(|error| damaged(self.shard, &error))?;
+            block.and_then(|block| responses::find(&block.responses, request))
+        };
+        let Some(response) = response else {
+            return Ok(Response::Refused(Refusal::Expired));
+        };
+        Ok(Response::decode(&response).map_err(|error| damaged(self.shard, &error))?)
+    }
+
+    fn responses_key(&self, index: u64) -> Bytes {
+        let key = keys::Key::Responses {
+            shard: self.shard,
+            generation: self.generation,
+            index,
+        };
+        key.encode()
     }
 
     fn command(&mut self, command: Command, index: Index) -> Result<Response, Broken> {

@@ -7,90 +7,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use items::{EncodedItem, Projection, UpdateError};
-use model::{
-    Action, CancellationReason, Cause, Change, Index, IndexFault, Key, Progress, Projected, Schema,
-    ShardId, Write, codec,
-};
+use items::{EncodedItem, UpdateError};
+use model::{Action, CancellationReason, Cause, Change, Key, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::keys::{self, Derived};
-use storage::state::{StateView, StoreError};
 
 use super::apply::Step;
-use super::error::{Broken, damaged};
+use super::configured::{Configured, decode, encode};
+use super::error::Broken;
 
 /// What DynamoDB adds to the size of each index entry, in bytes.
 const ENTRY_OVERHEAD: u64 = 100;
-
-/// The state of a shard that was configured. Equal to the store's after each log entry.
-#[derive(Debug, Clone)]
-pub struct Configured {
-    /// The table's keys and features.
-    pub schema: Arc<Schema>,
-    /// The state of the change log.
-    pub progress: Progress,
-    /// What changes keep of the old and of the new item. `None`: all of it.
-    kept: Arc<[Option<Projection>; 2]>,
-}
-
-impl Configured {
-    pub(super) fn new(schema: Schema, progress: Progress) -> Self {
-        let features = &schema.features;
-        let global = || features.global.iter().map(|global| &global.index);
-        let keys = schema.keys.attributes().map(|key| &key.name);
-        let names = keys.chain(global().flat_map(|index| index.names(&schema.keys)));
-        let needed = model::index::projection(names);
-        let stream = features.stream();
-        let whole_old = stream.is_some_and(|stream| stream.old_image);
-        let whole_new = stream.is_some_and(|stream| stream.new_image)
-            || global().any(|index| index.projected == Projected::All);
-        Self {
-            kept: Arc::new([whole_old, whole_new].map(|whole| (!whole).then(|| needed.clone()))),
-            schema: Arc::new(schema),
-            progress,
-        }
-    }
-
-    /// `None` if the shard was never configured.
-    pub(super) fn load(
-        view: &dyn StateView,
-        shard: ShardId,
-        generation: u32,
-    ) -> Result<Option<Self>, StoreError> {
-        let get = |record: Derived| view.get(&record.encode(shard, generation));
-        let Some(schema) = get(Derived::Schema)? else {
-            return Ok(None);
-        };
-        let progress = get(Derived::Progress)?.unwrap_or_default();
-        let (schema, progress) = (decode(shard, &schema)?, decode(shard, &progress)?);
-        Ok(Some(Self::new(schema, progress)))
-    }
-
-    /// Whether a stream or an index table needs this change.
-    fn needs(&self, key: &Key, images: [Option<&EncodedItem>; 2]) -> bool {
-        let features = &self.schema.features;
-        let is_fed = |table| {
-            let feed = self.progress.feed(table);
-            feed.is_some_and(|feed| feed.fault != Some(IndexFault::Abandoned))
-        };
-        let has_entry = |index: &Index| {
-            let mut images = images.iter().flatten();
-            images.any(|item| index.key(key, item).is_some())
-        };
-        let mut tables = features.index_tables();
-        features.stream().is_some()
-            || tables.any(|(table, index)| is_fed(table) && has_entry(index))
-    }
-}
-
-pub(super) fn decode<T: DeserializeOwned>(shard: ShardId, bytes: &Bytes) -> Result<T, StoreError> {
-    codec::decode(bytes).map_err(|error| damaged(shard, &error))
-}
-
-pub(super) fn encode(record: &impl Serialize) -> Bytes {
-    codec::encode_to(record, Vec::new()).into()
-}
 
 impl Step<'_> {
     /// Whether writes must read the old item, for indexes or a stream.

@@ -2,63 +2,18 @@
 //!
 //! Every replica evaluates the write's programs when it applies the log entry. The log contains the
 //! programs, not their results, so one entry can count a thousand times on the same large item.
-//!
-//! # Budget
-//!
-//! A short entry can therefore cause much work. So the programs of one entry have a budget in
-//! bytes. Once it is used up, the shard refuses the entry's other writes and transactions of this
-//! kind with `EntryFull`. Their routers repeat them, and they get into another entry. A transaction
-//! can't be divided. So if it comes first, it may do more than an entry's budget, up to
-//! [`limits::MAX_TRANSACTION_WORK`].
+//! The entry's [budget](super::work) limits that.
 
 use bytes::Bytes;
 use items::{EncodedItem, Program, UpdateError};
 use model::{
-    Action, CancellationReason, Condition, Image, Item, Refusal, RequestId, Response, Returns,
-    Update, Write, Written, limits,
+    Action, CancellationReason, Condition, Image, Refusal, RequestId, Response, Returns, Update,
+    Write, Written,
 };
 
-use super::apply::Step;
+use super::apply::{Found, Step};
 use super::error::Broken;
-use super::summary::Old;
 use storage::meta::Remembered;
-
-/// The work of programs, in bytes.
-#[derive(Default)]
-pub struct Work {
-    /// Items that were read or compared, by the count of [`items::limits::MAX_WORK`].
-    pub(super) read: u64,
-    /// New items, and items in responses.
-    pub(super) written: u64,
-}
-
-impl Work {
-    /// Adds other work.
-    pub fn add(&mut self, more: &Self) {
-        self.read += more.read;
-        self.written += more.written;
-    }
-
-    /// Whether this is as much as one log entry may cause.
-    pub fn is_used_up(&self) -> bool {
-        self.read >= limits::MAX_ENTRY_WORK || self.written >= limits::MAX_ENTRY_WRITE_BYTES
-    }
-}
-
-/// The content of a key, as far as a write needs it.
-pub(super) struct Found {
-    /// The metadata. `None` if there is nothing.
-    pub(super) old: Option<Old>,
-    /// The whole content, if it was read.
-    pub(super) item: Option<Item>,
-}
-
-impl Found {
-    /// The visible item. `None` if it does not exist or was not read.
-    fn value(&self) -> Option<&Bytes> {
-        self.item.as_ref()?.value.as_ref()
-    }
-}
 
 impl Step<'_> {
     /// Works out what a write does to its item: a put, a delete, or nothing. Returns the reason if

@@ -25,6 +25,8 @@
 //! | [`window`] | remembers which writes were applied, so that none is applied twice |
 //! | [`apply`](StateMachine::apply) | applies each command |
 //! | `evaluate` | what a write makes of its item |
+//! | `work` | the budget of an entry's programs |
+//! | `configured` | the shard's copy of its table's keys and features |
 //! | `derived` | local indexes and the change log |
 //! | `upkeep` | the commands for indexes, streams and expiry |
 //! | `responses` | stores responses that contain items |
@@ -60,6 +62,7 @@ mod mutant;
 mod apply;
 pub mod clock;
 pub mod command;
+mod configured;
 pub mod content;
 mod derived;
 mod error;
@@ -74,6 +77,7 @@ mod tokens;
 pub mod transact;
 mod upkeep;
 pub mod window;
+mod work;
 
 #[cfg(test)]
 mod tests;
@@ -91,14 +95,14 @@ use storage::state::{Batch, StateStore, StateView};
 
 pub use apply::Staged;
 pub use command::{CommandBatch, CommandDecodeError};
+pub use configured::Configured;
 pub use content::{ContentComparison, Verdict};
-pub use derived::Configured;
 pub use error::Broken;
-pub use evaluate::Work;
 pub use outcome::Applied;
 pub use read::{Expiring, IndexSum, Items, ReadError, ReadHandle};
 pub use summary::Summaries;
 pub use window::{RequestWindow, WindowBounds};
+pub use work::Work;
 
 use error::damaged;
 use responses::Responses;

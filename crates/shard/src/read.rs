@@ -43,7 +43,7 @@ use storage::state::StateStore;
 use self::items::decode;
 pub use self::items::{Expiring, IndexSum, Items};
 use super::StateMachine;
-use super::derived::Configured;
+use super::configured::Configured;
 pub use super::error::ReadError;
 use super::error::damaged;
 

@@ -10,12 +10,11 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use model::{Refusal, RequestId, Response, ShardId, limits};
+use model::{RequestId, ShardId, limits};
 use storage::keys;
 use storage::meta::ResponseBlock;
 use storage::state::StateView;
 
-use super::apply::Step;
 use super::error::{Broken, damaged};
 
 /// The maximum number of blocks that one entry deletes. It adds at most one.
@@ -65,6 +64,32 @@ impl Responses {
         self.current.push((request, response));
     }
 
+    /// The response to a request of the current entry.
+    pub(super) fn current(&self, request: RequestId) -> Option<Bytes> {
+        find(&self.current, request)
+    }
+
+    /// Ends the current entry. Returns the block to store, if the entry has responses.
+    pub(super) fn end_entry(&mut self, index: u64, now_millis: u64) -> Option<Bytes> {
+        let responses = std::mem::take(&mut self.current);
+        if responses.is_empty() {
+            return None;
+        }
+        let block = ResponseBlock {
+            now_millis,
+            responses,
+        };
+        let block = block.encode();
+        self.push(index, now_millis, block.len());
+        Some(block)
+    }
+
+    /// Removes some old blocks. Returns their indexes: the caller deletes them from the store.
+    pub(super) fn drop_blocks(&mut self, now_millis: u64) -> Vec<u64> {
+        let dropped = std::iter::from_fn(|| self.drop_block(now_millis));
+        dropped.take(DROPPED_BLOCKS_PER_ENTRY).collect()
+    }
+
     fn push(&mut self, index: u64, now_millis: u64, bytes: usize) {
         let bytes = bytes as u64;
         self.bytes += bytes;
@@ -89,60 +114,10 @@ impl Responses {
     }
 }
 
-impl Step<'_> {
-    /// The response to a repeated write, stored with the entry at `index`.
-    pub(super) fn stored_response(
-        &self,
-        request: RequestId,
-        index: u64,
-    ) -> Result<Response, Broken> {
-        let find = |responses: &[(RequestId, Bytes)]| {
-            let found = responses
-                .iter()
-                .find(|(id, _)| *id == request || mutant!(ResponseOfEntry));
-            found.map(|(_, response)| response.clone())
-        };
-        let response = if index == self.index {
-            find(&self.responses.current)
-        } else {
-            let block = self.stored(&self.responses_key(index))?;
-            let block = block.map(|bytes| ResponseBlock::decode(&bytes)).transpose();
-            let block = block.map_err(|error| damaged(self.shard, &error))?;
-            block.and_then(|block| find(&block.responses))
-        };
-        let Some(response) = response else {
-            return Ok(Response::Refused(Refusal::Expired));
-        };
-        Ok(Response::decode(&response).map_err(|error| damaged(self.shard, &error))?)
-    }
-
-    /// Stores the current entry's responses, and deletes some old ones.
-    pub(super) fn end_responses(&mut self) {
-        let responses = std::mem::take(&mut self.responses.current);
-        if !responses.is_empty() {
-            let now_millis = self.now_millis;
-            let block = ResponseBlock {
-                now_millis,
-                responses,
-            };
-            let block = block.encode();
-            self.responses.push(self.index, now_millis, block.len());
-            self.batch.put(self.responses_key(self.index), block);
-        }
-        for _ in 0..DROPPED_BLOCKS_PER_ENTRY {
-            let Some(index) = self.responses.drop_block(self.now_millis) else {
-                break;
-            };
-            self.batch.delete(self.responses_key(index));
-        }
-    }
-
-    fn responses_key(&self, index: u64) -> Bytes {
-        let key = keys::Key::Responses {
-            shard: self.shard,
-            generation: self.generation,
-            index,
-        };
-        key.encode()
-    }
+/// The response to a request, among those of one entry.
+pub(super) fn find(responses: &[(RequestId, Bytes)], request: RequestId) -> Option<Bytes> {
+    let found = responses
+        .iter()
+        .find(|(id, _)| *id == request || mutant!(ResponseOfEntry));
+    found.map(|(_, response)| response.clone())
 }

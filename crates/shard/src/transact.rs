@@ -73,9 +73,9 @@ use model::{
 use storage::keys;
 use storage::meta::{PreparedRecord, Rejection, Remembered};
 
-use super::apply::{APPLIED, Step};
+use super::apply::{APPLIED, Found, Step};
 use super::error::{Broken, damaged};
-use super::evaluate::{Found, failed_item};
+use super::evaluate::failed_item;
 use super::summary::Old;
 use super::window::Seen;
 

@@ -10,7 +10,7 @@ use model::{
 use storage::keys::{self, Derived};
 
 use super::apply::{APPLIED, Step};
-use super::derived::{Configured, decode, encode};
+use super::configured::{Configured, decode, encode};
 use super::error::{Broken, damaged};
 
 /// The work of looking up a change, besides its bytes. So one log entry trims some 16,000 at most.

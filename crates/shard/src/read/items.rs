@@ -13,7 +13,7 @@ use storage::keys::{self, Derived, KeyRange, Ordered};
 use storage::meta::ContentHash;
 use storage::state::{self, StateView, StoreError};
 
-use crate::derived::{self, Configured};
+use crate::configured::{self, Configured};
 use crate::error::{ReadError, damaged};
 use crate::upkeep::entry_item;
 
@@ -65,7 +65,7 @@ impl Items {
     pub fn collection_bytes(&self, key: &Key) -> Result<u64, ReadError> {
         let at = Derived::Collection(key.partition.clone()).encode(self.shard, self.generation);
         let stored = self.view.get(&at)?;
-        Ok(stored.map_or(Ok(0), |bytes| derived::decode(self.shard, &bytes))?)
+        Ok(stored.map_or(Ok(0), |bytes| configured::decode(self.shard, &bytes))?)
     }
 
     /// Reads a page. Items that only a prepared transaction has written don't exist yet and don't
@@ -147,7 +147,7 @@ impl Items {
             if bytes > limits::MAX_PAGE_BYTES && !changes.is_empty() {
                 break;
             }
-            changes.push((position, derived::decode(self.shard, &value)?));
+            changes.push((position, configured::decode(self.shard, &value)?));
         }
         Ok(changes)
     }
