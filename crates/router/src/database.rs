@@ -1,63 +1,33 @@
-//! The router's core: the operations of a database, on our own types. The gRPC services only
-//! translate.
+//! The router's core: the operations on items, on our own types. The gRPC services only translate.
+//! The operations on [tables](crate::tables) build on it.
 //!
 //! All of its state is in memory and can be rebuilt.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use api::v1::TableDescription;
 use api::{Error, Reason};
 use environment::{Clock, Memory};
-use items::KeySchema;
 use model::{
     ChangePage, Command, Consistency, Features, HashRange, IndexSource, Key, KeyHash, Operation,
-    Page, Progress, Read, RequestId, Response, Scan, Table, TableId, TableName, TableState,
-    VersionedValue, Write, Written,
+    Page, Progress, Read, RequestId, Response, Scan, Table, TableId, TableState, VersionedValue,
+    Write, Written,
 };
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::data_nodes::{DataNodes, unexpected_response};
-use crate::directory::{Directory, TableEntry, being_deleted, not_found};
+use crate::directory::{Directory, being_deleted, not_found};
 use crate::health::Health;
-use crate::metrics::{Kind, Requests, failure, write_failure};
+use crate::metrics::{Kind, Metrics, Requests, failure, write_failure};
 use crate::options::Options;
 use crate::own_writes::OwnWrites;
 use crate::session::Sessions;
-use crate::tables::create::NewTable;
-use crate::tables::list::TablePage;
-use crate::tables::{self, describe, verify};
+use crate::table_ref::TableRef;
 use crate::transaction::write::WriteFailure;
 use crate::transaction::{self, Transactions};
-
-/// How long DynamoDB's operations on tables wait for their end. Clients ask right after the
-/// response whether it is reached, and some ask again only after 20 s.
-const A_MOMENT: Duration = Duration::from_secs(2);
-
-/// A table as a caller knows it. If the table of this name has other key attributes by now, the
-/// request is refused.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct TableRef<'a> {
-    pub(crate) name: &'a str,
-    pub(crate) schema: &'a KeySchema,
-}
-
-impl TableRef<'_> {
-    pub(crate) fn check(&self, found: &TableEntry) -> Result<(), Error> {
-        if found.value.is_index() {
-            let message = format!("{} holds an index: read it through its table", self.name);
-            return Err(Error::invalid("table", message));
-        }
-        if found.value.settings.schema == *self.schema {
-            return Ok(());
-        }
-        Err(other_schema(self.name))
-    }
-}
 
 /// What a scan reads.
 #[derive(Clone, Copy)]
@@ -79,15 +49,6 @@ struct Place {
     table: TableId,
     /// The key hashes of the shard.
     hashes: HashRange,
-}
-
-/// The error for plain values in a table with other key attributes.
-fn other_schema(table: &str) -> Error {
-    let message = format!(
-        "table {table} has items with attributes, not plain values: use DynamoDB's protocol, or \
-         create another table"
-    );
-    Error::invalid("table", message).with("table", table)
 }
 
 /// See the [module](self).
@@ -487,92 +448,6 @@ impl Database {
         }
     }
 
-    /// Creates a table. Returns once it is available.
-    pub(crate) async fn create_table(
-        &self,
-        table: NewTable,
-        deadline: Instant,
-    ) -> Result<Arc<TableEntry>, Error> {
-        tables::create::create(self, table, deadline).await
-    }
-
-    /// Records a new table, and waits a moment for it to become available.
-    pub(crate) async fn begin_creating(
-        &self,
-        table: &NewTable,
-        deadline: Instant,
-    ) -> Result<Table, Error> {
-        let record = tables::create::begin(self, table, deadline).await?;
-        let soon = deadline.min(Instant::now() + A_MOMENT);
-        let _ = tables::create::available(self, &table.name, record.id, soon).await;
-        Ok(record)
-    }
-
-    /// Starts the deletion of a table, and waits a moment for its end. It can't be undone.
-    pub(crate) async fn begin_deleting(
-        &self,
-        name: &TableName,
-        deadline: Instant,
-    ) -> Result<(), Error> {
-        let id = tables::delete::begin(self, name, deadline).await?;
-        // `gone` asks all data nodes for the reason shortly before its own deadline. That is not
-        // needed here.
-        let _ = timeout(A_MOMENT, tables::delete::gone(self, name, id, deadline)).await;
-        Ok(())
-    }
-
-    /// Waits a moment for the table's shards to get its features.
-    pub(crate) async fn await_features(&self, table: &TableEntry, deadline: Instant) {
-        tables::settings::configured(self, table, deadline.min(Instant::now() + A_MOMENT)).await;
-    }
-
-    /// Gives a table the settings and features of `next`. Returns `None` if the table has changed since the caller
-    /// has read it.
-    pub(crate) async fn change_settings(
-        &self,
-        table: &TableEntry,
-        next: Table,
-        deadline: Instant,
-    ) -> Result<Option<TableEntry>, Error> {
-        tables::settings::change(self, table, next, deadline).await
-    }
-
-    /// Deletes a table and returns once it is removed. If the table is already being deleted, waits
-    /// for that deletion.
-    pub(crate) async fn delete_table(
-        &self,
-        name: &TableName,
-        deadline: Instant,
-    ) -> Result<(), Error> {
-        tables::delete::delete(self, name, deadline).await
-    }
-
-    /// Lists up to `limit` tables whose names follow `after`, sorted by name.
-    pub(crate) async fn list_tables(
-        &self,
-        after: &str,
-        limit: usize,
-        deadline: Instant,
-    ) -> Result<TablePage, Error> {
-        tables::list::list(self, after, limit, deadline).await
-    }
-
-    /// Describes a table with the state of its replicas. `verify` also compares their content.
-    pub(crate) async fn describe_table(
-        &self,
-        name: &TableName,
-        verify: bool,
-        deadline: Instant,
-    ) -> Result<TableDescription, Error> {
-        let (entry, outdated) = describe::find(self, name, deadline).await?;
-        let mut description = describe::describe(self, &entry).await;
-        description.outdated = outdated;
-        if verify {
-            verify::verify(self, &entry, &mut description, deadline).await;
-        }
-        Ok(description)
-    }
-
     /// Sends an operation to the shard with this key hash. Also returns where that was. Starts
     /// again if the table has been replaced by another one of the same name.
     async fn operate(
@@ -637,6 +512,22 @@ impl Database {
     /// The wall-clock time in milliseconds since the Unix epoch.
     pub(crate) fn now_millis(&self) -> u64 {
         self.options.environment.clock.now().wall_millis
+    }
+
+    pub(crate) fn metrics(&self) -> Metrics {
+        let snapshot = self.directory.snapshot();
+        let tables = snapshot.tables().map(|entry| &entry.value);
+        let available = tables.filter(|table| table.state == TableState::Available);
+        let shards: Vec<_> = available.flat_map(|table| &table.shards).collect();
+        Metrics {
+            requests: self.requests.show(),
+            in_flight: self.data_nodes.pool.operations(),
+            request_bytes: self.memory.used(),
+            shards: shards.len(),
+            replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
+            moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
+            unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
+        }
     }
 
     /// Problems to report even though the router may serve.

@@ -31,8 +31,9 @@ use items::KeySchema;
 use model::{RequestId, TableName, Write};
 use tokio::time::{Instant, sleep};
 
-use crate::database::{Database, TableRef};
+use crate::database::Database;
 use crate::directory::TableEntry;
+use crate::table_ref::TableRef;
 use error::translate;
 use retries::Retries;
 

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | [`grpc`] | translates the gRPC calls, one file per call |
 //! | [`dynamodb`] | the same for DynamoDB's protocol |
-//! | [`database`] | the core: the operations of a database, on our own types |
+//! | [`database`] | the core: the operations on items, on our own types |
 //! | [`directory`] | keeps a copy of the tables, members and live nodes up to date |
 //! | [`data_nodes`] | chooses the replica for an operation and determines the operation's outcome |
 //! | [`own_writes`] | lets clients read their own writes |
@@ -18,7 +18,7 @@
 //! | [`tables`] | creates, deletes, lists and describes tables |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
-//! | [`session`] | keeps a session with the coordination store |
+//! | [`registration`] | keeps a [`session`] with the coordination store, and runs the tasks that need one |
 //! | [`metrics`] | counts requests, for monitoring |
 //!
 //! The crate [`rpc`] sends operations to data nodes in batches.
@@ -55,8 +55,10 @@ mod options;
 mod own_writes;
 pub mod placement;
 mod recent;
+mod registration;
 mod router;
 mod session;
+mod table_ref;
 mod tables;
 mod transaction;
 

@@ -6,10 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use api::{Error, Reason};
-use model::{Action, Response, TableState};
+use model::{Action, Response};
 use tokio::time::Instant;
-
-use crate::database::Database;
 
 /// What a router reports for monitoring.
 #[derive(Debug, Clone)]
@@ -41,24 +39,6 @@ pub struct RequestMetrics {
     pub durations: Vec<(Duration, u64)>,
     /// The time of all requests together.
     pub total: Duration,
-}
-
-impl Metrics {
-    pub(crate) fn of(database: &Database) -> Self {
-        let snapshot = database.directory.snapshot();
-        let tables = snapshot.tables().map(|entry| &entry.value);
-        let available = tables.filter(|table| table.state == TableState::Available);
-        let shards: Vec<_> = available.flat_map(|table| &table.shards).collect();
-        Self {
-            requests: database.requests.show(),
-            in_flight: database.data_nodes.pool.operations(),
-            request_bytes: database.memory.used(),
-            shards: shards.len(),
-            replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
-            moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
-            unreachable_nodes: database.data_nodes.silent(snapshot.members.keys()),
-        }
-    }
 }
 
 /// What a request does. DynamoDB's `Query` is a scan.
@@ -132,7 +112,7 @@ impl Requests {
         }
     }
 
-    fn show(&self) -> Vec<RequestMetrics> {
+    pub(crate) fn show(&self) -> Vec<RequestMetrics> {
         let counters = Kind::NAMES.into_iter().zip(&self.0);
         let shown = counters.map(|(operation, counters)| counters.show(operation));
         shown.collect()

@@ -21,7 +21,7 @@ use crate::grpc::server;
 use crate::health::{self, Health};
 use crate::metrics::Metrics;
 use crate::options::{DynamoDb, Options, StartError};
-use crate::session;
+use crate::registration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the router has been shut down")]
@@ -114,7 +114,7 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
         address: advertised.clone(),
         dynamodb: dynamodb_address.map(|dynamodb| reachable(dynamodb, &advertised)),
     };
-    let session = session::run(Arc::clone(&database), record, stop_session.clone());
+    let session = registration::run(Arc::clone(&database), record, stop_session.clone());
     let session = async {
         session.await;
         Ok(())
@@ -206,7 +206,7 @@ impl RouterService {
     /// Returns a function that reads the router's metrics.
     pub fn metrics(&self) -> impl Fn() -> Metrics + Send + Sync + 'static {
         let database = Arc::clone(&self.database);
-        move || Metrics::of(&database)
+        move || database.metrics()
     }
 
     /// Returns a function that counts the operations that wait for data nodes' answers.
@@ -259,7 +259,7 @@ impl RouterService {
             warn!("some transactions were not finished in time: other routers will finish them");
         }
         self.stop_session.cancel();
-        if tokio::time::timeout(session::CLOSE_TIMEOUT, &mut self.session)
+        if tokio::time::timeout(registration::CLOSE_TIMEOUT, &mut self.session)
             .await
             .is_err()
         {

@@ -1,214 +1,73 @@
-//! The task that keeps a session with the coordination store, and opens a new one when it expires.
-//!
-//! | step | if it fails |
-//! |---|---|
-//! | connect | retry with back-off |
-//! | read the cluster id. Data nodes create it, a router never does. It must be the same as before | retry |
-//! | register under a new router id | retry |
-//! | update the directory, stand for controller, recover transactions | the session has expired: start again |
-//!
-//! The directory outlives sessions, and requests for data continue without one. Only administration
-//! and transactions over several shards have to wait.
-//!
-//! # Caveats
-//!
-//! If the store holds another cluster id than before, its address may now belong to another
-//! cluster. The router then keeps its directory and retries until it finds its own cluster: mixing
-//! the tables of two clusters would be worse than stale data. The router accepts the new id if the
-//! store lists a table that the router knows, or if the router knows no tables.
+//! The router's current session with the coordination store. The
+//! [registration](crate::registration) opens and ends it.
 
-mod current;
+use std::sync::{Arc, OnceLock};
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use coordination::records::RouterRecord;
-use coordination::registry;
+use api::Error;
 use coordination::{Coordination, Joined, SessionState};
 use model::{ClusterId, RouterId};
-use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tokio::sync::watch;
 
-pub(crate) use self::current::{Session, Sessions};
-use crate::controller;
-use crate::database::Database;
-use crate::directory::sync::DirectorySync;
-use crate::health;
-use crate::transaction::takeover;
+use crate::directory::unavailable;
 
-/// Runs until `stop` is cancelled, then ends the session.
-pub(crate) async fn run(database: Arc<Database>, record: RouterRecord, stop: CancellationToken) {
-    let mut cluster = None;
-    while !stop.is_cancelled() {
-        let begin = begin(&database, &record, &mut cluster);
-        let Some(session) = stop.run_until_cancelled(begin).await else {
-            return;
+/// A session with the coordination store. Each session has its own router id.
+pub(crate) struct Session {
+    pub(crate) router: RouterId,
+    pub(crate) cluster: ClusterId,
+    pub(crate) store: Arc<dyn Coordination>,
+    /// The same store for the transaction ledger. It combines concurrent writes.
+    pub(crate) ledger: Joined,
+}
+
+/// Access to the router's current session.
+#[derive(Default)]
+pub(crate) struct Sessions {
+    current: watch::Sender<Option<Arc<Session>>>,
+    /// Set by the first session.
+    cluster: OnceLock<ClusterId>,
+}
+
+impl Sessions {
+    /// The current session, or an error if it is not connected to the store.
+    pub(crate) fn connected(&self) -> Result<Arc<Session>, Error> {
+        let session = self.current.borrow().clone();
+        let session = session
+            .ok_or_else(|| unavailable("this router has no ZooKeeper session at the moment"))?;
+        let state = *session.store.session().borrow();
+        match state {
+            SessionState::Connected { .. } => Ok(session),
+            SessionState::Disconnected => Err(unavailable("the connection is lost")),
+            SessionState::Expired => Err(unavailable("the session has expired")),
+        }
+    }
+
+    /// The router's id in the current session.
+    pub(crate) fn router(&self) -> Option<RouterId> {
+        self.current.borrow().as_ref().map(|session| session.router)
+    }
+
+    pub(crate) fn cluster(&self) -> Option<&ClusterId> {
+        self.cluster.get()
+    }
+
+    /// Returns when `session` is no longer the router's current session.
+    pub(crate) async fn is_over(&self, session: &Session) {
+        let mut current = self.current.subscribe();
+        let ours = |current: &Option<Arc<Session>>| {
+            let current = current.as_ref();
+            current.is_some_and(|current| current.router == session.router)
         };
-        let session = Arc::new(session);
-        info!(router = %session.router, cluster = %session.cluster, "registered in ZooKeeper");
-        database.sessions.begin(&session);
-        let end = stop.run_until_cancelled(serve(&database, &session)).await;
-        database.sessions.end();
-        session.store.close().await;
-        if let Some(end) = end {
-            warn!(
-                router = %session.router,
-                reason = %end,
-                "the ZooKeeper session has ended, starting a new one"
-            );
-            report(&database, "the ZooKeeper session has expired");
-        }
+        // Can't fail: `self` owns the sender.
+        let _ = current.wait_for(|current| !ours(current)).await;
+    }
+
+    pub(crate) fn begin(&self, session: &Arc<Session>) {
+        self.cluster.get_or_init(|| session.cluster);
+        self.current.send_replace(Some(Arc::clone(session)));
+    }
+
+    /// Ends the current session.
+    pub(crate) fn end(&self) {
+        self.current.send_replace(None);
     }
 }
-
-/// Connects and registers. Retries until it succeeds.
-async fn begin(
-    database: &Database,
-    record: &RouterRecord,
-    cluster: &mut Option<ClusterId>,
-) -> Session {
-    let (first, most) = database.options.timing.coordination_backoff;
-    let mut backoff = first;
-    loop {
-        match try_begin(database, record, cluster).await {
-            Ok(session) => return session,
-            Err(reason) => {
-                match &reason {
-                    _ if backoff > first => {}
-                    NoSession::NoCluster => info!("{reason}"),
-                    NoSession::Failed(_) => {
-                        warn!(%reason, "no ZooKeeper session, retrying");
-                    }
-                }
-                report(database, &reason.to_string());
-            }
-        }
-        tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..=1.0))).await;
-        backoff = (backoff * 2).min(most);
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-enum NoSession {
-    /// Normal when all processes start at the same time.
-    #[error("ZooKeeper is empty: waiting for a data node to create or restore the cluster")]
-    NoCluster,
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl From<String> for NoSession {
-    fn from(reason: String) -> Self {
-        Self::Failed(reason)
-    }
-}
-
-async fn try_begin(
-    database: &Database,
-    record: &RouterRecord,
-    cluster: &mut Option<ClusterId>,
-) -> Result<Session, NoSession> {
-    let store = database.options.coordination.connect().await;
-    let store = store.map_err(|error| error.to_string())?;
-    match register(database, &*store, record, cluster).await {
-        Ok((router, cluster)) => Ok(Session {
-            router,
-            cluster,
-            ledger: Joined::new(Arc::clone(&store)),
-            store,
-        }),
-        Err(reason) => {
-            store.close().await;
-            Err(reason)
-        }
-    }
-}
-
-async fn register(
-    database: &Database,
-    store: &dyn Coordination,
-    record: &RouterRecord,
-    cluster: &mut Option<ClusterId>,
-) -> Result<(RouterId, ClusterId), NoSession> {
-    let found = registry::read_cluster(store).await;
-    let Some(found) = found.map_err(|error| error.to_string())? else {
-        return Err(NoSession::NoCluster);
-    };
-    let seen = found.value.cluster_id;
-    if let Some(known) = cluster.filter(|known| *known != seen)
-        && !is_ours(database, store).await?
-    {
-        let reason = format!(
-            "ZooKeeper holds cluster {seen}, and this router serves cluster {known}: check --zookeeper"
-        );
-        return Err(reason.into());
-    }
-    *cluster = Some(seen);
-    let router = RouterId(rand::random());
-    let registered = registry::register_router(store, router, record).await;
-    registered.map_err(|error| error.to_string())?;
-    Ok((router, seen))
-}
-
-/// Whether a store with another cluster id is still this router's: it lists a table that the router
-/// knows, or the router knows no tables.
-async fn is_ours(database: &Database, store: &dyn Coordination) -> Result<bool, String> {
-    let listed = registry::read_tables(store).await;
-    let listed = listed.map_err(|error| error.to_string())?.entries;
-    let snapshot = database.directory.snapshot();
-    let mut known = snapshot.tables().map(|table| table.value.id).peekable();
-    Ok(known.peek().is_none() || known.any(|table| listed.contains_key(&table)))
-}
-
-/// Runs all tasks of a session. Returns the reason why it ended.
-async fn serve(database: &Arc<Database>, session: &Arc<Session>) -> String {
-    let sync = DirectorySync {
-        directory: &database.directory,
-        nodes: &database.data_nodes.pool,
-        leaders: &database.data_nodes.leaders,
-    };
-    let complete = || health::set(&database.health, true, "");
-    tokio::select! {
-        biased;
-        () = watch_session(database, session) => "the session has expired".to_owned(),
-        end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
-        () = controller::driver::run(database, session) => "the controller has ended".to_owned(),
-        () = takeover::run(&database.transactions, session) =>
-            "the watch on other routers has ended".to_owned(),
-    }
-}
-
-/// Logs lost connections. Returns when the session has expired.
-async fn watch_session(database: &Database, session: &Session) {
-    let mut session_state = session.store.session();
-    loop {
-        let current = *session_state.borrow_and_update();
-        match current {
-            SessionState::Connected { .. } => {
-                if database.health.borrow().ready {
-                    report(database, "");
-                }
-            }
-            SessionState::Disconnected => {
-                report(database, "the connection to ZooKeeper is lost");
-            }
-            SessionState::Expired => return,
-        }
-        if session_state.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Sets the reason in the router's health and leaves its readiness unchanged.
-fn report(database: &Database, reason: &str) {
-    let ready = database.health.borrow().ready;
-    let suffix = if ready && !reason.is_empty() {
-        "; still serving the known tables"
-    } else {
-        ""
-    };
-    health::set(&database.health, false, format!("{reason}{suffix}"));
-}
-
-pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);

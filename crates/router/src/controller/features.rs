@@ -31,7 +31,7 @@ use crate::database::Database;
 use crate::directory::{TableEntry, read, unavailable};
 use crate::session::Session;
 use crate::tables::create::{self, NewTable};
-use crate::tables::delete;
+use crate::tables::{delete, settings};
 
 /// The first and the longest pause between two checks.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
@@ -124,7 +124,7 @@ async fn configure(
         }
     }
     if next != *table {
-        database.change_settings(entry, next, soon()).await?;
+        settings::change(database, entry, next, soon()).await?;
         // The next check must know this, or it would take new index tables for orphans.
         database
             .directory

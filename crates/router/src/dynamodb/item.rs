@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::error::translate;
 use super::{Service, patiently, reference};
 use crate::data_nodes::unexpected_response;
-use crate::database::TableRef;
+use crate::table_ref::TableRef;
 
 impl Service {
     pub(super) async fn get(

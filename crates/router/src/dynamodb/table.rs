@@ -15,9 +15,9 @@ use tokio::time::{Instant, timeout_at};
 use super::error::translate;
 use super::{Service, patiently};
 use crate::directory::{TableEntry, unavailable};
-use crate::tables::create::NewTable;
-use crate::tables::describe;
-use crate::tables::settings::check_level;
+use crate::tables::create::{self, NewTable};
+use crate::tables::settings::{self, check_level};
+use crate::tables::{delete, describe, list};
 
 impl Service {
     pub(super) async fn administer(
@@ -128,7 +128,7 @@ impl Service {
             features,
             id: None,
         };
-        let created = self.database.begin_creating(&new, deadline).await;
+        let created = create::begin_and_wait(&self.database, &new, deadline).await;
         let created = created.map_err(|error| match translate(error) {
             error if error.exception == Exception::ResourceInUse => table::already_exists(&name),
             error => error,
@@ -162,7 +162,7 @@ impl Service {
                 deadline,
             )
             .await;
-        let begun = self.database.begin_deleting(&name, deadline).await;
+        let begun = delete::begin_and_wait(&self.database, &name, deadline).await;
         begun.map_err(translate)?;
         Ok(description)
     }
@@ -196,9 +196,7 @@ impl Service {
         };
         let (mut tables, mut after) = (Vec::new(), Some(after.to_owned()));
         while let Some(name) = after.filter(|_| tables.len() <= limit) {
-            let page = self
-                .database
-                .list_tables(&name, limit.saturating_add(1), deadline);
+            let page = list::list(&self.database, &name, limit.saturating_add(1), deadline);
             let page = page.await.map_err(translate)?;
             tables.extend(page.tables.into_iter().filter(is_visible));
             after = page.next.map(String::from);
@@ -274,11 +272,11 @@ impl Service {
                 self.check_level(deadline).await?;
                 self.check_not_lost(&entry.value, deadline).await?;
             }
-            let changed = self.database.change_settings(&entry, next, deadline);
+            let changed = settings::change(&self.database, &entry, next, deadline);
             // `None`: another request has changed the table meanwhile.
             if let Some(changed) = changed.await.map_err(translate)? {
                 if has_new_features {
-                    self.database.await_features(&changed, deadline).await;
+                    settings::await_features(&self.database, &changed, deadline).await;
                 }
                 return Ok((entry, Arc::new(changed)));
             }

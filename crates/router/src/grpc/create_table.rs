@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::plain;
 use crate::database::Database;
-use crate::tables::create::NewTable;
+use crate::tables::create::{NewTable, create};
 use crate::tables::describe::describe;
 use crate::tables::settings::check_level;
 
@@ -53,7 +53,7 @@ pub(crate) async fn create_table(
         replicas: request.replicas,
         settings,
     };
-    let entry = database.create_table(table, deadline).await?;
+    let entry = create(database, table, deadline).await?;
     Ok(describe(database, &entry).await)
 }
 

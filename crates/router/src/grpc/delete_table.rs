@@ -5,6 +5,7 @@ use api::{Error, convert};
 use tokio::time::Instant;
 
 use crate::database::Database;
+use crate::tables::delete::delete;
 
 pub(crate) async fn delete_table(
     database: &Database,
@@ -12,6 +13,6 @@ pub(crate) async fn delete_table(
     deadline: Instant,
 ) -> Result<DeleteTableResponse, Error> {
     let name = convert::table_name("name", &request.name)?;
-    database.delete_table(&name, deadline).await?;
+    delete(database, &name, deadline).await?;
     Ok(DeleteTableResponse {})
 }

@@ -5,6 +5,8 @@ use api::{Error, convert};
 use tokio::time::Instant;
 
 use crate::database::Database;
+use crate::tables::describe::{describe, find};
+use crate::tables::verify::verify;
 
 pub(crate) async fn describe_table(
     database: &Database,
@@ -12,6 +14,11 @@ pub(crate) async fn describe_table(
     deadline: Instant,
 ) -> Result<TableDescription, Error> {
     let name = convert::table_name("name", &request.name)?;
-    let description = database.describe_table(&name, request.verify, deadline);
-    description.await
+    let (entry, outdated) = find(database, &name, deadline).await?;
+    let mut description = describe(database, &entry).await;
+    description.outdated = outdated;
+    if request.verify {
+        verify(database, &entry, &mut description, deadline).await;
+    }
+    Ok(description)
 }

@@ -5,7 +5,7 @@ use api::v1::{ListTablesRequest, ListTablesResponse};
 use tokio::time::Instant;
 
 use crate::database::Database;
-use crate::tables::list::summary;
+use crate::tables::list::{list, summary};
 
 pub(crate) async fn list_tables(
     database: &Database,
@@ -16,9 +16,7 @@ pub(crate) async fn list_tables(
         0 => usize::MAX,
         limit => limit,
     };
-    let page = database
-        .list_tables(&request.after, limit, deadline)
-        .await?;
+    let page = list(database, &request.after, limit, deadline).await?;
     Ok(ListTablesResponse {
         tables: page
             .tables

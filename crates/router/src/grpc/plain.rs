@@ -11,7 +11,7 @@ use items::encoded::View;
 use items::{EncodedItem, KeySchema, Value, ValueRef};
 use model::{Action, Key, VersionedValue, Write, limits};
 
-use crate::database::TableRef;
+use crate::table_ref::TableRef;
 
 /// The attribute with the value.
 const VALUE: &str = "value";

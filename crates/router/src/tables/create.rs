@@ -14,6 +14,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::A_MOMENT;
 use crate::database::Database;
 use crate::directory::{TableEntry, nodes_of, read, unavailable};
 use crate::placement::{self, Candidate};
@@ -42,6 +43,18 @@ pub(crate) async fn create(
 ) -> Result<Arc<TableEntry>, Error> {
     let record = begin(database, &table, deadline).await?;
     available(database, &table.name, record.id, deadline).await
+}
+
+/// Records a new table, and waits a moment for it to become available.
+pub(crate) async fn begin_and_wait(
+    database: &Database,
+    table: &NewTable,
+    deadline: Instant,
+) -> Result<Table, Error> {
+    let record = begin(database, table, deadline).await?;
+    let soon = deadline.min(Instant::now() + A_MOMENT);
+    let _ = available(database, &table.name, record.id, soon).await;
+    Ok(record)
 }
 
 /// Returns the table once it is recorded. The controller then makes it available.
@@ -169,7 +182,7 @@ pub(crate) async fn candidates(session: &Session) -> Result<Vec<Candidate>, Erro
 }
 
 /// Waits until the table is available.
-pub(crate) async fn available(
+async fn available(
     database: &Database,
     name: &TableName,
     id: TableId,

@@ -10,9 +10,9 @@ use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
 use futures::future::join_all;
 use model::{TableId, TableName, TableState};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{describe, progress};
+use super::{A_MOMENT, describe, progress};
 use crate::database::Database;
 use crate::directory::{TableEntry, nodes_of, not_found, read, unavailable};
 use crate::session::Session;
@@ -33,6 +33,19 @@ pub(crate) async fn delete(
     if !mutant!(DeleteAnsweredEarly) {
         gone(database, name, id, deadline).await?;
     }
+    Ok(())
+}
+
+/// Starts the deletion of a table, and waits a moment for its end. It can't be undone.
+pub(crate) async fn begin_and_wait(
+    database: &Database,
+    name: &TableName,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let id = begin(database, name, deadline).await?;
+    // `gone` asks all data nodes for the reason shortly before its own deadline. That is not needed
+    // here.
+    let _ = timeout(A_MOMENT, gone(database, name, id, deadline)).await;
     Ok(())
 }
 
@@ -120,7 +133,7 @@ async fn remove(
 }
 
 /// Waits until the table is removed.
-pub(crate) async fn gone(
+async fn gone(
     database: &Database,
     name: &TableName,
     id: TableId,

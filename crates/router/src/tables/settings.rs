@@ -7,6 +7,7 @@ use coordination::registry::{self, Error as RegistryError};
 use model::{Level, Table};
 use tokio::time::{Instant, timeout_at};
 
+use super::A_MOMENT;
 use crate::database::Database;
 use crate::directory::{TableEntry, unavailable};
 
@@ -31,8 +32,9 @@ pub(crate) async fn change(
     }
 }
 
-/// Waits until the table is configured, or the deadline.
-pub(crate) async fn configured(database: &Database, table: &TableEntry, deadline: Instant) {
+/// Waits a moment for the table's shards to get its features.
+pub(crate) async fn await_features(database: &Database, table: &TableEntry, deadline: Instant) {
+    let deadline = deadline.min(Instant::now() + A_MOMENT);
     let mut changes = database.directory.changes();
     let (id, version) = (table.value.id, table.version);
     let is_done = |now: &Arc<TableEntry>| now.version >= version && now.value.is_configured();

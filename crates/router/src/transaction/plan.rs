@@ -12,8 +12,8 @@ use model::{Key, Participant, ShardId, TableId};
 use tokio::time::Instant;
 
 use super::Transactions;
-use crate::database::TableRef;
 use crate::directory::TableEntry;
+use crate::table_ref::TableRef;
 
 /// The keys of one shard.
 #[derive(Debug, Clone)]

@@ -1,0 +1,212 @@
+//! The task that keeps a session with the coordination store, and opens a new one when it expires.
+//!
+//! | step | if it fails |
+//! |---|---|
+//! | connect | retry with back-off |
+//! | read the cluster id. Data nodes create it, a router never does. It must be the same as before | retry |
+//! | register under a new router id | retry |
+//! | update the directory, stand for controller, recover transactions | the session has expired: start again |
+//!
+//! The directory outlives sessions, and requests for data continue without one. Only administration
+//! and transactions over several shards have to wait.
+//!
+//! # Caveats
+//!
+//! If the store holds another cluster id than before, its address may now belong to another
+//! cluster. The router then keeps its directory and retries until it finds its own cluster: mixing
+//! the tables of two clusters would be worse than stale data. The router accepts the new id if the
+//! store lists a table that the router knows, or if the router knows no tables.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordination::records::RouterRecord;
+use coordination::registry;
+use coordination::{Coordination, Joined, SessionState};
+use model::{ClusterId, RouterId};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::controller;
+use crate::database::Database;
+use crate::directory::sync::DirectorySync;
+use crate::health;
+use crate::session::Session;
+use crate::transaction::takeover;
+
+/// Runs until `stop` is cancelled, then ends the session.
+pub(crate) async fn run(database: Arc<Database>, record: RouterRecord, stop: CancellationToken) {
+    let mut cluster = None;
+    while !stop.is_cancelled() {
+        let begin = begin(&database, &record, &mut cluster);
+        let Some(session) = stop.run_until_cancelled(begin).await else {
+            return;
+        };
+        let session = Arc::new(session);
+        info!(router = %session.router, cluster = %session.cluster, "registered in ZooKeeper");
+        database.sessions.begin(&session);
+        let end = stop.run_until_cancelled(serve(&database, &session)).await;
+        database.sessions.end();
+        session.store.close().await;
+        if let Some(end) = end {
+            warn!(
+                router = %session.router,
+                reason = %end,
+                "the ZooKeeper session has ended, starting a new one"
+            );
+            report(&database, "the ZooKeeper session has expired");
+        }
+    }
+}
+
+/// Connects and registers. Retries until it succeeds.
+async fn begin(
+    database: &Database,
+    record: &RouterRecord,
+    cluster: &mut Option<ClusterId>,
+) -> Session {
+    let (first, most) = database.options.timing.coordination_backoff;
+    let mut backoff = first;
+    loop {
+        match try_begin(database, record, cluster).await {
+            Ok(session) => return session,
+            Err(reason) => {
+                match &reason {
+                    _ if backoff > first => {}
+                    NoSession::NoCluster => info!("{reason}"),
+                    NoSession::Failed(_) => {
+                        warn!(%reason, "no ZooKeeper session, retrying");
+                    }
+                }
+                report(database, &reason.to_string());
+            }
+        }
+        tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..=1.0))).await;
+        backoff = (backoff * 2).min(most);
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum NoSession {
+    /// Normal when all processes start at the same time.
+    #[error("ZooKeeper is empty: waiting for a data node to create or restore the cluster")]
+    NoCluster,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<String> for NoSession {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
+}
+
+async fn try_begin(
+    database: &Database,
+    record: &RouterRecord,
+    cluster: &mut Option<ClusterId>,
+) -> Result<Session, NoSession> {
+    let store = database.options.coordination.connect().await;
+    let store = store.map_err(|error| error.to_string())?;
+    match register(database, &*store, record, cluster).await {
+        Ok((router, cluster)) => Ok(Session {
+            router,
+            cluster,
+            ledger: Joined::new(Arc::clone(&store)),
+            store,
+        }),
+        Err(reason) => {
+            store.close().await;
+            Err(reason)
+        }
+    }
+}
+
+async fn register(
+    database: &Database,
+    store: &dyn Coordination,
+    record: &RouterRecord,
+    cluster: &mut Option<ClusterId>,
+) -> Result<(RouterId, ClusterId), NoSession> {
+    let found = registry::read_cluster(store).await;
+    let Some(found) = found.map_err(|error| error.to_string())? else {
+        return Err(NoSession::NoCluster);
+    };
+    let seen = found.value.cluster_id;
+    if let Some(known) = cluster.filter(|known| *known != seen)
+        && !is_ours(database, store).await?
+    {
+        let reason = format!(
+            "ZooKeeper holds cluster {seen}, and this router serves cluster {known}: check --zookeeper"
+        );
+        return Err(reason.into());
+    }
+    *cluster = Some(seen);
+    let router = RouterId(rand::random());
+    let registered = registry::register_router(store, router, record).await;
+    registered.map_err(|error| error.to_string())?;
+    Ok((router, seen))
+}
+
+/// Whether a store with another cluster id is still this router's: it lists a table that the router
+/// knows, or the router knows no tables.
+async fn is_ours(database: &Database, store: &dyn Coordination) -> Result<bool, String> {
+    let listed = registry::read_tables(store).await;
+    let listed = listed.map_err(|error| error.to_string())?.entries;
+    let snapshot = database.directory.snapshot();
+    let mut known = snapshot.tables().map(|table| table.value.id).peekable();
+    Ok(known.peek().is_none() || known.any(|table| listed.contains_key(&table)))
+}
+
+/// Runs all tasks of a session. Returns the reason why it ended.
+async fn serve(database: &Arc<Database>, session: &Arc<Session>) -> String {
+    let sync = DirectorySync {
+        directory: &database.directory,
+        nodes: &database.data_nodes.pool,
+        leaders: &database.data_nodes.leaders,
+    };
+    let complete = || health::set(&database.health, true, "");
+    tokio::select! {
+        biased;
+        () = watch_session(database, session) => "the session has expired".to_owned(),
+        end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
+        () = controller::driver::run(database, session) => "the controller has ended".to_owned(),
+        () = takeover::run(&database.transactions, session) =>
+            "the watch on other routers has ended".to_owned(),
+    }
+}
+
+/// Logs lost connections. Returns when the session has expired.
+async fn watch_session(database: &Database, session: &Session) {
+    let mut session_state = session.store.session();
+    loop {
+        let current = *session_state.borrow_and_update();
+        match current {
+            SessionState::Connected { .. } => {
+                if database.health.borrow().ready {
+                    report(database, "");
+                }
+            }
+            SessionState::Disconnected => {
+                report(database, "the connection to ZooKeeper is lost");
+            }
+            SessionState::Expired => return,
+        }
+        if session_state.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Sets the reason in the router's health and leaves its readiness unchanged.
+fn report(database: &Database, reason: &str) {
+    let ready = database.health.borrow().ready;
+    let suffix = if ready && !reason.is_empty() {
+        "; still serving the known tables"
+    } else {
+        ""
+    };
+    health::set(&database.health, false, format!("{reason}{suffix}"));
+}
+
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
