@@ -25,10 +25,10 @@ use model::ShardId;
 use storage::disk::{Disk, Space};
 use tokio::sync::watch;
 
-use super::quarantine::Quarantine;
 use crate::device::Storage;
 use crate::health::Health;
 use crate::options::Options;
+use crate::quarantine::Quarantine;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::worker::{Input, Room};
