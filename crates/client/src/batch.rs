@@ -108,7 +108,7 @@ impl Client {
     }
 
     /// Sends the entries, and retries those that can be retried.
-    async fn batch<M, T, F, Answer>(
+    async fn batch<M, T, F, Fut>(
         &self,
         kind: Kind,
         entries: Vec<M>,
@@ -116,8 +116,8 @@ impl Client {
     ) -> Result<Results<T>, Error>
     where
         M: Clone,
-        F: Fn(Vec<M>, Duration) -> Answer,
-        Answer: Future<Output = Result<Answered<Vec<Result<T, api::Error>>>, Error>>,
+        F: Fn(Vec<M>, Duration) -> Fut,
+        Fut: Future<Output = Result<Answered<Vec<Result<T, api::Error>>>, Error>>,
     {
         let started = Instant::now();
         let deadline = started + self.data_timeout();

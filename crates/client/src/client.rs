@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use api::v1::operation::Kind as Question;
-use api::v1::operation_result::Kind as Answer;
+use api::v1::operation::Kind as OperationKind;
+use api::v1::operation_result::Kind as ResultKind;
 use api::{convert, deadline, v1};
 use bytes::Bytes;
 use environment::{Clock, Environment};
@@ -159,10 +159,14 @@ impl Client {
             key: key.into(),
             consistent: consistency == Consistency::Strong,
         };
-        let answer = self.operate(Kind::Read, Question::Get(message), |answer| match answer {
-            Answer::Get(answer) => Some(answer),
-            _ => None,
-        });
+        let answer = self.operate(
+            Kind::Read,
+            OperationKind::Get(message),
+            |answer| match answer {
+                ResultKind::Get(answer) => Some(answer),
+                _ => None,
+            },
+        );
         Ok(item_of(answer.await?))
     }
 
@@ -212,10 +216,14 @@ impl Client {
     }
 
     async fn send_put(&self, message: v1::PutRequest) -> Result<u64, Error> {
-        let answer = self.operate(Kind::Write, Question::Put(message), |answer| match answer {
-            Answer::Put(answer) => Some(answer.version),
-            _ => None,
-        });
+        let answer = self.operate(
+            Kind::Write,
+            OperationKind::Put(message),
+            |answer| match answer {
+                ResultKind::Put(answer) => Some(answer.version),
+                _ => None,
+            },
+        );
         answer.await
     }
 
@@ -242,9 +250,9 @@ impl Client {
         };
         let answer = self.operate(
             Kind::Write,
-            Question::Delete(message),
+            OperationKind::Delete(message),
             |answer| match answer {
-                Answer::Delete(_) => Some(()),
+                ResultKind::Delete(_) => Some(()),
                 _ => None,
             },
         );

@@ -6,8 +6,8 @@
 //! for single operations, and for routers of earlier versions, which don't support streams.
 
 use api::v1;
-use api::v1::operation::Kind as Question;
-use api::v1::operation_result::Kind as Answer;
+use api::v1::operation::Kind as OperationKind;
+use api::v1::operation_result::Kind as ResultKind;
 use model::limits::MAX_ENTRY_BYTES;
 use rpc::multiplexer::{NotSent, Outcome, Protocol as _};
 use tonic::Code;
@@ -25,8 +25,8 @@ impl Client {
     pub(crate) async fn operate<T>(
         &self,
         kind: Kind,
-        question: Question,
-        pick: impl FnOnce(Answer) -> Option<T>,
+        question: OperationKind,
+        pick: impl FnOnce(ResultKind) -> Option<T>,
     ) -> Result<T, Error> {
         let timeout = self.data_timeout();
         let send = |attempt: Attempt| attempt.carry(question.clone());
@@ -53,7 +53,7 @@ pub(crate) fn malformed(kind: Kind, message: impl Into<String>, routers: &str) -
 
 impl Attempt {
     /// Sends an operation and waits for its answer.
-    async fn carry(self, question: Question) -> Result<Answer, Failure> {
+    async fn carry(self, question: OperationKind) -> Result<ResultKind, Failure> {
         let Some(multiplexer) = self.connection.multiplexer(|| self.key_value()) else {
             return self.call(question).await;
         };
@@ -87,7 +87,7 @@ impl Attempt {
         }
     }
 
-    async fn call(self, question: Question) -> Result<Answer, Failure> {
+    async fn call(self, question: OperationKind) -> Result<ResultKind, Failure> {
         // The router may have started to shut down since the connection was chosen.
         if self.connection.is_closed() {
             let cause = format!("{}: the connection is being closed", self.address);
@@ -98,15 +98,15 @@ impl Attempt {
             ($call:ident($message:ident) -> $answer:ident) => {
                 stub.$call(self.request($message))
                     .await
-                    .map(|answer| Answer::$answer(answer.into_inner()))
+                    .map(|answer| ResultKind::$answer(answer.into_inner()))
             };
         }
         let answer = match question {
-            Question::Get(message) => call!(get(message) -> Get),
-            Question::Put(message) => call!(put(message) -> Put),
-            Question::Delete(message) => call!(delete(message) -> Delete),
-            Question::TransactPut(message) => call!(transact_put(message) -> TransactPut),
-            Question::TransactGet(message) => call!(transact_get(message) -> TransactGet),
+            OperationKind::Get(message) => call!(get(message) -> Get),
+            OperationKind::Put(message) => call!(put(message) -> Put),
+            OperationKind::Delete(message) => call!(delete(message) -> Delete),
+            OperationKind::TransactPut(message) => call!(transact_put(message) -> TransactPut),
+            OperationKind::TransactGet(message) => call!(transact_get(message) -> TransactGet),
         };
         answer.map_err(|status| Failure::of(&status, &self.address.to_string()))
     }

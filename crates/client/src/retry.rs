@@ -59,15 +59,15 @@ pub(crate) struct Answered<T> {
 }
 
 /// Repeats a call until it gets a final answer or its deadline passes.
-pub(crate) async fn call<T, F, Answer>(
+pub(crate) async fn call<T, F, Fut>(
     routers: &Routers,
     kind: Kind,
     timeout: Duration,
     send: F,
 ) -> Result<Answered<T>, Error>
 where
-    F: Fn(Attempt) -> Answer,
-    Answer: Future<Output = Result<Response<T>, Status>>,
+    F: Fn(Attempt) -> Fut,
+    Fut: Future<Output = Result<Response<T>, Status>>,
 {
     let send = |attempt: Attempt| {
         let address = Arc::clone(&attempt.address);
@@ -81,15 +81,15 @@ where
 }
 
 /// Like [`call`], for any way of sending the request.
-pub(crate) async fn repeat<T, F, Answer>(
+pub(crate) async fn repeat<T, F, Fut>(
     routers: &Routers,
     kind: Kind,
     timeout: Duration,
     send: F,
 ) -> Result<Answered<T>, Error>
 where
-    F: Fn(Attempt) -> Answer,
-    Answer: Future<Output = Result<T, Failure>>,
+    F: Fn(Attempt) -> Fut,
+    Fut: Future<Output = Result<T, Failure>>,
 {
     let started = Instant::now();
     let deadline = started + timeout;
@@ -119,10 +119,10 @@ where
     Err(history.into_error(&routers.addresses(), started.elapsed()))
 }
 
-async fn attempt<T, F, Answer>(router: &Router, deadline: Instant, send: &F) -> Result<T, Failure>
+async fn attempt<T, F, Fut>(router: &Router, deadline: Instant, send: &F) -> Result<T, Failure>
 where
-    F: Fn(Attempt) -> Answer,
-    Answer: Future<Output = Result<T, Failure>>,
+    F: Fn(Attempt) -> Fut,
+    Fut: Future<Output = Result<T, Failure>>,
 {
     let address = &router.address;
     let connection = match timeout_at(deadline, router.connection()).await {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use api::v1;
 use api::v1::key_value_client::KeyValueClient;
-use api::v1::operation_result::Kind as Answer;
+use api::v1::operation_result::Kind as ResultKind;
 use model::limits::{MAX_STREAM_BYTES, MAX_STREAM_OPERATIONS};
 use rpc::multiplexer::{Bounds, Multiplexer, Protocol};
 use tokio::time::{Instant, timeout};
@@ -41,7 +41,7 @@ impl Protocol for Operate {
     type Operation = v1::Operation;
     type Frame = v1::OperateRequest;
     type Result = v1::OperationResult;
-    type Answer = Result<Answer, api::Error>;
+    type Answer = Result<ResultKind, api::Error>;
 
     fn bytes(operation: &v1::Operation) -> usize {
         prost::Message::encoded_len(operation)
@@ -65,7 +65,7 @@ impl Protocol for Operate {
 
     fn answer(result: v1::OperationResult) -> Self::Answer {
         match result.kind {
-            Some(Answer::Error(error)) => Err(error.into()),
+            Some(ResultKind::Error(error)) => Err(error.into()),
             Some(answer) => Ok(answer),
             None => Err(api::Error::outcome_unknown(
                 "the router sent a result that this version does not know",

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use api::v1::TransactAction;
-use api::v1::operation::Kind as Question;
-use api::v1::operation_result::Kind as Answer;
+use api::v1::operation::Kind as OperationKind;
+use api::v1::operation_result::Kind as ResultKind;
 use api::{convert, v1};
 use bytes::Bytes;
 use model::Condition;
@@ -110,9 +110,9 @@ impl Client {
             Some(_) => Kind::Write,
             None => Kind::Once,
         };
-        let question = Question::TransactPut(message);
+        let question = OperationKind::TransactPut(message);
         let answer = self.operate(kind, question, |answer| match answer {
-            Answer::TransactPut(answer) => Some(answer.versions),
+            ResultKind::TransactPut(answer) => Some(answer.versions),
             _ => None,
         });
         answer.await
@@ -147,9 +147,9 @@ impl Client {
             keys.iter().map(|key| (&*key.table, &*key.key)),
         )?;
         let asked = keys.len();
-        let question = Question::TransactGet(v1::TransactGetRequest { keys });
+        let question = OperationKind::TransactGet(v1::TransactGetRequest { keys });
         let answer = self.operate(Kind::Read, question, |answer| match answer {
-            Answer::TransactGet(answer) => Some(answer.items),
+            ResultKind::TransactGet(answer) => Some(answer.items),
             _ => None,
         });
         let items = answer.await?;

@@ -31,7 +31,7 @@ use crate::admission::overloaded;
 use crate::failure::{Failed, Failure};
 use crate::operation::Reply;
 use crate::replica_readers::{self, Checkpoint, ReplicaReaders};
-use crate::worker::{Answer as Then, Applied, ApplyJob, Input, cancelled, not_hosted, stopped};
+use crate::worker::{Applied, ApplyJob, Callback, Input, cancelled, not_hosted, stopped};
 use shard::{Broken, Staged, StateMachine, Summaries, Work};
 
 /// See the [module](self).
@@ -356,7 +356,7 @@ impl Applier {
         &mut self,
         shard: ShardId,
         generation: u32,
-        answer: Then<Option<Index>>,
+        answer: Callback<Option<Index>>,
     ) -> Option<Input> {
         let Some(machine) = self.machines.get_mut(&shard) else {
             answer(None);

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::admission::overloaded;
-use crate::operation::{Answer, Request};
+use crate::operation::{Request, ShardResult};
 use crate::worker::no_leader;
 
 /// Forwards operations. Clones share their connections.
@@ -87,7 +87,7 @@ impl Forwarder {
     }
 }
 
-fn answer(to: NodeId, write: bool, outcome: Outcome) -> (Option<NodeId>, Answer) {
+fn answer(to: NodeId, write: bool, outcome: Outcome) -> (Option<NodeId>, ShardResult) {
     match outcome {
         Outcome::Answer(answer) => (answer.leader, answer.result),
         Outcome::NotSent(refused) => (Some(to), Err(not_sent(refused))),
@@ -126,11 +126,11 @@ mod tests {
     /// A caller that may go away.
     struct Caller {
         gone: Notify,
-        answers: mpsc::UnboundedSender<Answer>,
+        answers: mpsc::UnboundedSender<ShardResult>,
     }
 
     impl ReplySink for Caller {
-        fn answer(&self, _: u64, _: Option<NodeId>, answer: Answer) {
+        fn answer(&self, _: u64, _: Option<NodeId>, answer: ShardResult) {
             let _ = self.answers.send(answer);
         }
 

@@ -18,12 +18,12 @@ use model::{NodeId, Operation, Response, ShardId};
 use crate::admission::Permit;
 
 /// The shard's response, or why the shard could not be asked.
-pub type Answer = Result<Response, Error>;
+pub type ShardResult = Result<Response, Error>;
 
 /// The destination of answers.
 pub trait ReplySink: Send + Sync {
     /// Sends an answer. `leader` is the shard's leader, as far as is known. Must not block.
-    fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: Answer);
+    fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult);
 
     /// Runs work that may take long, on a thread that may wait.
     fn run(&self, work: Box<dyn FnOnce() + Send>) {
@@ -92,7 +92,7 @@ impl Reply {
         }
     }
 
-    pub fn answer(mut self, leader: Option<NodeId>, answer: Answer) {
+    pub fn answer(mut self, leader: Option<NodeId>, answer: ShardResult) {
         if let Some(sink) = self.sink.take() {
             sink.answer(self.correlation, leader, answer);
         }
@@ -102,7 +102,7 @@ impl Reply {
     pub fn answer_later(
         self,
         leader: Option<NodeId>,
-        read: impl FnOnce() -> Answer + Send + 'static,
+        read: impl FnOnce() -> ShardResult + Send + 'static,
     ) {
         if let Some(sink) = self.sink.clone() {
             sink.run(Box::new(move || self.answer(leader, read())));
@@ -156,12 +156,12 @@ pub(crate) mod tests {
     /// operations.
     #[derive(Default)]
     pub(crate) struct Collected(
-        pub(crate) Mutex<Vec<(u64, Answer)>>,
+        pub(crate) Mutex<Vec<(u64, ShardResult)>>,
         pub(crate) Mutex<Vec<u64>>,
     );
 
     impl ReplySink for Collected {
-        fn answer(&self, correlation: u64, _: Option<NodeId>, answer: Answer) {
+        fn answer(&self, correlation: u64, _: Option<NodeId>, answer: ShardResult) {
             self.0.lock().push((correlation, answer));
         }
 

@@ -14,7 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use raft::Index;
 use storage::Fault;
 
-use crate::operation::Answer;
+use crate::operation::ShardResult;
 use crate::upkeep::board::Board;
 use crate::worker::{DataAge, not_hosted, stopped};
 use shard::{Items, ReadError, ReadHandle, StateMachine};
@@ -140,7 +140,7 @@ impl ReplicaReaders {
         key: &Key,
         now_millis: u64,
         consistency: Consistency,
-    ) -> Answer {
+    ) -> ShardResult {
         let even_if_behind = consistency == Consistency::Any;
         let replica = self.shared.replicas.read().get(&shard).cloned();
         let ages_hold = now_millis < self.shared.ages_until.load(Ordering::Relaxed);
@@ -295,19 +295,19 @@ fn behind(applied: Index) -> Response {
 }
 
 /// Answers a read of one item.
-pub fn get(reader: &ReadHandle, key: &Key) -> Answer {
+pub fn get(reader: &ReadHandle, key: &Key) -> ShardResult {
     let item = reader.get(key).map_err(|error| unreadable(&error))?;
     Ok(Response::Item(item))
 }
 
 /// Answers one round of a read transaction.
-pub fn transact_get(machine: &StateMachine, keys: &[(Key, u64)]) -> Answer {
+pub fn transact_get(machine: &StateMachine, keys: &[(Key, u64)]) -> ShardResult {
     let items = machine.transact_read(keys);
     Ok(Response::Items(items.map_err(|error| unreadable(&error))?))
 }
 
 /// Answers a read of a page from the state that the replica had when `items` was created.
-pub fn page(items: Result<Items, ReadError>, read: &Read) -> Answer {
+pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
     let items = items.map_err(|error| unreadable(&error))?;
     let response = match read {
         Read::Scan { scan, .. } => items.page(scan).map(Response::Page),

@@ -51,7 +51,7 @@ use model::{NodeId, ShardId};
 
 pub(crate) use self::group::no_leader;
 use self::group::{Group, Installing, Running};
-pub use self::input::{Answer, Applied, Held, Input, MemberChange, Room};
+pub use self::input::{Applied, Callback, Held, Input, MemberChange, Room};
 pub use self::output::{ApplyJob, DataAge, LogWrite, Outputs, SendSnapshot};
 pub(crate) use self::requests::{cancelled, not_hosted, stopped};
 use self::state::Turn;

@@ -141,7 +141,7 @@ impl Held {
         held.add(data.len());
         let bytes = data.len() as u64;
         self.connection.answered.fetch_add(bytes, Ordering::Relaxed);
-        Bytes::from_owner(Answer { data, held })
+        Bytes::from_owner(UnsentChunk { data, held })
     }
 }
 
@@ -152,18 +152,18 @@ impl Drop for Held {
 }
 
 /// A part of an answer that the transport has not sent yet.
-struct Answer {
+struct UnsentChunk {
     data: Bytes,
     held: Held,
 }
 
-impl AsRef<[u8]> for Answer {
+impl AsRef<[u8]> for UnsentChunk {
     fn as_ref(&self) -> &[u8] {
         &self.data
     }
 }
 
-impl Drop for Answer {
+impl Drop for UnsentChunk {
     fn drop(&mut self) {
         let bytes = self.data.len() as u64;
         let fetched = &self.held.connection.fetched;

@@ -136,12 +136,12 @@ pub enum Effect {
     /// Remove the ledger entry.
     Remove,
     /// Answer the client. Happens at most once.
-    Answer(Answer),
+    Answer(Conclusion),
 }
 
 /// The answer to the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum Conclusion {
     /// All writes are applied, and every consistent read returns them.
     Committed,
     /// No write was applied, and none will be. [`Coordinator::votes`] has the reasons.
@@ -299,7 +299,7 @@ impl Coordinator {
             }
             (State::Creating, Event::Lost { .. } | Event::NotCreated) => {
                 self.state = State::Ended;
-                self.answer(Answer::NotBegun, effects);
+                self.answer(Conclusion::NotBegun, effects);
             }
             (State::Creating, Event::Confirmed) if self.abandoned => {
                 for group in &mut self.groups {
@@ -326,7 +326,7 @@ impl Coordinator {
                 // Another router has decided, applied and removed it. Its decision is not known
                 // here.
                 self.state = State::Ended;
-                self.answer(Answer::Unknown { committed: false }, effects);
+                self.answer(Conclusion::Unknown { committed: false }, effects);
             }
             (
                 State::Applying(_) | State::Deciding(_),
@@ -474,13 +474,13 @@ impl Coordinator {
 
     fn answer_decided(&mut self, decision: Decision, effects: &mut Vec<Effect>) {
         let answer = match decision {
-            Decision::Committed => Answer::Committed,
-            Decision::Cancelled => Answer::Cancelled,
+            Decision::Committed => Conclusion::Committed,
+            Decision::Cancelled => Conclusion::Cancelled,
         };
         self.answer(answer, effects);
     }
 
-    fn answer(&mut self, answer: Answer, effects: &mut Vec<Effect>) {
+    fn answer(&mut self, answer: Conclusion, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.answered, true) {
             effects.push(Effect::Answer(answer));
         }
@@ -489,10 +489,10 @@ impl Coordinator {
     /// Answers a client that will not wait any longer, with what is known now.
     fn answer_now(&mut self, effects: &mut Vec<Effect>) {
         let answer = match self.state {
-            State::Creating => Answer::NotBegun,
-            State::Applying(Decision::Cancelled) => Answer::Cancelled,
-            State::Applying(Decision::Committed) => Answer::Unknown { committed: true },
-            State::Preparing | State::Deciding(_) => Answer::Unknown { committed: false },
+            State::Creating => Conclusion::NotBegun,
+            State::Applying(Decision::Cancelled) => Conclusion::Cancelled,
+            State::Applying(Decision::Committed) => Conclusion::Unknown { committed: true },
+            State::Preparing | State::Deciding(_) => Conclusion::Unknown { committed: false },
             // The client already has its answer.
             State::Removing | State::Ended => return,
         };

@@ -22,7 +22,7 @@ fn prepare(group: usize) -> Effect {
     Effect::Prepare { group }
 }
 
-fn says(answer: Answer) -> Effect {
+fn says(answer: Conclusion) -> Effect {
     Effect::Answer(answer)
 }
 
@@ -64,7 +64,7 @@ impl Script {
     }
 
     #[track_caller]
-    fn answers(self, answer: Answer) {
+    fn answers(self, answer: Conclusion) {
         assert!(self.effects.contains(&says(answer)), "{:?}", self.effects);
     }
 
@@ -112,7 +112,7 @@ fn success_is_answered_when_all_have_applied() {
         .on(Event::ApplyFailed { group: 0 })
         .does([apply(0, Committed)])
         .on(Event::Applied { group: 0 })
-        .does([says(Answer::Committed), Remove])
+        .does([says(Conclusion::Committed), Remove])
         .on(Event::RemoveFailed)
         .does([Remove])
         .on(Event::Removed)
@@ -125,7 +125,7 @@ fn the_entry_stays_until_all_have_applied() {
         .on(Event::Applied { group: 0 })
         .does_nothing()
         .on(Event::Deadline)
-        .does([says(Answer::Unknown { committed: true })])
+        .does([says(Conclusion::Unknown { committed: true })])
         .on(Event::Applied { group: 1 })
         .does([Remove]);
 }
@@ -151,7 +151,7 @@ fn an_id_whose_creation_is_in_doubt_is_given_up() {
 fn what_was_not_created_has_not_begun() {
     begin()
         .on(Event::NotCreated)
-        .does([says(Answer::NotBegun)])
+        .does([says(Conclusion::NotBegun)])
         .ends();
 }
 
@@ -169,7 +169,7 @@ fn one_refusal_cancels_and_is_told_once_the_others_have_dropped_their_intents() 
         .on(Event::Written)
         .does([apply(0, Cancelled), apply(1, Cancelled)])
         .on(Event::Applied { group: 1 })
-        .does([says(Answer::Cancelled)])
+        .does([says(Conclusion::Cancelled)])
         .on(Event::Applied { group: 0 })
         .does([Remove]);
     let votes: Vec<_> = script.coordinator.votes().cloned().collect();
@@ -188,7 +188,7 @@ fn a_group_that_certainly_holds_nothing_is_not_waited_for() {
         .on(Event::Written)
         .does([apply(1, Cancelled)])
         .on(Event::Applied { group: 1 })
-        .does([says(Answer::Cancelled), Remove]);
+        .does([says(Conclusion::Cancelled), Remove]);
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_deleted_table_refuses_a_prepare_and_counts_as_applied_later() {
     committed()
         .on(Event::TableDeleted { group: 0 })
         .on(Event::Applied { group: 1 })
-        .does([says(Answer::Committed), Remove]);
+        .does([says(Conclusion::Committed), Remove]);
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn who_was_cancelled_by_recovery_says_so() {
         .does([apply(0, Cancelled), apply(1, Cancelled)])
         .on(Event::Applied { group: 0 })
         .on(Event::Applied { group: 1 })
-        .does([says(Answer::Cancelled), Remove]);
+        .does([says(Conclusion::Cancelled), Remove]);
 }
 
 #[test]
@@ -234,16 +234,16 @@ fn an_entry_that_is_gone_leaves_the_outcome_unknown() {
         .on(Event::Prepared { group: 0 })
         .on(Event::Prepared { group: 1 })
         .on(Event::EntryGone)
-        .does([says(Answer::Unknown { committed: false })])
+        .does([says(Conclusion::Unknown { committed: false })])
         .ends();
 }
 
 #[test]
 fn a_lost_session_ends_it_wherever_it_is() {
-    let unknown = |committed| [says(Answer::Unknown { committed })];
+    let unknown = |committed| [says(Conclusion::Unknown { committed })];
     begin()
         .on(Event::SessionLost)
-        .does([says(Answer::NotBegun)])
+        .does([says(Conclusion::NotBegun)])
         .ends();
     preparing()
         .on(Event::SessionLost)
@@ -268,10 +268,10 @@ fn a_lost_session_ends_it_wherever_it_is() {
 
 #[test]
 fn the_deadline_answers_and_the_work_goes_on() {
-    let unknown = || says(Answer::Unknown { committed: false });
+    let unknown = || says(Conclusion::Unknown { committed: false });
     begin()
         .on(Event::Deadline)
-        .does([says(Answer::NotBegun)])
+        .does([says(Conclusion::NotBegun)])
         .goes_on()
         .on(Event::Confirmed)
         .does([Write(Cancelled)])
@@ -358,7 +358,7 @@ mod properties {
                         }
                         Effect::Answer(answer) => {
                             answers += 1;
-                            if matches!(answer, Answer::Committed | Answer::Cancelled) {
+                            if matches!(answer, Conclusion::Committed | Conclusion::Cancelled) {
                                 prop_assert!(in_ledger);
                             }
                         }
@@ -413,7 +413,7 @@ fn after_a_refusal_the_others_are_waited_for_a_moment_only() {
         .does([Write(Cancelled)])
         // The other group may have no leader for a long time. The client need not wait for it.
         .on(Event::Written)
-        .does([apply(0, Cancelled), says(Answer::Cancelled)])
+        .does([apply(0, Cancelled), says(Conclusion::Cancelled)])
         .on(Event::Applied { group: 0 })
         .does_nothing()
         // Now it holds intents, so it is sent the decision.
@@ -439,12 +439,12 @@ fn who_is_not_waited_for_and_holds_nothing_is_not_told() {
         .on(untouched(1))
         .does_nothing()
         .on(Event::Written)
-        .does([says(Answer::Cancelled), Remove]);
+        .does([says(Conclusion::Cancelled), Remove]);
     preparing()
         .on(Event::TableDeleted { group: 0 })
         .on(Event::Hasten)
         .on(Event::Written)
-        .does([says(Answer::Cancelled)])
+        .does([says(Conclusion::Cancelled)])
         .on(untouched(1))
         .does([Remove]);
 }
@@ -469,7 +469,7 @@ fn who_will_try_again_hears_nothing_before_all_have_voted() {
             .on(Event::Prepared { group: 1 })
             .does([apply(1, Cancelled)])
             .on(Event::Applied { group: 1 })
-            .answers(Answer::Cancelled);
+            .answers(Conclusion::Cancelled);
     }
 }
 

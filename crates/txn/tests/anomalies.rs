@@ -2,7 +2,7 @@
 //! CONCUR 2015; Bailis et al., SIGMOD 2014). Each test is a script that would trigger the anomaly.
 
 use model::{CancellationReason, Condition};
-use txn::coordinator::{Answer, Vote};
+use txn::coordinator::{Conclusion, Vote};
 
 use crate::model::{Transaction, World, read, transact, write, write_if};
 
@@ -14,7 +14,7 @@ fn dirty_write() {
     one.prepare_all(&mut world);
     // The other transaction finds a lock on the first shard that it reaches. So does a plain put.
     let two = transact(&mut world, &[write(0, "x", 2), write(1, "y", 2)]);
-    assert_eq!(two, Answer::Cancelled);
+    assert_eq!(two, Conclusion::Cancelled);
     assert_eq!(
         world.put(1, "y", 3),
         Err(CancellationReason::TransactionConflict)
@@ -24,7 +24,7 @@ fn dirty_write() {
         Err(CancellationReason::TransactionConflict)
     );
     one.run(&mut world);
-    assert_eq!(one.answer, Some(Answer::Committed));
+    assert_eq!(one.answer, Some(Conclusion::Committed));
     assert_eq!((world.get(0, "x"), world.get(1, "y")), (Some(1), Some(1)));
 }
 
@@ -48,8 +48,8 @@ fn opposite_orders_don_t_wait_for_each_other() {
     two.prepare(&mut world, 0);
     one.run(&mut world);
     two.run(&mut world);
-    assert_eq!(one.answer, Some(Answer::Cancelled));
-    assert_eq!(two.answer, Some(Answer::Cancelled));
+    assert_eq!(one.answer, Some(Conclusion::Cancelled));
+    assert_eq!(two.answer, Some(Conclusion::Cancelled));
     assert!(!world.is_locked(0, "x") && !world.is_locked(1, "y"));
     assert_eq!((world.get(0, "x"), world.get(1, "y")), (None, None));
 }
@@ -67,13 +67,13 @@ fn lost_update() {
     let mut one = Transaction::begin(&mut world, &increment("one"));
     one.prepare_all(&mut world);
     let two = transact(&mut world, &increment("two"));
-    assert_eq!(two, Answer::Cancelled);
+    assert_eq!(two, Conclusion::Cancelled);
     one.run(&mut world);
-    assert_eq!(one.answer, Some(Answer::Committed));
+    assert_eq!(one.answer, Some(Conclusion::Committed));
     // A later attempt fails because the version has changed.
     let mut three = Transaction::begin(&mut world, &increment("three"));
     three.run(&mut world);
-    assert_eq!(three.answer, Some(Answer::Cancelled));
+    assert_eq!(three.answer, Some(Conclusion::Cancelled));
     let refused = Vote::Rejected(vec![Some(CancellationReason::ConditionFailed)]);
     assert!(three.coordinator.votes().any(|vote| *vote == refused));
     assert_eq!(world.get(0, "x"), Some(11));
@@ -86,7 +86,7 @@ fn read_skew() {
     let sum = read(&mut world, &[(0, "x"), (1, "y")], |world, round, read| {
         if (round, read) == (0, 0) {
             let moved = transact(world, &[write(0, "x", 0), write(1, "y", 100)]);
-            assert_eq!(moved, Answer::Committed);
+            assert_eq!(moved, Conclusion::Committed);
         }
     });
     assert_eq!(sum, Some(vec![Some(0), Some(100)]));
@@ -160,9 +160,9 @@ fn write_skew() {
     ];
     let mut one = Transaction::begin(&mut world, &alice_leaves);
     one.prepare_all(&mut world);
-    assert_eq!(transact(&mut world, &bob_leaves), Answer::Cancelled);
+    assert_eq!(transact(&mut world, &bob_leaves), Conclusion::Cancelled);
     one.run(&mut world);
-    assert_eq!(transact(&mut world, &bob_leaves), Answer::Cancelled);
+    assert_eq!(transact(&mut world, &bob_leaves), Conclusion::Cancelled);
     let on_call = (world.get(0, "alice"), world.get(1, "bob"));
     assert_eq!(on_call, (Some(0), Some(1)));
 }

@@ -3,7 +3,7 @@
 use model::{CancellationReason, TransactionState};
 use txn::Decision::{self, Cancelled, Committed};
 use txn::Standing;
-use txn::coordinator::{Answer, Effect, Event};
+use txn::coordinator::{Conclusion, Effect, Event};
 use txn::recovery::End;
 
 use crate::model::{Set, Transaction, World, read, transact, write};
@@ -15,7 +15,7 @@ fn late_prepare() {
     let writes = [write(0, "x", 1), write(1, "y", 1)];
     let mut transaction = Transaction::begin(&mut world, &writes);
     transaction.run(&mut world);
-    assert_eq!(transaction.answer, Some(Answer::Committed));
+    assert_eq!(transaction.answer, Some(Conclusion::Committed));
     world.delete(0, "x").unwrap();
     // Even a shard that has forgotten the transaction refuses, because a key's timestamp never
     // decreases.
@@ -44,7 +44,7 @@ fn late_prepare_of_a_cancelled_one() {
         certain: false,
     });
     transaction.run(&mut world);
-    assert_eq!(transaction.answer, Some(Answer::Cancelled));
+    assert_eq!(transaction.answer, Some(Conclusion::Cancelled));
     assert!(world.ledger.is_empty());
     let late = transaction.writes_of(1);
     world
@@ -78,14 +78,17 @@ fn late_decision() {
     let late = world.set(slow.id(), Committed);
     assert_eq!(late, Set::Decided(Cancelled));
     slow.run(&mut world);
-    assert_eq!(slow.answer, Some(Answer::Cancelled));
+    assert_eq!(slow.answer, Some(Conclusion::Cancelled));
     assert_eq!((world.get(0, "x"), world.get(1, "y")), (None, None));
 
     let mut slower = Transaction::begin(&mut world, &[write(0, "x", 1), write(1, "y", 1)]);
     slower.prepare_all(&mut world);
     assert_eq!(world.recover(slower.id()), End::Finished(Cancelled));
     slower.run(&mut world);
-    assert_eq!(slower.answer, Some(Answer::Unknown { committed: false }));
+    assert_eq!(
+        slower.answer,
+        Some(Conclusion::Unknown { committed: false })
+    );
     assert_eq!((world.get(0, "x"), world.get(1, "y")), (None, None));
 }
 
@@ -127,7 +130,7 @@ fn ledger_entry_gone_of_a_prepared_one() {
     transaction.run(&mut world);
     assert_eq!(
         transaction.answer,
-        Some(Answer::Unknown { committed: false })
+        Some(Conclusion::Unknown { committed: false })
     );
     assert_eq!(
         world.inquire(1, transaction.id()),

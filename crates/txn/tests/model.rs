@@ -8,7 +8,7 @@ use model::{
     CancellationReason, Condition, Timestamp, TransactionId, TransactionState,
     limits::REMEMBERED_DELETES,
 };
-use txn::coordinator::{Answer, Effect, Event};
+use txn::coordinator::{Conclusion, Effect, Event};
 use txn::recovery::{self, End};
 use txn::{Clock, Coordinator, Decision, Recovery, Rounds, Seen, Standing, Verdict};
 
@@ -351,7 +351,7 @@ pub(crate) struct Transaction {
     pub(crate) writes: Vec<Write>,
     pub(crate) timestamp: Timestamp,
     pub(crate) waiting: Vec<Effect>,
-    pub(crate) answer: Option<Answer>,
+    pub(crate) answer: Option<Conclusion>,
 }
 
 impl Transaction {
@@ -458,7 +458,7 @@ impl Transaction {
 }
 
 /// Runs a transaction from start to end.
-pub(crate) fn transact(world: &mut World, writes: &[Write]) -> Answer {
+pub(crate) fn transact(world: &mut World, writes: &[Write]) -> Conclusion {
     let mut transaction = Transaction::begin(world, writes);
     transaction.run(world);
     assert!(transaction.coordinator.is_ended());

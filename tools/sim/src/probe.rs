@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use datanode::operation::{Answer, Reply, ReplySink, Request};
+use datanode::operation::{Reply, ReplySink, Request, ShardResult};
 use datanode::wire::PeerMessage;
 use datanode::worker::{Input, Outputs, Worker};
 use model::{NodeId, Refusal, Response, ShardId};
@@ -143,7 +143,7 @@ struct Held {
 struct Nobody;
 
 impl ReplySink for Nobody {
-    fn answer(&self, _: u64, _: Option<NodeId>, _: Answer) {}
+    fn answer(&self, _: u64, _: Option<NodeId>, _: ShardResult) {}
 }
 
 /// Forwards a write's answer and then makes the write arrive again, unless it was refused. A
@@ -156,7 +156,7 @@ struct Again {
 }
 
 impl ReplySink for Again {
-    fn answer(&self, _: u64, leader: Option<NodeId>, answer: Answer) {
+    fn answer(&self, _: u64, leader: Option<NodeId>, answer: ShardResult) {
         let Some((reply, copy)) = self.once.lock().take() else {
             return;
         };

@@ -196,28 +196,28 @@ struct Service(Arc<Script>);
 impl Script {
     /// Records an operation that arrived over a stream, and returns the successful answer.
     fn note(&self, kind: &v1::operation::Kind) -> v1::operation_result::Kind {
-        use v1::operation::Kind as Question;
-        use v1::operation_result::Kind as Answer;
+        use v1::operation::Kind as OperationKind;
+        use v1::operation_result::Kind as ResultKind;
         match kind {
-            Question::Get(_) => {
+            OperationKind::Get(_) => {
                 *self.gets.lock().unwrap() += 1;
-                Answer::Get(found())
+                ResultKind::Get(found())
             }
-            Question::Put(put) => {
+            OperationKind::Put(put) => {
                 self.puts.lock().unwrap().push(put.clone());
-                Answer::Put(v1::PutResponse { version: 8 })
+                ResultKind::Put(v1::PutResponse { version: 8 })
             }
-            Question::Delete(delete) => {
+            OperationKind::Delete(delete) => {
                 self.deletes.lock().unwrap().push(delete.clone());
-                Answer::Delete(v1::DeleteResponse {})
+                ResultKind::Delete(v1::DeleteResponse {})
             }
-            Question::TransactPut(put) => {
+            OperationKind::TransactPut(put) => {
                 self.transactions.lock().unwrap().push(put.clone());
-                Answer::TransactPut(v1::TransactPutResponse::default())
+                ResultKind::TransactPut(v1::TransactPutResponse::default())
             }
-            Question::TransactGet(get) => {
+            OperationKind::TransactGet(get) => {
                 self.transact_gets.lock().unwrap().push(get.clone());
-                Answer::TransactGet(all_but_absent(get.clone()))
+                ResultKind::TransactGet(all_but_absent(get.clone()))
             }
         }
     }

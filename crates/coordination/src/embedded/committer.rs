@@ -45,11 +45,11 @@ pub(super) enum Request {
     Multi {
         session: i64,
         operations: Vec<Operation>,
-        answer: oneshot::Sender<Answer>,
+        answer: oneshot::Sender<MultiResult>,
     },
 }
 
-pub(super) type Answer = Result<Vec<Outcome>, Error>;
+pub(super) type MultiResult = Result<Vec<Outcome>, Error>;
 
 /// The state shared by sessions and the committer.
 pub(super) struct Shared {
@@ -117,7 +117,7 @@ pub(super) struct Committer {
 
 /// An answer that is held back until the sync.
 enum Waiting {
-    Multi(oneshot::Sender<Answer>, Answer),
+    Multi(oneshot::Sender<MultiResult>, MultiResult),
     Close(i64, oneshot::Sender<()>),
 }
 

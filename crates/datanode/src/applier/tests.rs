@@ -11,7 +11,7 @@ use storage::state::MemoryStore;
 use super::*;
 use crate::failure::FailureKind;
 use crate::operation::tests::Collected;
-use crate::operation::{Answer, ReplySink};
+use crate::operation::{ReplySink, ShardResult};
 
 const SHARD: ShardId = ShardId {
     table: TableId(1),
@@ -19,10 +19,10 @@ const SHARD: ShardId = ShardId {
 };
 
 #[derive(Default)]
-struct Answers(Mutex<Vec<Answer>>);
+struct Answers(Mutex<Vec<ShardResult>>);
 
 impl ReplySink for Answers {
-    fn answer(&self, _: u64, _: Option<NodeId>, answer: Answer) {
+    fn answer(&self, _: u64, _: Option<NodeId>, answer: ShardResult) {
         self.0.lock().push(answer);
     }
 

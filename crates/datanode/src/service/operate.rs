@@ -34,7 +34,7 @@ use tonic::{Status, Streaming};
 use super::Service;
 use super::cancelled::Cancelled;
 use crate::admission::{Admission, overloaded};
-use crate::operation::{Answer, Reply, ReplySink, Request};
+use crate::operation::{Reply, ReplySink, Request, ShardResult};
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::worker::Input;
@@ -161,7 +161,7 @@ impl Sink {
 }
 
 impl ReplySink for Sink {
-    fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: Answer) {
+    fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult) {
         self.cancelled.remove(correlation);
         let result = convert::result_message(correlation, leader, answer);
         self.backlog.grow(result_bytes(&result));

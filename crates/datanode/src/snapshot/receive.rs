@@ -22,7 +22,7 @@ use crate::failure::Failed;
 use crate::node::{FirstSnapshot, Tasks};
 use crate::runtime::Workers;
 use crate::wire;
-use crate::worker::{Answer, Input};
+use crate::worker::{Callback, Input};
 
 /// Receives snapshots for this node's replicas, at most one at a time per replica.
 #[derive(Clone)]
@@ -164,7 +164,7 @@ impl Receiver {
     async fn ask<T: Send + 'static>(
         &self,
         shard: ShardId,
-        question: impl FnOnce(Answer<T>) -> Input,
+        question: impl FnOnce(Callback<T>) -> Input,
     ) -> Option<T> {
         let (answer, wait) = oneshot::channel();
         let answer = Box::new(move |value| drop(answer.send(value)));

@@ -63,7 +63,7 @@ pub enum Input {
         /// The index of the state that the leader would send.
         index: Index,
         /// Whether the leader should send it.
-        answer: Answer<bool>,
+        answer: Callback<bool>,
     },
     /// A snapshot was received completely. It is durable in the store as a separate generation that
     /// is not in use yet.
@@ -72,7 +72,7 @@ pub enum Input {
         generation: u32,
         /// The snapshot's index, once it is installed and the old log is gone; `None` if it was no
         /// longer needed.
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
     },
     /// The transfer of a snapshot that this replica had accepted was aborted.
     SnapshotAbandoned { shard: ShardId },
@@ -90,7 +90,7 @@ pub enum Input {
         /// Bytes of keys and values in the new state.
         bytes: u64,
         /// Passed on from [`Input::SnapshotReceived`].
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
     },
     /// A replica is added to this worker.
     Add {
@@ -111,7 +111,7 @@ pub enum Input {
         change: MemberChange,
         version: u64,
         /// Gets the reason if nothing was changed.
-        answer: Answer<Result<(), String>>,
+        answer: Callback<Result<(), String>>,
     },
     /// The levels that the cluster's nodes have announced.
     Levels(BTreeMap<NodeId, Level>),
@@ -126,14 +126,14 @@ pub enum Input {
     Remove {
         shard: ShardId,
         /// Called when the worker no longer uses the replica.
-        answer: Answer<()>,
+        answer: Callback<()>,
     },
     /// Requests the status of the replicas.
     Describe {
         /// If set, only the replicas of this table.
         table: Option<TableId>,
         /// Gets one status per replica.
-        answer: Answer<Vec<super::ReplicaStatus>>,
+        answer: Callback<Vec<super::ReplicaStatus>>,
     },
     /// The disk's free space has changed. Until the first such input, the worker assumes that there
     /// is enough.
@@ -170,7 +170,7 @@ pub struct Held {
 }
 
 /// Receives the answer to a request.
-pub type Answer<T> = Box<dyn FnOnce(T) + Send>;
+pub type Callback<T> = Box<dyn FnOnce(T) + Send>;
 
 /// The applier's report on one group.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use model::{NodeId, ShardId};
 use raft::{Refusal, ReplicaId};
 
 use super::group::{Group, Running};
-use super::input::{Answer, MemberChange};
+use super::input::{Callback, MemberChange};
 use super::state::{Turn, Worker};
 use super::throttle::Throttle;
 use shard::ContentComparison;
@@ -18,7 +18,7 @@ impl Worker {
         shard: ShardId,
         change: MemberChange,
         version: u64,
-        answer: Answer<Result<(), String>>,
+        answer: Callback<Result<(), String>>,
         turn: &mut Turn,
     ) {
         if let (MemberChange::Add(learner), Some(Group::Running(group))) =

@@ -6,7 +6,7 @@ use model::{NodeId, Read, ShardId};
 use raft::{Entry, Fetch, Index, ReplicaId, Term};
 use storage::log::Record;
 
-use super::input::Answer;
+use super::input::Callback;
 use crate::operation::{Reply, Request};
 use crate::wire::PeerMessage;
 use shard::StateMachine;
@@ -96,7 +96,7 @@ pub enum ApplyJob {
         /// The generation of keys that contains the snapshot.
         generation: u32,
         /// Passed on from [`super::Input::SnapshotReceived`].
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
     },
     /// Makes the group's state readable for eventual reads, or stops that.
     Serve { shard: ShardId, serving: bool },
@@ -106,7 +106,7 @@ pub enum ApplyJob {
     Close {
         shard: ShardId,
         /// Called when it is done.
-        answer: Answer<()>,
+        answer: Callback<()>,
     },
 }
 

@@ -5,7 +5,7 @@ use model::ShardId;
 use raft::{Fitness, Index, Membership, ReplicaId, Term};
 
 use super::group::{Group, Installing, Retry, Running};
-use super::input::Answer;
+use super::input::Callback;
 use super::output::ApplyJob;
 use super::state::{Turn, Worker};
 
@@ -36,7 +36,7 @@ impl Worker {
         shard: ShardId,
         to: ReplicaId,
         installing: Installing,
-        answer: Answer<bool>,
+        answer: Callback<bool>,
         turn: &mut Turn,
     ) {
         let mut wanted = false;
@@ -55,7 +55,7 @@ impl Worker {
         &mut self,
         shard: ShardId,
         generation: u32,
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
         turn: &mut Turn,
     ) {
         let mut wanted = false;
@@ -81,7 +81,7 @@ impl Worker {
         index: Index,
         term: Term,
         membership: Membership,
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
         turn: &mut Turn,
     ) {
         let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {

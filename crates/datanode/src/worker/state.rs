@@ -9,7 +9,7 @@ use storage::log::Record;
 use super::clock::WallClock;
 use super::disks::Disks;
 use super::group::{Group, Running};
-use super::input::Answer;
+use super::input::Callback;
 use super::levels::Levels;
 use super::output::Outputs;
 use super::relied::Relied;
@@ -43,7 +43,7 @@ pub struct Worker {
 pub(super) struct Unsynced {
     pub(super) ticket: u64,
     pub(super) tokens: Vec<(ShardId, PersistToken)>,
-    pub(super) installed: Vec<(Index, Answer<Option<Index>>)>,
+    pub(super) installed: Vec<(Index, Callback<Option<Index>>)>,
 }
 
 /// Collects the results of a turn.

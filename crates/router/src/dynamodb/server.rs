@@ -51,7 +51,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 const TOO_MANY_VALUES: &str =
     "The request has more values than the memory for one request can hold. Split it into several";
 
-type Answer = Response<Full<Bytes>>;
+type HttpResponse = Response<Full<Bytes>>;
 
 /// Serves incoming connections until `stop` is cancelled, then finishes the requests in flight.
 pub(crate) async fn serve(service: Arc<Service>, incoming: Incoming, stop: CancellationToken) {
@@ -89,7 +89,11 @@ async fn serve_connection(service: Arc<Service>, socket: Socket, stop: Cancellat
     let _ = connection.await;
 }
 
-async fn respond(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> Answer {
+async fn respond(
+    service: &Service,
+    peer: &Arc<Connection>,
+    request: Request<Body>,
+) -> HttpResponse {
     let origin = request.headers().get(ORIGIN).cloned();
     let mut response = match check_source(service, request.headers(), request.uri()) {
         Err(message) => plain(StatusCode::FORBIDDEN, message),
@@ -170,19 +174,19 @@ fn is_loopback(host: &str) -> bool {
         || address(host).is_some_and(|address| address.is_loopback())
 }
 
-fn plain(status: StatusCode, text: impl Into<Bytes>) -> Answer {
+fn plain(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {
     let mut response = Response::new(Full::new(text.into()));
     *response.status_mut() = status;
     response
 }
 
-fn healthy(headers: &HeaderMap) -> Answer {
+fn healthy(headers: &HeaderMap) -> HttpResponse {
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
     let host = host.unwrap_or("dynamodb.local.amazonaws.com");
     plain(StatusCode::OK, format!("healthy: {host} "))
 }
 
-fn preflight() -> Answer {
+fn preflight() -> HttpResponse {
     let mut response = plain(StatusCode::OK, "");
     let headers = response.headers_mut();
     headers.insert(
@@ -198,7 +202,7 @@ fn preflight() -> Answer {
 }
 
 /// Executes an operation.
-async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> Answer {
+async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> HttpResponse {
     let (parts, body) = request.into_parts();
     if !has_json(&parts.headers) {
         return plain(StatusCode::NOT_FOUND, "<UnknownOperationException/>\n");

@@ -14,8 +14,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use api::v1::operation::Kind as Question;
-use api::v1::operation_result::Kind as Answer;
+use api::v1::operation::Kind as OperationKind;
+use api::v1::operation_result::Kind as ResultKind;
 use api::v1::{OperateRequest, OperateResponse, Operation, OperationResult};
 use api::{Error, deadline};
 use environment::Held;
@@ -72,7 +72,7 @@ enum Closing {
 struct Running {
     correlation: u64,
     bytes: usize,
-    work: BoxFuture<'static, Result<Answer, Error>>,
+    work: BoxFuture<'static, Result<ResultKind, Error>>,
 }
 
 impl Future for Running {
@@ -86,8 +86,8 @@ impl Future for Running {
     }
 }
 
-fn result(correlation: u64, answer: Result<Answer, Error>) -> OperationResult {
-    let kind = answer.unwrap_or_else(|error| Answer::Error(error.into()));
+fn result(correlation: u64, answer: Result<ResultKind, Error>) -> OperationResult {
+    let kind = answer.unwrap_or_else(|error| ResultKind::Error(error.into()));
     OperationResult {
         correlation,
         kind: Some(kind),
@@ -270,9 +270,9 @@ fn check_number(request: &OperateRequest) -> Result<(), Error> {
 
 async fn carry_out(
     database: Arc<Database>,
-    question: Option<Question>,
+    question: Option<OperationKind>,
     deadline: Instant,
-) -> Result<Answer, Error> {
+) -> Result<ResultKind, Error> {
     let Some(question) = question else {
         return Err(Error::invalid(
             "kind",
@@ -280,18 +280,22 @@ async fn carry_out(
         ));
     };
     Ok(match question {
-        Question::Get(request) => Answer::Get(get::get(&database, request, deadline).await?),
-        Question::Put(request) => Answer::Put(put::put(&database, request, deadline).await?),
-        Question::Delete(request) => {
-            Answer::Delete(delete::delete(&database, request, deadline).await?)
+        OperationKind::Get(request) => {
+            ResultKind::Get(get::get(&database, request, deadline).await?)
         }
-        Question::TransactPut(request) => {
+        OperationKind::Put(request) => {
+            ResultKind::Put(put::put(&database, request, deadline).await?)
+        }
+        OperationKind::Delete(request) => {
+            ResultKind::Delete(delete::delete(&database, request, deadline).await?)
+        }
+        OperationKind::TransactPut(request) => {
             let put = async move { transact_put::transact_put(&database, request, deadline).await };
             let put = AbortOnDropHandle::new(tokio::spawn(put));
-            Answer::TransactPut(put.await.map_err(Error::outcome_unknown)??)
+            ResultKind::TransactPut(put.await.map_err(Error::outcome_unknown)??)
         }
-        Question::TransactGet(request) => {
-            Answer::TransactGet(transact_get::transact_get(&database, request, deadline).await?)
+        OperationKind::TransactGet(request) => {
+            ResultKind::TransactGet(transact_get::transact_get(&database, request, deadline).await?)
         }
     })
 }

@@ -33,7 +33,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, warn};
 use txn::Coordinator;
-use txn::coordinator::{Answer, Effect, Event, Vote};
+use txn::coordinator::{Conclusion, Effect, Event, Vote};
 
 use super::Transactions;
 use super::group::{Named, unexpected_response};
@@ -368,16 +368,16 @@ impl Driver {
         event
     }
 
-    fn outcome(&mut self, answer: Answer) -> Outcome {
+    fn outcome(&mut self, answer: Conclusion) -> Outcome {
         match answer {
-            Answer::Committed => Outcome::Committed {
+            Conclusion::Committed => Outcome::Committed {
                 versions: versions(&self.shared.plan, &self.first_versions),
             },
-            Answer::Unknown { committed } => Outcome::Unknown { committed },
-            Answer::NotBegun => self.not_begun.take().unwrap_or_else(|| {
+            Conclusion::Unknown { committed } => Outcome::Unknown { committed },
+            Conclusion::NotBegun => self.not_begun.take().unwrap_or_else(|| {
                 Outcome::NotBegun(unavailable("the transaction did not begin in time"))
             }),
-            Answer::Cancelled => self.cancelled(),
+            Conclusion::Cancelled => self.cancelled(),
         }
     }
 

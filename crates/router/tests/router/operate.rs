@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::v1::operation::Kind as Question;
-use api::v1::operation_result::Kind as Answer;
+use api::v1::operation::Kind as OperationKind;
+use api::v1::operation_result::Kind as ResultKind;
 use api::{Error, Reason, v1};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -19,7 +19,7 @@ const SECOND: Duration = Duration::from_secs(1);
 struct Stream {
     requests: mpsc::UnboundedSender<v1::OperateRequest>,
     answers: Streaming<v1::OperateResponse>,
-    results: BTreeMap<u64, Result<Answer, Error>>,
+    results: BTreeMap<u64, Result<ResultKind, Error>>,
     closing: bool,
 }
 
@@ -36,7 +36,7 @@ impl Stream {
         }
     }
 
-    fn send(&self, operations: impl IntoIterator<Item = (u64, Question)>) {
+    fn send(&self, operations: impl IntoIterator<Item = (u64, OperationKind)>) {
         let operation = |(correlation, question)| operation(correlation, question, 0);
         self.send_frame(v1::OperateRequest {
             operations: operations.into_iter().map(operation).collect(),
@@ -57,7 +57,7 @@ impl Stream {
         self.closing |= frame.closing;
         for result in frame.results {
             let answer = match result.kind.unwrap() {
-                Answer::Error(error) => Err(error.into()),
+                ResultKind::Error(error) => Err(error.into()),
                 answer => Ok(answer),
             };
             let earlier = self.results.insert(result.correlation, answer);
@@ -77,7 +77,7 @@ impl Stream {
     }
 }
 
-fn operation(correlation: u64, question: Question, timeout_millis: u32) -> v1::Operation {
+fn operation(correlation: u64, question: OperationKind, timeout_millis: u32) -> v1::Operation {
     v1::Operation {
         correlation,
         timeout_millis,
@@ -85,8 +85,8 @@ fn operation(correlation: u64, question: Question, timeout_millis: u32) -> v1::O
     }
 }
 
-fn put(key: &str, value: &str) -> Question {
-    Question::Put(v1::PutRequest {
+fn put(key: &str, value: &str) -> OperationKind {
+    OperationKind::Put(v1::PutRequest {
         table: "people".to_owned(),
         key: key.to_owned().into(),
         value: value.to_owned().into(),
@@ -94,15 +94,15 @@ fn put(key: &str, value: &str) -> Question {
     })
 }
 
-fn get_from(table: &str, key: &str) -> Question {
-    Question::Get(v1::GetRequest {
+fn get_from(table: &str, key: &str) -> OperationKind {
+    OperationKind::Get(v1::GetRequest {
         table: table.to_owned(),
         key: key.to_owned().into(),
         consistent: true,
     })
 }
 
-fn get(key: &str) -> Question {
+fn get(key: &str) -> OperationKind {
     get_from("people", key)
 }
 
@@ -136,12 +136,15 @@ async fn operations_of_every_kind_have_results_of_their_own() {
         client_request_token: String::new(),
     };
     stream.send([
-        (100, Question::Delete(delete)),
-        (101, Question::TransactPut(transact_put)),
+        (100, OperationKind::Delete(delete)),
+        (101, OperationKind::TransactPut(transact_put)),
     ]);
     stream.until(102).await;
-    assert!(matches!(stream.results[&100], Ok(Answer::Delete(_))));
-    assert!(matches!(stream.results[&101], Ok(Answer::TransactPut(_))));
+    assert!(matches!(stream.results[&100], Ok(ResultKind::Delete(_))));
+    assert!(matches!(
+        stream.results[&101],
+        Ok(ResultKind::TransactPut(_))
+    ));
     let key = |key: &str| v1::KeyOf {
         table: "people".to_owned(),
         key: key.to_owned().into(),
@@ -152,18 +155,18 @@ async fn operations_of_every_kind_have_results_of_their_own() {
     stream.send([
         (102, get("key-0")),
         (103, get("key-1")),
-        (104, Question::TransactGet(transact_get)),
+        (104, OperationKind::TransactGet(transact_get)),
     ]);
     stream.until(105).await;
-    let Ok(Answer::Get(found)) = &stream.results[&102] else {
+    let Ok(ResultKind::Get(found)) = &stream.results[&102] else {
         panic!("{:?}", stream.results[&102]);
     };
     assert!(found.found && found.value == "v");
-    let Ok(Answer::Get(absent)) = &stream.results[&103] else {
+    let Ok(ResultKind::Get(absent)) = &stream.results[&103] else {
         panic!("{:?}", stream.results[&103]);
     };
     assert!(!absent.found);
-    let Ok(Answer::TransactGet(items)) = &stream.results[&104] else {
+    let Ok(ResultKind::TransactGet(items)) = &stream.results[&104] else {
         panic!("{:?}", stream.results[&104]);
     };
     let values: Vec<_> = items.items.iter().map(|item| &item.value[..]).collect();

@@ -18,7 +18,7 @@ use storage::state::{MemoryStore, StateStore};
 use crate::applier::Applier;
 use crate::failure::Failed;
 use crate::operation::tests::Collected;
-use crate::operation::{Answer, Reply, Request};
+use crate::operation::{Reply, Request, ShardResult};
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::raft_entry;
 use crate::tuning::raft_config;
@@ -295,7 +295,7 @@ impl Harness {
         self.answers.1.lock().push(asked);
     }
 
-    pub(super) fn answer(&self, asked: u64) -> Option<Answer> {
+    pub(super) fn answer(&self, asked: u64) -> Option<ShardResult> {
         let answers = self.answers.0.lock();
         let mut found = answers
             .iter()
