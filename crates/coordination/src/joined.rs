@@ -29,7 +29,8 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use crate::{
-    Coordination, Error, Operation, Outcome, Path, SessionState, SharedCoordination, Watch, Znode,
+    Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, SharedCoordination, Watch,
+    Znode,
 };
 
 /// Maximum size of a combined `multi`, well below the store's limit.
@@ -45,11 +46,11 @@ const MAX_TAKEN_OUT: usize = 3;
 /// Generous allowance for the store's chroot in front of each path.
 const ROOT_BYTES: usize = 256;
 
-type Reply = oneshot::Sender<Result<Vec<Outcome>, Error>>;
+type Reply = oneshot::Sender<Result<Vec<MultiOpResult>, Error>>;
 
 /// One caller's write.
 struct Asked {
-    operations: Vec<Operation>,
+    operations: Vec<MultiOp>,
     reply: Reply,
 }
 
@@ -61,7 +62,7 @@ impl Asked {
             .sum()
     }
 
-    fn answer(self, result: Result<Vec<Outcome>, Error>) {
+    fn answer(self, result: Result<Vec<MultiOpResult>, Error>) {
         // The caller may have given up.
         let _ = self.reply.send(result);
     }
@@ -192,7 +193,7 @@ fn owner(together: &[Asked], position: usize) -> Option<usize> {
     })
 }
 
-fn distribute(together: Vec<Asked>, outcomes: Vec<Outcome>) {
+fn distribute(together: Vec<Asked>, outcomes: Vec<MultiOpResult>) {
     let mut outcomes = outcomes.into_iter();
     for asked in together {
         let own = outcomes.by_ref().take(asked.operations.len()).collect();
@@ -214,7 +215,7 @@ impl Coordination for Joined {
         self.store.children(path).await
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         if operations.is_empty() {
             return self.store.multi(operations).await;
         }

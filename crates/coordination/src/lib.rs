@@ -64,7 +64,7 @@ pub use connect::Connect;
 pub use error::Error;
 pub use joined::Joined;
 pub use store::{
-    ANY_VERSION, Coordination, CreateMode, Operation, Outcome, Path, SessionState,
+    ANY_VERSION, Coordination, CreateMode, MultiOp, MultiOpResult, Path, SessionState,
     SharedCoordination, Stat, Znode,
 };
 pub use watch::{Change, Watch, WatchSender};

@@ -15,7 +15,7 @@ pub type Path = str;
 
 /// Matches any version of a znode.
 ///
-/// In an [`Operation::Check`] it means "exists", which is harmless. In a set or delete it is **not
+/// In an [`MultiOp::Check`] it means "exists", which is harmless. In a set or delete it is **not
 /// safe in general**: a write whose answer was lost may be applied much later, and without a
 /// version it modifies whatever is at its path by then. Use it only if the path is never reused (it
 /// contains a random id) or if the same `multi` checks something else.
@@ -75,7 +75,7 @@ impl CreateMode {
 
 /// One write or check in a `multi`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Operation {
+pub enum MultiOp {
     /// Creates a znode.
     Create {
         /// The path; the parent must exist.
@@ -110,7 +110,7 @@ pub enum Operation {
     },
 }
 
-impl Operation {
+impl MultiOp {
     /// Builds a create.
     pub fn create(path: impl Into<String>, data: impl Into<Bytes>, mode: CreateMode) -> Self {
         Self::Create {
@@ -193,7 +193,7 @@ fn validate_version(path: &str, version: i32) -> Result<(), Error> {
 
 /// Checks the operations of a `multi` against the rules of every store: paths, versions, size.
 /// `root_bytes` is the length of the prefix that the store adds to each path.
-pub fn validate_multi(operations: &[Operation], root_bytes: usize) -> Result<(), Error> {
+pub fn validate_multi(operations: &[MultiOp], root_bytes: usize) -> Result<(), Error> {
     let mut bytes = 0;
     for operation in operations {
         operation.validate()?;
@@ -210,7 +210,7 @@ pub fn validate_multi(operations: &[Operation], root_bytes: usize) -> Result<(),
 
 /// The result of one operation of a `multi`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum MultiOpResult {
     /// The znode was created.
     Created {
         /// The path, including the sequence number if the mode is sequential.
@@ -289,7 +289,7 @@ pub trait Coordination: Send + Sync + 'static {
 
     /// Applies all operations or none. They are applied in order, and each sees the effects of
     /// those before it. An error names the first operation that failed.
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error>;
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error>;
 
     /// Waits until this session has caught up: later reads see every write that was confirmed to
     /// any session before this call.
@@ -310,29 +310,29 @@ pub trait Coordination: Send + Sync + 'static {
     /// Creates one znode and returns its path, including the sequence number if the mode is
     /// sequential.
     async fn create(&self, path: &Path, data: Bytes, mode: CreateMode) -> Result<String, Error> {
-        let operation = Operation::create(path, data, mode);
+        let operation = MultiOp::create(path, data, mode);
         match single(self.multi(vec![operation]).await)? {
-            Some(Outcome::Created { path }) => Ok(path),
+            Some(MultiOpResult::Created { path }) => Ok(path),
             _ => Ok(path.to_owned()),
         }
     }
 
     /// Sets one znode's data if it has this version. Returns the new version.
     async fn set(&self, path: &Path, data: Bytes, version: i32) -> Result<i32, Error> {
-        let operation = Operation::set(path, data, version);
+        let operation = MultiOp::set(path, data, version);
         match single(self.multi(vec![operation]).await)? {
-            Some(Outcome::Set(stat)) => Ok(stat.version),
+            Some(MultiOpResult::Set(stat)) => Ok(stat.version),
             _ => Ok(version.saturating_add(1)),
         }
     }
 
     /// Deletes one znode if it has this version.
     async fn delete(&self, path: &Path, version: i32) -> Result<(), Error> {
-        single(self.multi(vec![Operation::delete(path, version)]).await).map(drop)
+        single(self.multi(vec![MultiOp::delete(path, version)]).await).map(drop)
     }
 }
 
-fn single(result: Result<Vec<Outcome>, Error>) -> Result<Option<Outcome>, Error> {
+fn single(result: Result<Vec<MultiOpResult>, Error>) -> Result<Option<MultiOpResult>, Error> {
     result
         .map(|outcomes| outcomes.into_iter().next())
         .map_err(Error::of_single)

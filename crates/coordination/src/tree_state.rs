@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{ANY_VERSION, CreateMode, Error, Operation, Outcome, Stat, Znode, path};
+use crate::{ANY_VERSION, CreateMode, Error, MultiOp, MultiOpResult, Stat, Znode, path};
 
 /// An unconditional change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,8 +111,8 @@ impl State {
     pub(super) fn stage(
         &mut self,
         session: i64,
-        operations: Vec<Operation>,
-    ) -> Result<(Transaction, Vec<Outcome>), Error> {
+        operations: Vec<MultiOp>,
+    ) -> Result<(Transaction, Vec<MultiOpResult>), Error> {
         let zxid = self.zxid + 1;
         let mut staging = Staging {
             state: self,
@@ -294,11 +294,11 @@ struct Staging<'a> {
 }
 
 impl Staging<'_> {
-    fn operation(&mut self, index: usize, operation: Operation) -> Result<Outcome, Error> {
+    fn operation(&mut self, index: usize, operation: MultiOp) -> Result<MultiOpResult, Error> {
         let operation_index = Some(index);
         match operation {
-            Operation::Create { path, data, mode } => self.create(path, data, mode, index),
-            Operation::Set {
+            MultiOp::Create { path, data, mode } => self.create(path, data, mode, index),
+            MultiOp::Set {
                 path,
                 data,
                 version,
@@ -316,9 +316,9 @@ impl Staging<'_> {
                     path,
                     operation: operation_index,
                 })?;
-                Ok(Outcome::Set(node.stat()))
+                Ok(MultiOpResult::Set(node.stat()))
             }
-            Operation::Delete { path, version } => {
+            MultiOp::Delete { path, version } => {
                 let node = self.expect(&path, version, index)?;
                 if !node.children.is_empty() {
                     return Err(Error::NotEmpty {
@@ -332,11 +332,11 @@ impl Staging<'_> {
                     before,
                 });
                 self.carry_out(Edit::Delete { path });
-                Ok(Outcome::Deleted)
+                Ok(MultiOpResult::Deleted)
             }
-            Operation::Check { path, version } => {
+            MultiOp::Check { path, version } => {
                 self.expect(&path, version, index)?;
-                Ok(Outcome::Checked)
+                Ok(MultiOpResult::Checked)
             }
         }
     }
@@ -349,7 +349,7 @@ impl Staging<'_> {
         data: Bytes,
         mode: CreateMode,
         index: usize,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<MultiOpResult, Error> {
         let operation = Some(index);
         let parent = path::split(&path).and_then(|(parent, _)| self.state.nodes.get(parent));
         let Some(parent) = parent else {
@@ -374,7 +374,7 @@ impl Staging<'_> {
             data,
             owner: if mode.is_ephemeral() { self.session } else { 0 },
         });
-        Ok(Outcome::Created { path: actual })
+        Ok(MultiOpResult::Created { path: actual })
     }
 
     fn expect(&self, path: &str, version: i32, index: usize) -> Result<&Node, Error> {
@@ -432,7 +432,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn operation() -> impl Strategy<Value = Operation> {
+    fn operation() -> impl Strategy<Value = MultiOp> {
         let path = proptest::sample::select(vec!["/a", "/b", "/a/x", "/a/y", "/b/x", "/b/x/z"]);
         let mode = proptest::sample::select(vec![
             CreateMode::Persistent,
@@ -442,10 +442,10 @@ mod tests {
         ]);
         let version = -1i32..3;
         (path, mode, version, 0u8..4).prop_map(|(path, mode, version, kind)| match kind {
-            0 => Operation::create(path, path, mode),
-            1 => Operation::set(path, format!("{version}"), version),
-            2 => Operation::delete(path, version),
-            _ => Operation::check(path, version),
+            0 => MultiOp::create(path, path, mode),
+            1 => MultiOp::set(path, format!("{version}"), version),
+            2 => MultiOp::delete(path, version),
+            _ => MultiOp::check(path, version),
         })
     }
 

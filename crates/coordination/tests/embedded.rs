@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use bytes::Bytes;
 use coordination::embedded::Embedded;
-use coordination::{CreateMode, Operation};
+use coordination::{CreateMode, MultiOp};
 use futures::future::join_all;
 use tokio::time::{Duration, Instant};
 
@@ -46,13 +46,13 @@ async fn a_process_that_writes_until_it_is_killed() {
             if let Some(znode) = session.get(&left).await.unwrap() {
                 version = znode.stat.version;
             } else {
-                let create = |path: &str| Operation::create(path, "0", CreateMode::Persistent);
+                let create = |path: &str| MultiOp::create(path, "0", CreateMode::Persistent);
                 let both = vec![create(&left), create(&right)];
                 session.multi(both).await.unwrap();
             }
             loop {
                 let next = (version + 1).to_string();
-                let set = |path: &str| Operation::set(path, next.clone(), version);
+                let set = |path: &str| MultiOp::set(path, next.clone(), version);
                 session.multi(vec![set(&left), set(&right)]).await.unwrap();
                 version += 1;
                 println!("\nconfirmed {counter} {version}");

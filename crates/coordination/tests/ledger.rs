@@ -15,8 +15,8 @@ use coordination::registry::{
     finish_transaction, initialise, list_transactions, read_transaction, read_transactions,
 };
 use coordination::{
-    Coordination, CreateMode, Error, Joined, Operation, Outcome, SessionState, SharedCoordination,
-    Watch, Znode,
+    Coordination, CreateMode, Error, Joined, MultiOp, MultiOpResult, SessionState,
+    SharedCoordination, Watch, Znode,
 };
 use futures::future::join_all;
 use model::{Decision, Key, Participant, RouterId, TableId, Timestamp, TransactionId};
@@ -153,7 +153,7 @@ impl Coordination for Gate {
         self.store.children(path).await
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         let open = self.open.acquire().await;
         drop(open.unwrap());
         self.writes.fetch_add(1, Ordering::SeqCst);
@@ -233,7 +233,7 @@ async fn what_is_joined_stays_below_what_the_store_takes() {
         let large = Bytes::from(vec![b'x'; 200 * 1024]);
         let writes = (0..12).map(|id| {
             let path = format!("/transactions/00/{id}");
-            let create = Operation::create(path, large.clone(), CreateMode::Persistent);
+            let create = MultiOp::create(path, large.clone(), CreateMode::Persistent);
             joined.multi(vec![create])
         });
         let all = tokio::join!(join_all(writes), async {
@@ -241,14 +241,17 @@ async fn what_is_joined_stays_below_what_the_store_takes() {
             gate.open();
         });
         for outcome in all.0 {
-            assert!(matches!(outcome.unwrap()[..], [Outcome::Created { .. }]));
+            assert!(matches!(
+                outcome.unwrap()[..],
+                [MultiOpResult::Created { .. }]
+            ));
         }
         assert!(gate.writes() < 12);
         // A write that is too large fails on its own; the one beside it succeeds.
         let huge = Bytes::from(vec![b'x'; 1024 * 1024]);
         let create = |name: &str, data| {
             let path = format!("/transactions/00/{name}");
-            joined.multi(vec![Operation::create(path, data, CreateMode::Persistent)])
+            joined.multi(vec![MultiOp::create(path, data, CreateMode::Persistent)])
         };
         let (small, huge) = tokio::join!(create("small", Bytes::new()), create("huge", huge));
         assert!(small.is_ok());
@@ -262,12 +265,12 @@ async fn who_joined_and_is_refused_gets_the_error_of_its_own_operation() {
     on_both(|store| async move {
         let joined = Joined::new(store);
         let refused = joined.multi(vec![
-            Operation::create("/transactions/00/a", "", CreateMode::Persistent),
-            Operation::set("/transactions/00/absent", "", 3),
+            MultiOp::create("/transactions/00/a", "", CreateMode::Persistent),
+            MultiOp::set("/transactions/00/absent", "", 3),
         ]);
         let others = (0..20).map(|id| {
             let path = format!("/transactions/01/{id}");
-            joined.multi(vec![Operation::create(path, "", CreateMode::Persistent)])
+            joined.multi(vec![MultiOp::create(path, "", CreateMode::Persistent)])
         });
         let (refused, others) = tokio::join!(refused, join_all(others));
         let error = refused.unwrap_err();

@@ -18,7 +18,7 @@ use coordination::registry::{
 };
 use coordination::tree::Node;
 use coordination::{
-    Coordination, CreateMode, Error as StoreError, Operation, SessionState, SharedCoordination,
+    Coordination, CreateMode, Error as StoreError, MultiOp, SessionState, SharedCoordination,
 };
 use futures::future::join_all;
 use model::{NodeId, RouterId, Table, TableId, TableState};
@@ -564,10 +564,7 @@ async fn exactly_one_router_is_the_controller_and_the_next_one_follows_it() {
                 let next = routers[0].1.leadership();
                 until(&mut next.clone(), true).await;
                 other.sync("/").await.unwrap();
-                let late = vec![
-                    fence,
-                    Operation::create("/late", "", CreateMode::Persistent),
-                ];
+                let late = vec![fence, MultiOp::create("/late", "", CreateMode::Persistent)];
                 let error = other.multi(late).await.unwrap_err();
                 assert!(matches!(
                     error,

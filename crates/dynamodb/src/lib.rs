@@ -33,4 +33,4 @@ pub mod transaction;
 pub mod write;
 
 pub use error::{Error, Exception};
-pub use operation::Operation;
+pub use operation::OperationName;

@@ -16,11 +16,11 @@ macro_rules! operations {
         /// An operation, named as in DynamoDB's API reference.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[allow(missing_docs)]
-        pub enum Operation {
+        pub enum OperationName {
             $($name),*
         }
 
-        impl Operation {
+        impl OperationName {
             /// All operations, sorted by name.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
@@ -64,7 +64,7 @@ operations! {
     UpdateTimeToLive,
 }
 
-impl Operation {
+impl OperationName {
     /// The operation that the header `X-Amz-Target` names. Clients treat `UnknownOperation` as "not
     /// supported" and go on without the operation.
     pub fn from_target(target: &str) -> Result<Self, Error> {
@@ -174,12 +174,12 @@ mod tests {
 
     #[test]
     fn every_operation_is_found_by_its_name() {
-        for operation in Operation::ALL {
+        for operation in OperationName::ALL {
             let target = format!("{}{}", operation.target_prefix(), operation.name());
-            assert_eq!(Operation::from_target(&target), Ok(*operation));
+            assert_eq!(OperationName::from_target(&target), Ok(*operation));
         }
-        assert!(Operation::ALL.is_sorted_by_key(|operation| operation.name()));
-        assert_eq!(Operation::PutItem.name(), "PutItem");
+        assert!(OperationName::ALL.is_sorted_by_key(|operation| operation.name()));
+        assert_eq!(OperationName::PutItem.name(), "PutItem");
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
             "DynamoDB_20120810.ListStreams",
             "DynamoDBStreams_20120810.ListTables",
         ] {
-            let error = Operation::from_target(target).unwrap_err();
+            let error = OperationName::from_target(target).unwrap_err();
             assert_eq!(
                 error,
                 Error::new(Exception::UnknownOperation, ""),

@@ -25,7 +25,7 @@ use ::dynamodb::access::{AccessKey, AccessKeys};
 use ::dynamodb::json::Json;
 use ::dynamodb::operation::tables;
 use ::dynamodb::signature::{SignedRequest, Verifier};
-use ::dynamodb::{Error, Operation, constant};
+use ::dynamodb::{Error, OperationName, constant};
 use api::Reason;
 use items::KeySchema;
 use model::{RequestId, TableName, Write};
@@ -83,7 +83,7 @@ impl Service {
         let request = Json::parse(body)?;
         let target = head.headers.get("x-amz-target");
         let target = target.and_then(|target| target.to_str().ok());
-        let operation = Operation::from_target(target.unwrap_or_default())?;
+        let operation = OperationName::from_target(target.unwrap_or_default())?;
         let key = self.check_access(head, body, operation, &request)?;
         let host = head.headers.get(http::header::HOST);
         let now_millis = self.database.now_millis();
@@ -99,41 +99,43 @@ impl Service {
     /// Executes an operation and returns the body of the response.
     pub(crate) async fn run(
         &self,
-        operation: Operation,
+        operation: OperationName,
         request: &Json<'_>,
         caller: Caller<'_>,
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         match operation {
-            Operation::GetItem => self.get(request, deadline).await,
-            Operation::PutItem | Operation::UpdateItem | Operation::DeleteItem => {
+            OperationName::GetItem => self.get(request, deadline).await,
+            OperationName::PutItem | OperationName::UpdateItem | OperationName::DeleteItem => {
                 self.write(operation, request, caller.identity, deadline)
                     .await
             }
-            Operation::Query | Operation::Scan => self.page(operation, request, deadline).await,
-            Operation::BatchGetItem => self.batch_get(request, deadline).await,
-            Operation::BatchWriteItem => self.batch_write(request, deadline).await,
-            Operation::TransactGetItems => self.transact_get(request, deadline).await,
-            Operation::TransactWriteItems => self.transact_write(request, deadline).await,
-            Operation::ListStreams => self.list_streams(request, caller.key, deadline).await,
-            Operation::DescribeStream => self.describe_stream(request, deadline).await,
-            Operation::GetShardIterator => self.shard_iterator(request, deadline).await,
-            Operation::GetRecords => self.records(request, deadline).await,
-            Operation::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
-            Operation::DescribeEndpoints => {
+            OperationName::Query | OperationName::Scan => {
+                self.page(operation, request, deadline).await
+            }
+            OperationName::BatchGetItem => self.batch_get(request, deadline).await,
+            OperationName::BatchWriteItem => self.batch_write(request, deadline).await,
+            OperationName::TransactGetItems => self.transact_get(request, deadline).await,
+            OperationName::TransactWriteItems => self.transact_write(request, deadline).await,
+            OperationName::ListStreams => self.list_streams(request, caller.key, deadline).await,
+            OperationName::DescribeStream => self.describe_stream(request, deadline).await,
+            OperationName::GetShardIterator => self.shard_iterator(request, deadline).await,
+            OperationName::GetRecords => self.records(request, deadline).await,
+            OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
+            OperationName::DescribeEndpoints => {
                 Ok(constant::describe_endpoints(caller.host.unwrap_or("localhost")).into())
             }
-            Operation::CreateTable
-            | Operation::DeleteTable
-            | Operation::DescribeContinuousBackups
-            | Operation::DescribeTable
-            | Operation::DescribeTimeToLive
-            | Operation::ListTables
-            | Operation::ListTagsOfResource
-            | Operation::TagResource
-            | Operation::UntagResource
-            | Operation::UpdateTable
-            | Operation::UpdateTimeToLive => {
+            OperationName::CreateTable
+            | OperationName::DeleteTable
+            | OperationName::DescribeContinuousBackups
+            | OperationName::DescribeTable
+            | OperationName::DescribeTimeToLive
+            | OperationName::ListTables
+            | OperationName::ListTagsOfResource
+            | OperationName::TagResource
+            | OperationName::UntagResource
+            | OperationName::UpdateTable
+            | OperationName::UpdateTimeToLive => {
                 self.administer(operation, request, caller.key, deadline)
                     .await
             }
@@ -145,7 +147,7 @@ impl Service {
         &self,
         head: &http::request::Parts,
         body: &[u8],
-        operation: Operation,
+        operation: OperationName,
         request: &Json<'_>,
     ) -> Result<Option<&AccessKey>, Error> {
         let Some(verifier) = &self.verifier else {

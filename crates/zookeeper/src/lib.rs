@@ -30,7 +30,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use coordination::store::validate_multi;
 use coordination::{
-    ANY_VERSION, Coordination, Error, Operation, Outcome, Path, SessionState, Watch, Znode, path,
+    ANY_VERSION, Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, Watch, Znode,
+    path,
 };
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
@@ -171,7 +172,7 @@ impl Inner {
         }
     }
 
-    async fn write(&self, operations: &[Operation]) -> Result<Vec<Outcome>, Error> {
+    async fn write(&self, operations: &[MultiOp]) -> Result<Vec<MultiOpResult>, Error> {
         let deadline = self.deadline();
         let client = self.connected(deadline).await?;
         // From its first poll on, the write may be applied even if the caller gives up.
@@ -216,7 +217,7 @@ impl Coordination for ZooKeeper {
         }
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         validate_multi(&operations, self.inner.root_bytes)?;
         self.inner.options.traffic.write(operations.len());
         self.inner.write(&operations).await
@@ -224,7 +225,7 @@ impl Coordination for ZooKeeper {
 
     async fn sync(&self, path: &Path) -> Result<(), Error> {
         path::validate(path)?;
-        let check = [Operation::check(path::ROOT, ANY_VERSION)];
+        let check = [MultiOp::check(path::ROOT, ANY_VERSION)];
         let pass = || async {
             self.inner.options.traffic.barrier();
             self.inner.write(&check).await.map(drop)

@@ -1,6 +1,6 @@
 //! Writes. Every write is sent as a `multi`, even a single operation.
 
-use coordination::{CreateMode, Error, Operation, Outcome, Stat};
+use coordination::{CreateMode, Error, MultiOp, MultiOpResult, Stat};
 use zookeeper_client as zk;
 
 use crate::errors;
@@ -8,8 +8,8 @@ use crate::errors;
 pub(super) async fn multi(
     client: &zk::Client,
     acl: &[zk::Acl],
-    operations: &[Operation],
-) -> Result<Vec<Outcome>, Error> {
+    operations: &[MultiOp],
+) -> Result<Vec<MultiOpResult>, Error> {
     let mut writer = client.new_multi_writer();
     for (index, operation) in operations.iter().enumerate() {
         add(&mut writer, acl, operation)
@@ -18,7 +18,7 @@ pub(super) async fn multi(
     match writer.commit().await {
         Ok(results) => Ok(results.into_iter().map(outcome).collect()),
         Err(zk::MultiWriteError::OperationFailed { index, source }) => {
-            let path = operations.get(index).map_or("", Operation::path);
+            let path = operations.get(index).map_or("", MultiOp::path);
             Err(errors::of_operation(&source, path, Some(index)))
         }
         Err(zk::MultiWriteError::RequestFailed { source }) => {
@@ -30,21 +30,21 @@ pub(super) async fn multi(
 fn add(
     writer: &mut zk::MultiWriter<'_>,
     acl: &[zk::Acl],
-    operation: &Operation,
+    operation: &MultiOp,
 ) -> Result<(), zk::Error> {
     match operation {
-        Operation::Create { path, data, mode } => {
+        MultiOp::Create { path, data, mode } => {
             let options = create_mode(*mode).with_acls(zk::Acls::new(acl));
             writer.add_create(path, data, &options)
         }
         // The client also treats −1 as "any version".
-        Operation::Set {
+        MultiOp::Set {
             path,
             data,
             version,
         } => writer.add_set_data(path, data, Some(*version)),
-        Operation::Delete { path, version } => writer.add_delete(path, Some(*version)),
-        Operation::Check { path, version } => writer.add_check_version(path, *version),
+        MultiOp::Delete { path, version } => writer.add_delete(path, Some(*version)),
+        MultiOp::Check { path, version } => writer.add_check_version(path, *version),
     }
 }
 
@@ -57,14 +57,14 @@ fn create_mode(mode: CreateMode) -> zk::CreateMode {
     }
 }
 
-fn outcome(result: zk::MultiWriteResult) -> Outcome {
+fn outcome(result: zk::MultiWriteResult) -> MultiOpResult {
     match result {
         // The stat is ignored, because up to ZooKeeper 3.8.1 it is garbage (ZOOKEEPER-4026).
-        zk::MultiWriteResult::Create { path, .. } => Outcome::Created { path },
-        zk::MultiWriteResult::SetData { stat: new } => Outcome::Set(stat(&new)),
-        zk::MultiWriteResult::Delete => Outcome::Deleted,
+        zk::MultiWriteResult::Create { path, .. } => MultiOpResult::Created { path },
+        zk::MultiWriteResult::SetData { stat: new } => MultiOpResult::Set(stat(&new)),
+        zk::MultiWriteResult::Delete => MultiOpResult::Deleted,
         // The enum is non-exhaustive. Of the operations sent, only the check remains.
-        _ => Outcome::Checked,
+        _ => MultiOpResult::Checked,
     }
 }
 

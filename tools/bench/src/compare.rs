@@ -13,7 +13,7 @@ use crate::footprint;
 use crate::machine::{Machine, Versions, now};
 use crate::measurements::{Measurements, Run};
 use crate::points::{self, ITEMS, Point, Work};
-use crate::report::{Conditions, Outcome, Setting};
+use crate::report::{Comparison, Conditions, Setting};
 use crate::run_load::{fill, run_load};
 use crate::systems::ours::{REPLICAS, SHARDS};
 use crate::systems::{Emulator, Places, System, Systems};
@@ -43,7 +43,7 @@ pub struct Options {
 }
 
 /// Does a comparison. All servers are stopped when it returns or is dropped.
-pub async fn run(options: &Options) -> Result<Outcome, Failure> {
+pub async fn run(options: &Options) -> Result<Comparison, Failure> {
     let points = chosen(options)?;
     let date = now();
     let machine = Machine::read(&options.directory);
@@ -88,7 +88,7 @@ pub async fn run(options: &Options) -> Result<Outcome, Failure> {
         Some(footprint::measure(&mut systems.ours, plan).await?)
     };
     systems.check()?;
-    Ok(Outcome {
+    Ok(Comparison {
         setting: Setting {
             date,
             machine,

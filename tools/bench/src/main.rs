@@ -132,12 +132,12 @@ async fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 async fn compare_systems(arguments: &Arguments, options: &Options) -> Result<(), Failure> {
-    let outcome = tokio::select! {
-        outcome = compare::run(options) => outcome?,
+    let comparison = tokio::select! {
+        comparison = compare::run(options) => comparison?,
         // Dropping the other future stops every server.
         interrupted = interrupted() => return Err(interrupted),
     };
-    let document = outcome.document();
+    let document = comparison.document();
     if let Some(path) = json_path(arguments) {
         let json = serde_json::to_string_pretty(&document)
             .map_err(|error| Failure::new(format!("can't write JSON: {error}")))?;
@@ -146,7 +146,7 @@ async fn compare_systems(arguments: &Arguments, options: &Options) -> Result<(),
         if !arguments.dynamodb {
             let svg = arguments.svg.clone();
             let svg = svg.unwrap_or_else(|| path.with_extension("svg"));
-            write(&svg, &plot::svg(&outcome))?;
+            write(&svg, &plot::svg(&comparison))?;
             eprintln!("wrote {}", svg.display());
         }
     }

@@ -123,12 +123,12 @@ pub fn ratios(numerators: &[f64], denominators: &[f64]) -> Vec<f64> {
 pub(crate) mod tests {
     use super::*;
     use crate::points::Work;
-    use load::Operation;
+    use load::RequestKind;
 
     /// A run in which all operations had the same latency.
     pub(crate) fn run(throughput: f64, millis: u64, cpu_micros: f64) -> Run {
         let mut measured = Measured::<()>::default();
-        measured.succeeded(Operation::Get, Duration::from_millis(millis));
+        measured.succeeded(RequestKind::Get, Duration::from_millis(millis));
         Run {
             throughput,
             cpu_micros,
@@ -158,7 +158,7 @@ pub(crate) mod tests {
         measured.elapsed = Duration::from_secs(1);
         measured.cpu = [10, 20, 5].map(Duration::from_micros).to_vec();
         for _ in 0..10 {
-            measured.succeeded(Operation::Put, Duration::from_micros(8));
+            measured.succeeded(RequestKind::Put, Duration::from_micros(8));
         }
         let run = Run::of(&measured, 2);
         assert!((run.throughput - 10.0).abs() < 1e-9);

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use crate::measurements::{Run, Spread};
 use crate::points::{LARGE, Point, Work};
-use crate::report::Outcome;
+use crate::report::Comparison;
 use crate::systems::System;
 
 const WIDTH: f64 = 980.0;
@@ -46,21 +46,21 @@ const PANELS: [Panel; 2] = [
 ];
 
 /// The chart of a comparison.
-pub fn svg(outcome: &Outcome) -> String {
+pub fn svg(comparison: &Comparison) -> String {
     let mut svg = document(WIDTH, HEIGHT);
-    head(&mut svg, outcome);
+    head(&mut svg, comparison);
     for panel in &PANELS {
-        let groups = groups(outcome, panel.value);
+        let groups = groups(comparison, panel.value);
         panel.draw(&mut svg, &groups);
     }
     svg + "</svg>\n"
 }
 
-fn head(svg: &mut String, outcome: &Outcome) {
-    let conditions = &outcome.setting.conditions;
+fn head(svg: &mut String, comparison: &Comparison) {
+    let conditions = &comparison.setting.conditions;
     let title = format!(
         "256 clients, {} runs of {} s in turn, {} cores: median and spread",
-        conditions.rounds, conditions.seconds, outcome.setting.machine.cores
+        conditions.rounds, conditions.seconds, comparison.setting.machine.cores
     );
     text(
         svg,
@@ -93,7 +93,7 @@ fn color(system: System) -> &'static str {
 }
 
 /// The groups to show, as far as they were measured.
-fn groups(outcome: &Outcome, value: fn(&Run) -> f64) -> Vec<Group> {
+fn groups(comparison: &Comparison, value: fn(&Run) -> f64) -> Vec<Group> {
     let shown = [
         Point::new(Work::EventualGet, 256),
         Point::new(Work::ConsistentGet, 256),
@@ -104,7 +104,7 @@ fn groups(outcome: &Outcome, value: fn(&Run) -> f64) -> Vec<Group> {
         let systems = [System::Ours, System::Calls, System::Etcd, System::Ceiling];
         let bars = systems.into_iter();
         let bars = bars.filter_map(|system| {
-            let spread = outcome.measurements.spread(point, system, value)?;
+            let spread = comparison.measurements.spread(point, system, value)?;
             Some((system, spread))
         });
         Group {
@@ -265,7 +265,7 @@ pub(crate) fn text(svg: &mut String, x: f64, y: f64, anchor: &str, style: &str, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::tests::outcome;
+    use crate::report::tests::comparison;
 
     /// The value of an attribute in the first element of the line that contains `containing`.
     fn attribute(svg: &str, containing: &str, name: &str) -> f64 {
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn bars_are_as_high_as_what_they_show() {
-        let svg = svg(&outcome());
+        let svg = svg(&comparison());
         let bars: Vec<_> = svg
             .lines()
             .filter(|line| line.contains("height=\"1"))
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn everything_is_within_the_picture_and_every_element_is_closed() {
-        let svg = svg(&outcome());
+        let svg = svg(&comparison());
         for (name, limit) in [
             ("x", WIDTH),
             ("x1", WIDTH),

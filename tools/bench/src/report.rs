@@ -107,7 +107,7 @@ impl SystemResult {
 
 /// The measurements of a comparison.
 #[derive(Debug, Clone)]
-pub struct Outcome {
+pub struct Comparison {
     pub setting: Setting,
     /// The points, in order.
     pub points: Vec<(Point, Vec<System>)>,
@@ -116,7 +116,7 @@ pub struct Outcome {
     pub footprint: Option<Footprint>,
 }
 
-impl Outcome {
+impl Comparison {
     /// Creates the document for the result files.
     pub fn document(&self) -> Document {
         let points = self.points.iter().map(|(point, systems)| PointResult {
@@ -223,7 +223,7 @@ pub(crate) mod tests {
     use crate::points::Work;
 
     /// Two systems and the ceiling at one point, with two rounds.
-    pub(crate) fn outcome() -> Outcome {
+    pub(crate) fn comparison() -> Comparison {
         let point = Point::new(Work::EventualGet, 256);
         let systems = vec![System::Ours, System::Etcd, System::Ceiling];
         let mut measurements = Measurements::default();
@@ -232,7 +232,7 @@ pub(crate) mod tests {
             measurements.add(point, System::Etcd, run(5_000.0 * factor, 9, 100.0));
             measurements.add(point, System::Ceiling, run(25_000.0 * factor, 3, 20.0));
         }
-        Outcome {
+        Comparison {
             setting: Setting {
                 date: "2026-11-22T15:06:42Z".to_owned(),
                 machine: Machine {
@@ -270,7 +270,7 @@ pub(crate) mod tests {
 
     #[test]
     fn the_text_ends_with_the_goals() {
-        let text = text(&outcome().document());
+        let text = text(&comparison().document());
         let lines: Vec<_> = text.lines().collect();
         assert!(
             lines[1].starts_with("eventual Get, 256 clients, 128 B"),
@@ -291,7 +291,7 @@ pub(crate) mod tests {
 
     #[test]
     fn the_json_has_goals_points_and_runs() {
-        let json = serde_json::to_value(outcome().document()).unwrap();
+        let json = serde_json::to_value(comparison().document()).unwrap();
         assert_eq!(json["conditions"]["rounds"], 2);
         assert_eq!(json["goals"][0]["goal"]["at_least"], 4.0);
         assert_eq!(json["goals"][0]["met"], true);

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::keys::key;
 use crate::measure::Progress;
-use crate::{Measured, Operation, Plan, Target};
+use crate::{Measured, Plan, RequestKind, Target};
 
 /// The number of items in a batch, as long as they fit.
 const BATCH_ITEMS: u64 = 50;
@@ -80,7 +80,7 @@ async fn write<T: Target>(work: Arc<Work>, target: T) -> Measured<T::Error> {
         }
         for _ in indexes {
             work.progress.count(false);
-            measured.succeeded(Operation::Put, sent.elapsed());
+            measured.succeeded(RequestKind::Put, sent.elapsed());
         }
         measured.elapsed = work.start.elapsed();
     }

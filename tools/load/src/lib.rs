@@ -36,4 +36,4 @@ pub use measure::{Latency, Measured};
 pub use run::{Plan, run};
 pub use table::Table;
 pub use target::{Item, Target};
-pub use workload::{Operation, Workload};
+pub use workload::{RequestKind, Workload};

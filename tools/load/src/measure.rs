@@ -7,13 +7,13 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use crate::{Operation, Target};
+use crate::{RequestKind, Target};
 
 /// The results of one client, or the sum for all clients.
 #[derive(Debug)]
 pub struct Measured<E> {
-    /// The latencies of successful operations in microseconds, in the order of [`Operation::ALL`].
-    latencies: [Histogram<u64>; Operation::ALL.len()],
+    /// The latencies of successful operations in microseconds, in the order of [`RequestKind::ALL`].
+    latencies: [Histogram<u64>; RequestKind::ALL.len()],
     /// The number of failed operations by reason.
     pub errors: BTreeMap<String, u64>,
     /// The number of gets that found nothing.
@@ -47,7 +47,7 @@ impl<E> Default for Measured<E> {
 
 impl<E> Measured<E> {
     /// Records a successful operation.
-    pub fn succeeded(&mut self, operation: Operation, latency: Duration) {
+    pub fn succeeded(&mut self, operation: RequestKind, latency: Duration) {
         let micros = (latency.as_micros() as u64).clamp(1, MAX_MICROS);
         // An automatically growing histogram accepts every value up to `MAX_MICROS`.
         let _ = self.latencies[operation as usize].record(micros);
@@ -94,8 +94,8 @@ impl<E> Measured<E> {
     }
 
     /// The latencies of each kind of operation that occurred.
-    pub fn latencies(&self) -> impl Iterator<Item = (Operation, Latency)> {
-        let measured = Operation::ALL.iter().zip(&self.latencies);
+    pub fn latencies(&self) -> impl Iterator<Item = (RequestKind, Latency)> {
+        let measured = RequestKind::ALL.iter().zip(&self.latencies);
         let measured = measured.filter(|(_, histogram)| !histogram.is_empty());
         measured.map(|(&operation, histogram)| (operation, Latency::of(histogram)))
     }
@@ -212,7 +212,7 @@ mod tests {
         let mut all = Measured::default();
         for micros in [10, 30_000_000] {
             let mut one = Measured::default();
-            one.succeeded(Operation::Put, Duration::from_micros(micros));
+            one.succeeded(RequestKind::Put, Duration::from_micros(micros));
             let error = Error::from(ServiceError::new(Reason::NoLeader, "x"));
             one.failed::<Table>(error);
             one.misses = 1;
@@ -221,7 +221,7 @@ mod tests {
             all.add(one);
         }
         assert_eq!(all.operations(), 2);
-        let latencies = &all.latencies[Operation::Put as usize];
+        let latencies = &all.latencies[RequestKind::Put as usize];
         assert_eq!(latencies.min(), 10);
         let max = latencies.max();
         assert!(max.abs_diff(30_000_000) < 30_000, "{max}");
@@ -234,10 +234,10 @@ mod tests {
     #[test]
     fn a_latency_without_bounds_is_counted_at_the_bound() {
         let mut measured = Measured::<Error>::default();
-        measured.succeeded(Operation::Get, Duration::from_secs(1 << 40));
-        measured.succeeded(Operation::Get, Duration::ZERO);
+        measured.succeeded(RequestKind::Get, Duration::from_secs(1 << 40));
+        measured.succeeded(RequestKind::Get, Duration::ZERO);
         assert_eq!(measured.operations(), 2);
-        let max = measured.latencies[Operation::Get as usize].max();
+        let max = measured.latencies[RequestKind::Get as usize].max();
         assert!(max.abs_diff(MAX_MICROS) < MAX_MICROS / 1000, "{max}");
     }
 
@@ -250,14 +250,14 @@ mod tests {
         };
         assert_eq!(measured.cpu_micros(), None, "there was none");
         for _ in 0..10 {
-            measured.succeeded(Operation::Get, Duration::from_micros(5));
+            measured.succeeded(RequestKind::Get, Duration::from_micros(5));
         }
         assert_eq!(measured.cpu_micros(), Some(100.0));
         assert!((measured.throughput() - 5.0).abs() < 1e-9);
         let shown: Vec<_> = measured.latencies().collect();
         assert_eq!(shown.len(), 1, "only what there was");
-        assert_eq!((shown[0].0, shown[0].1.p99), (Operation::Get, 5));
-        measured.succeeded(Operation::Put, Duration::from_micros(9));
+        assert_eq!((shown[0].0, shown[0].1.p99), (RequestKind::Get, 5));
+        measured.succeeded(RequestKind::Put, Duration::from_micros(9));
         let all = measured.latency();
         assert_eq!((all.count, all.p50, all.max), (11, 5, 9));
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::keys::{Keys, Shards};
 use crate::measure::Progress;
-use crate::{Distribution, Measured, Operation, Placement, Target, Workload, process};
+use crate::{Distribution, Measured, Placement, RequestKind, Target, Workload, process};
 
 /// The parameters of the load.
 #[derive(Debug, Clone)]
@@ -177,7 +177,7 @@ impl Work {
 async fn carry_out<T: Target>(
     work: &Work,
     target: &T,
-    operation: Operation,
+    operation: RequestKind,
     value: Bytes,
     random: &mut SmallRng,
 ) -> Result<bool, T::Error> {
@@ -186,17 +186,17 @@ async fn carry_out<T: Target>(
         work.keys.draw_several(items, &work.shards, random)
     };
     match operation {
-        Operation::TransactPut => {
+        RequestKind::TransactPut => {
             let items = several().into_iter().map(|key| (key, value.clone()));
             target.transact_put(items.collect()).await.map(|()| true)
         }
-        Operation::TransactGet => target.transact_get(several()).await,
-        Operation::Get => target.get(work.keys.draw(random)).await,
-        Operation::Put => {
+        RequestKind::TransactGet => target.transact_get(several()).await,
+        RequestKind::Get => target.get(work.keys.draw(random)).await,
+        RequestKind::Put => {
             let item = (work.keys.draw(random), value);
             target.put(item).await.map(|()| true)
         }
-        Operation::ReadModifyWrite => {
+        RequestKind::ReadModifyWrite => {
             let key = work.keys.draw(random);
             let found = target.get(key.clone()).await?;
             target.put((key, value)).await.map(|()| found)

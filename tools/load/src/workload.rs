@@ -29,7 +29,7 @@ pub enum Workload {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
+pub enum RequestKind {
     /// Reads one key.
     Get,
     /// Writes one item.
@@ -42,7 +42,7 @@ pub enum Operation {
     TransactGet,
 }
 
-impl Operation {
+impl RequestKind {
     pub(crate) const ALL: [Self; 5] = [
         Self::Get,
         Self::Put,
@@ -86,18 +86,18 @@ impl Workload {
     }
 
     /// Selects the next operation at random.
-    pub(crate) fn draw(self, random: &mut impl Rng) -> Operation {
+    pub(crate) fn draw(self, random: &mut impl Rng) -> RequestKind {
         let (reads, other) = match self {
-            Self::Put => (0, Operation::Put),
-            Self::Get | Self::GetConsistent | Self::YcsbC => (100, Operation::Get),
-            Self::Mixed | Self::YcsbA => (50, Operation::Put),
-            Self::YcsbB => (95, Operation::Put),
-            Self::YcsbF => (50, Operation::ReadModifyWrite),
-            Self::TransactPut => (0, Operation::TransactPut),
-            Self::TransactGet => (0, Operation::TransactGet),
+            Self::Put => (0, RequestKind::Put),
+            Self::Get | Self::GetConsistent | Self::YcsbC => (100, RequestKind::Get),
+            Self::Mixed | Self::YcsbA => (50, RequestKind::Put),
+            Self::YcsbB => (95, RequestKind::Put),
+            Self::YcsbF => (50, RequestKind::ReadModifyWrite),
+            Self::TransactPut => (0, RequestKind::TransactPut),
+            Self::TransactGet => (0, RequestKind::TransactGet),
         };
         if random.random_range(0..100) < reads {
-            Operation::Get
+            RequestKind::Get
         } else {
             other
         }
@@ -135,7 +135,7 @@ mod tests {
         ] {
             let drawn = (0..10_000).map(|_| workload.draw(&mut random));
             let gets = drawn
-                .filter(|&operation| operation == Operation::Get)
+                .filter(|&operation| operation == RequestKind::Get)
                 .count();
             assert!(gets.abs_diff(reads * 100) < 200, "{workload:?}: {gets}");
         }

@@ -12,7 +12,7 @@ use sim::run::{Failure, Report};
 use sim::scenario;
 
 use crate::Arguments;
-use crate::summary::{Outcome, Summary};
+use crate::summary::{RunResult, Summary};
 
 /// The time after which a run counts as hanging.
 const LONGEST: Duration = Duration::from_secs(300);
@@ -85,7 +85,7 @@ fn fails_without_mutant(arguments: &Arguments, seed: u64) -> bool {
     one(&without, seed).report.failure.is_some()
 }
 
-fn one(arguments: &Arguments, seed: u64) -> Outcome {
+fn one(arguments: &Arguments, seed: u64) -> RunResult {
     let name = match &arguments.scenario {
         Some(name) => name.clone(),
         None => scenario::of_seed(seed).name.to_owned(),
@@ -98,7 +98,7 @@ fn one(arguments: &Arguments, seed: u64) -> Outcome {
         }),
         ..Report::default()
     });
-    Outcome {
+    RunResult {
         seed,
         scenario: name,
         report,

@@ -10,7 +10,7 @@ use sim::run::Report;
 use crate::Arguments;
 
 /// The result of one run.
-pub(crate) struct Outcome {
+pub(crate) struct RunResult {
     pub(crate) seed: u64,
     pub(crate) scenario: String,
     pub(crate) report: Report,
@@ -18,7 +18,7 @@ pub(crate) struct Outcome {
     pub(crate) fails_anyway: bool,
 }
 
-impl Outcome {
+impl RunResult {
     /// Whether a property was violated, and because of the mutant if there is one.
     pub(crate) fn is_failure(&self) -> bool {
         self.report.failure.is_some() && !self.fails_anyway
@@ -38,8 +38,8 @@ pub(crate) struct Summary {
     worst_served: (u64, u64),
     worst_rested: (u64, u64),
     faults: BTreeMap<String, u64>,
-    failed: Vec<Outcome>,
-    failed_anyway: Vec<Outcome>,
+    failed: Vec<RunResult>,
+    failed_anyway: Vec<RunResult>,
     took: Duration,
 }
 
@@ -66,7 +66,7 @@ impl Summary {
         }
     }
 
-    pub(crate) fn add(&mut self, outcome: Outcome, took: Duration) {
+    pub(crate) fn add(&mut self, outcome: RunResult, took: Duration) {
         let report = &outcome.report;
         self.runs += 1;
         self.micros += report.micros;
@@ -96,17 +96,17 @@ impl Summary {
     }
 
     /// The failure with the lowest seed.
-    pub(crate) fn first_failure(&self) -> Option<&Outcome> {
+    pub(crate) fn first_failure(&self) -> Option<&RunResult> {
         self.failed.iter().min_by_key(|outcome| outcome.seed)
     }
 
     /// Runs that also fail without the mutant.
-    pub(crate) fn failed_anyway(&self) -> &[Outcome] {
+    pub(crate) fn failed_anyway(&self) -> &[RunResult] {
         &self.failed_anyway
     }
 
     /// Describes a run's violation and the command that repeats it. Empty if there is no violation.
-    pub(crate) fn violation(&self, outcome: &Outcome) -> String {
+    pub(crate) fn violation(&self, outcome: &RunResult) -> String {
         let Some(failure) = &outcome.report.failure else {
             return String::new();
         };

@@ -126,15 +126,15 @@ mod tests {
     use sim::run::{Failure, Report};
 
     use super::*;
-    use crate::summary::Outcome;
+    use crate::summary::RunResult;
 
-    fn outcome(seed: u64, property: Option<&str>, fails_anyway: bool) -> Outcome {
+    fn outcome(seed: u64, property: Option<&str>, fails_anyway: bool) -> RunResult {
         let failure = property.map(|property| Failure {
             property: property.to_owned(),
             detail: String::new(),
             micros: 1,
         });
-        Outcome {
+        RunResult {
             seed,
             scenario: "cuts".to_owned(),
             report: Report {
@@ -145,7 +145,7 @@ mod tests {
         }
     }
 
-    fn summary(outcomes: impl IntoIterator<Item = Outcome>) -> Summary {
+    fn summary(outcomes: impl IntoIterator<Item = RunResult>) -> Summary {
         let mut summary = Summary::new(&Arguments::parse_from(["sim", "--mutants"]));
         for outcome in outcomes {
             summary.add(outcome, Duration::ZERO);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tokio::time::timeout;
 
 use super::{DEADLINE, Store, await_change, list};
-use crate::{Coordination, CreateMode, Error, Operation, SessionState};
+use crate::{Coordination, CreateMode, Error, MultiOp, SessionState};
 
 list! {
     a_session_is_connected_and_expired_once_it_is_closed,
@@ -79,9 +79,9 @@ async fn ephemeral_znodes_show_their_session_and_have_no_children(store: Store) 
 /// Creates a persistent and two ephemeral znodes.
 async fn make_three(session: &dyn Coordination) {
     let operations = vec![
-        Operation::create("/p", "", CreateMode::Persistent),
-        Operation::create("/p/e", "", CreateMode::Ephemeral),
-        Operation::create("/p/s-", "", CreateMode::EphemeralSequential),
+        MultiOp::create("/p", "", CreateMode::Persistent),
+        MultiOp::create("/p/e", "", CreateMode::Ephemeral),
+        MultiOp::create("/p/s-", "", CreateMode::EphemeralSequential),
     ];
     session.multi(operations).await.unwrap();
 }
@@ -118,8 +118,8 @@ async fn an_ephemeral_znode_may_be_deleted_by_anybody_and_made_by_another_sessio
         .await
         .unwrap();
     let replace = vec![
-        Operation::delete("/e", 0),
-        Operation::create("/e", "new", CreateMode::Ephemeral),
+        MultiOp::delete("/e", 0),
+        MultiOp::create("/e", "new", CreateMode::Ephemeral),
     ];
     new.multi(replace).await.unwrap();
     // The end of the old session does not affect the znode of the new one.
@@ -140,9 +140,9 @@ async fn a_znode_made_and_taken_away_in_a_multi_shows_that_there_was_none(store:
         .unwrap();
     let guarded = || {
         vec![
-            Operation::create("/e", "", CreateMode::Persistent),
-            Operation::delete("/e", 0),
-            Operation::create("/a", "", CreateMode::Persistent),
+            MultiOp::create("/e", "", CreateMode::Persistent),
+            MultiOp::delete("/e", 0),
+            MultiOp::create("/a", "", CreateMode::Persistent),
         ]
     };
     let refused = new.multi(guarded()).await;
@@ -164,8 +164,8 @@ async fn a_znode_made_and_taken_away_in_a_multi_shows_that_there_was_none(store:
 async fn an_ephemeral_znode_of_a_multi_that_fails_is_not_there(store: Store) {
     let session = store.session().await;
     let operations = vec![
-        Operation::create("/e", "", CreateMode::Ephemeral),
-        Operation::check("/absent", 0),
+        MultiOp::create("/e", "", CreateMode::Ephemeral),
+        MultiOp::check("/absent", 0),
     ];
     assert!(session.multi(operations).await.is_err());
     assert_eq!(session.get("/e").await, Ok(None));

@@ -5,7 +5,7 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::{DEADLINE, Store, await_change, list};
-use crate::{Change, CreateMode, Error, Operation};
+use crate::{Change, CreateMode, Error, MultiOp};
 
 list! {
     a_watch_tells_of_creates_sets_and_deletes_at_and_below_its_root,
@@ -73,10 +73,10 @@ async fn a_watch_tells_of_the_changes_of_a_multi(store: Store) {
     let (writer, reader) = (store.session().await, store.session().await);
     let mut watch = reader.watch("/a").await.unwrap();
     let operations = vec![
-        Operation::create("/a", "", PERSISTENT),
-        Operation::create("/a/b", "", PERSISTENT),
-        Operation::create("/a/c", "", CreateMode::Ephemeral),
-        Operation::set("/a", "1", 0),
+        MultiOp::create("/a", "", PERSISTENT),
+        MultiOp::create("/a/b", "", PERSISTENT),
+        MultiOp::create("/a/c", "", CreateMode::Ephemeral),
+        MultiOp::set("/a", "1", 0),
     ];
     writer.multi(operations).await.unwrap();
     await_change(&mut watch, "/a/c").await;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use model::limits::MAX_ZNODE_BYTES;
 
 use super::{Store, list};
-use crate::{ANY_VERSION, CreateMode, Error, Operation, Outcome};
+use crate::{ANY_VERSION, CreateMode, Error, MultiOp, MultiOpResult};
 
 list! {
     an_absent_znode_reads_as_none,
@@ -189,24 +189,24 @@ async fn a_multi_happens_wholly_or_not_at_all_and_names_the_operation_that_faile
         .await
         .unwrap();
     let harmless = vec![
-        Operation::set("/a", "2", 0),
-        Operation::create("/b", "", PERSISTENT),
-        Operation::create("/b/c-", "", CreateMode::PersistentSequential),
-        Operation::delete("/gone", 0),
+        MultiOp::set("/a", "2", 0),
+        MultiOp::create("/b", "", PERSISTENT),
+        MultiOp::create("/b/c-", "", CreateMode::PersistentSequential),
+        MultiOp::delete("/gone", 0),
     ];
     let failing = [
-        (Operation::create("/b", "", PERSISTENT), "exists"),
-        (Operation::set("/a", "3", 7), "another version"),
-        (Operation::delete("/x", 0), "no znode"),
-        (Operation::delete("/b", 0), "has children"),
-        (Operation::check("/gone", ANY_VERSION), "no znode"),
+        (MultiOp::create("/b", "", PERSISTENT), "exists"),
+        (MultiOp::set("/a", "3", 7), "another version"),
+        (MultiOp::delete("/x", 0), "no znode"),
+        (MultiOp::delete("/b", 0), "has children"),
+        (MultiOp::check("/gone", ANY_VERSION), "no znode"),
     ];
     for (operation, expected) in failing {
         let path = operation.path().to_owned();
         let mut operations = harmless.clone();
         operations.push(operation);
         // This operation is not reached.
-        operations.push(Operation::set("/also/absent", "", 0));
+        operations.push(MultiOp::set("/also/absent", "", 0));
         let error = session.multi(operations).await.unwrap_err();
         assert_eq!(error.operation(), Some(harmless.len()), "{error}");
         let message = error.to_string();
@@ -221,7 +221,7 @@ async fn a_multi_happens_wholly_or_not_at_all_and_names_the_operation_that_faile
     let outcomes = session.multi(harmless).await.unwrap();
     assert!(matches!(
         &outcomes[..],
-        [Outcome::Set(stat), Outcome::Created { path: b }, Outcome::Created { path: c }, Outcome::Deleted]
+        [MultiOpResult::Set(stat), MultiOpResult::Created { path: b }, MultiOpResult::Created { path: c }, MultiOpResult::Deleted]
             if stat.version == 1 && b == "/b" && c.starts_with("/b/c-")
     ));
 }
@@ -229,13 +229,13 @@ async fn a_multi_happens_wholly_or_not_at_all_and_names_the_operation_that_faile
 async fn operations_of_a_multi_see_those_before_them(store: Store) {
     let session = store.session().await;
     let operations = vec![
-        Operation::create("/a", "1", PERSISTENT),
-        Operation::create("/a/b", "", PERSISTENT),
-        Operation::set("/a", "2", 0),
-        Operation::check("/a", 1),
-        Operation::set("/a", "3", 1),
-        Operation::delete("/a/b", 0),
-        Operation::create("/a/b", "again", PERSISTENT),
+        MultiOp::create("/a", "1", PERSISTENT),
+        MultiOp::create("/a/b", "", PERSISTENT),
+        MultiOp::set("/a", "2", 0),
+        MultiOp::check("/a", 1),
+        MultiOp::set("/a", "3", 1),
+        MultiOp::delete("/a/b", 0),
+        MultiOp::create("/a/b", "again", PERSISTENT),
     ];
     session.multi(operations).await.unwrap();
     let a = session.get("/a").await.unwrap().unwrap();
@@ -258,8 +258,8 @@ async fn a_check_guards_a_multi(store: Store) {
         .unwrap();
     let create = |version| {
         vec![
-            Operation::check("/guard", version),
-            Operation::create("/a", "", PERSISTENT),
+            MultiOp::check("/guard", version),
+            MultiOp::create("/a", "", PERSISTENT),
         ]
     };
     let refused = session.multi(create(1)).await;
@@ -272,8 +272,11 @@ async fn a_check_guards_a_multi(store: Store) {
     ));
     assert_eq!(session.get("/a").await, Ok(None));
     assert!(session.multi(create(0)).await.is_ok());
-    let exists = vec![Operation::check("/guard", ANY_VERSION)];
-    assert_eq!(session.multi(exists).await, Ok(vec![Outcome::Checked]));
+    let exists = vec![MultiOp::check("/guard", ANY_VERSION)];
+    assert_eq!(
+        session.multi(exists).await,
+        Ok(vec![MultiOpResult::Checked])
+    );
 }
 
 async fn sequential_znodes_get_growing_numbers_for_all_sessions(store: Store) {
@@ -347,8 +350,8 @@ async fn a_znode_may_be_as_large_as_the_limit_and_no_larger(store: Store) {
     let refused = session.set("/a", larger, 0).await;
     assert!(matches!(refused, Err(Error::TooLarge { .. })));
     let both = vec![
-        Operation::set("/a", large.clone(), 0),
-        Operation::create("/b", large.clone(), PERSISTENT),
+        MultiOp::set("/a", large.clone(), 0),
+        MultiOp::create("/b", large.clone(), PERSISTENT),
     ];
     let refused = session.multi(both).await;
     assert!(matches!(refused, Err(Error::TooLarge { .. })));

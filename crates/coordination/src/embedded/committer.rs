@@ -27,7 +27,7 @@ use tokio::sync::{oneshot, watch};
 use super::journal::Journal;
 use super::snapshot;
 use crate::tree_state::{Edit, State, Transaction};
-use crate::{Error, Operation, Outcome, SessionState, WatchSender, path};
+use crate::{Error, MultiOp, MultiOpResult, SessionState, WatchSender, path};
 
 /// The maximum number of operations per sync. Further writes wait for the next one.
 const MAX_BATCH_OPERATIONS: usize = 4096;
@@ -44,12 +44,12 @@ pub(super) enum Request {
     /// Applies a write.
     Multi {
         session: i64,
-        operations: Vec<Operation>,
+        operations: Vec<MultiOp>,
         answer: oneshot::Sender<MultiResult>,
     },
 }
 
-pub(super) type MultiResult = Result<Vec<Outcome>, Error>;
+pub(super) type MultiResult = Result<Vec<MultiOpResult>, Error>;
 
 /// The state shared by sessions and the committer.
 pub(super) struct Shared {

@@ -231,7 +231,7 @@ pub(super) fn unavailable(path: &Path, error: &io::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CreateMode, Operation};
+    use crate::{CreateMode, MultiOp};
 
     fn path(directory: &tempfile::TempDir) -> PathBuf {
         directory.path().join("journal")
@@ -244,7 +244,7 @@ mod tests {
         let mut journal = Journal::create(path, 0).unwrap();
         let mut ends = vec![journal.bytes()];
         for i in 0..count {
-            let create = Operation::create(format!("/{i}"), "data", CreateMode::Persistent);
+            let create = MultiOp::create(format!("/{i}"), "data", CreateMode::Persistent);
             let (transaction, _) = state.stage(1, vec![create]).unwrap();
             journal.append(&[transaction]).unwrap();
             ends.push(journal.bytes());

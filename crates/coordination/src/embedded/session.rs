@@ -7,7 +7,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::committer::{Core, Registration, Request};
 use crate::store::validate_multi;
-use crate::{Coordination, Error, Operation, Outcome, Path, SessionState, Watch, Znode, path};
+use crate::{Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, Watch, Znode, path};
 
 /// See [`super::Embedded::session`].
 pub(super) struct Session {
@@ -70,7 +70,7 @@ impl Coordination for Session {
         Ok(self.core.shared.visible.read().children(path))
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         validate_multi(&operations, 0)?;
         self.check()?;
         let (answer, answered) = oneshot::channel();

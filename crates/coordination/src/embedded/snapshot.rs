@@ -64,7 +64,7 @@ fn decode(bytes: &[u8]) -> Result<State, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CreateMode, Operation};
+    use crate::{CreateMode, MultiOp};
 
     #[test]
     fn a_snapshot_gives_the_state_back_and_any_flipped_bit_is_noticed() {
@@ -72,9 +72,9 @@ mod tests {
         let path = directory.path().join("snapshot");
         let mut state = State::new();
         let operations = vec![
-            Operation::create("/a", "1", CreateMode::Persistent),
-            Operation::create("/a/b-", "2", CreateMode::EphemeralSequential),
-            Operation::set("/a", "3", 0),
+            MultiOp::create("/a", "1", CreateMode::Persistent),
+            MultiOp::create("/a/b-", "2", CreateMode::EphemeralSequential),
+            MultiOp::set("/a", "3", 0),
         ];
         state.stage(7, operations).unwrap();
         let length = write(&path, &state).unwrap();

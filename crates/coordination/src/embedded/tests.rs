@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::committer::Request;
 use super::journal::LogFile;
 use super::*;
-use crate::{CreateMode, Operation, SessionState};
+use crate::{CreateMode, MultiOp, SessionState};
 
 /// A journal file whose first sync after the switch fails. Later ones succeed, which is how Linux
 /// behaves.
@@ -85,7 +85,7 @@ async fn a_write_that_comes_after_the_end_of_its_session_is_refused() {
     let (answer, answered) = oneshot::channel();
     store.core.send(Request::Multi {
         session: 7,
-        operations: vec![Operation::create("/e", "", CreateMode::Ephemeral)],
+        operations: vec![MultiOp::create("/e", "", CreateMode::Ephemeral)],
         answer,
     });
     closed.await.unwrap();
@@ -97,8 +97,8 @@ async fn fill(store: &Embedded, from: u32, to: u32) {
     let session = store.session();
     for i in from..to {
         let path = format!("/{i:05}");
-        let create = Operation::create(&path, vec![b'x'; 100], CreateMode::Persistent);
-        let operations = vec![create, Operation::set(&path, i.to_string(), 0)];
+        let create = MultiOp::create(&path, vec![b'x'; 100], CreateMode::Persistent);
+        let operations = vec![create, MultiOp::set(&path, i.to_string(), 0)];
         session.multi(operations).await.unwrap();
     }
     let ephemeral = session.create("/ephemeral", Bytes::new(), CreateMode::Ephemeral);

@@ -7,7 +7,7 @@ use super::attempts::Attempts;
 use super::reading::{read_cluster, table_of};
 use crate::records::{NameRecord, Record as _};
 use crate::tree::Node;
-use crate::{Coordination, CreateMode, Operation};
+use crate::{Coordination, CreateMode, MultiOp};
 
 /// The result of a table's creation. Each variant is certain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,19 +54,19 @@ pub async fn create_table(
     }
 }
 
-fn operations(table: &Table, cluster_version: i32) -> Vec<Operation> {
+fn operations(table: &Table, cluster_version: i32) -> Vec<MultiOp> {
     let name = Node::Name(table.name.clone());
     let record = NameRecord { table: table.id };
     let mut operations = vec![
-        Operation::create(name.path(), record.encode(), CreateMode::Persistent),
-        Operation::create(
+        MultiOp::create(name.path(), record.encode(), CreateMode::Persistent),
+        MultiOp::create(
             Node::Table(table.id).path(),
             table.encode(),
             CreateMode::Persistent,
         ),
     ];
     if !mutant!(CreationUnfenced) {
-        operations.insert(0, Operation::check(Node::Cluster.path(), cluster_version));
+        operations.insert(0, MultiOp::check(Node::Cluster.path(), cluster_version));
     }
     operations
 }

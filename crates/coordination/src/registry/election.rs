@@ -30,7 +30,7 @@ use super::Error;
 use super::attempts::Attempts;
 use super::reading::children;
 use crate::tree::{Candidate, Node};
-use crate::{ANY_VERSION, Coordination, CreateMode, Operation, SessionState, SharedCoordination};
+use crate::{ANY_VERSION, Coordination, CreateMode, MultiOp, SessionState, SharedCoordination};
 
 /// The pause before a retry if the store could not be read.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -52,11 +52,11 @@ impl Leadership {
 
     /// The first operation of each `multi` that the controller sends. It fails if another router
     /// has taken over. `None` for a follower, which must not write.
-    pub fn fence(self) -> Option<Operation> {
+    pub fn fence(self) -> Option<MultiOp> {
         match self {
             Self::Leader(candidate) => {
                 let path = Node::Candidate(candidate).path();
-                Some(Operation::check(path, ANY_VERSION))
+                Some(MultiOp::check(path, ANY_VERSION))
             }
             Self::Follower => None,
         }

@@ -10,7 +10,7 @@ use super::reading::tombstones_of;
 use super::restoration::absent;
 use crate::records::{LiveNodeRecord, decode_at};
 use crate::tree::Node;
-use crate::{Coordination, Operation};
+use crate::{Coordination, MultiOp};
 
 /// What the tree had of a forgotten data node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub async fn forget_node(store: &dyn Coordination, node: NodeId) -> Result<Forgo
             return Ok(forgotten);
         };
         forgotten.member = true;
-        let mut operations = vec![Operation::delete(Node::Member(node).path(), version)];
+        let mut operations = vec![MultiOp::delete(Node::Member(node).path(), version)];
         if !mutant!(AliveIsForgotten) {
             operations.extend(absent(&Node::Live(node)));
         }

@@ -9,7 +9,7 @@ use super::attempts::Attempts;
 use super::reading::read_cluster;
 use crate::records::{ClusterRecord, FORMAT, Record as _};
 use crate::tree::Node;
-use crate::{Coordination, CreateMode, Operation, path};
+use crate::{Coordination, CreateMode, MultiOp, path};
 
 /// Creates the missing parts of the tree and returns the cluster's id. An empty store gets a new
 /// id.
@@ -85,12 +85,12 @@ pub async fn replace_new_cluster(store: &dyn Coordination, own: ClusterId) -> Re
     }
 }
 
-fn create(node: &Node, data: bytes::Bytes) -> Operation {
-    Operation::create(node.path(), data, CreateMode::Persistent)
+fn create(node: &Node, data: bytes::Bytes) -> MultiOp {
+    MultiOp::create(node.path(), data, CreateMode::Persistent)
 }
 
 /// The operations that create the missing parent znodes.
-async fn missing_parents(store: &dyn Coordination) -> Result<Vec<Operation>, crate::Error> {
+async fn missing_parents(store: &dyn Coordination) -> Result<Vec<MultiOp>, crate::Error> {
     let mut present = BTreeSet::new();
     for parent in [path::ROOT.to_owned(), Node::Transactions.path()] {
         let names = store.children(&parent).await?.unwrap_or_default();

@@ -23,7 +23,7 @@ use super::attempts::Attempts;
 use super::reading::{Versioned, children, read, read_each};
 use crate::records::{EntryRecord, EntryState, Record as _};
 use crate::tree::{Node, TRANSACTION_BUCKETS};
-use crate::{ANY_VERSION, Coordination, CreateMode, Operation, path};
+use crate::{ANY_VERSION, Coordination, CreateMode, MultiOp, path};
 
 /// The version of a pending entry.
 const PENDING: i32 = 0;
@@ -128,8 +128,8 @@ pub async fn create_cancelled(
     let mut attempts = Attempts::new();
     loop {
         let operations = vec![
-            Operation::create(path.clone(), "", CreateMode::Persistent),
-            Operation::set(path.clone(), cancelled.encode(), PENDING),
+            MultiOp::create(path.clone(), "", CreateMode::Persistent),
+            MultiOp::set(path.clone(), cancelled.encode(), PENDING),
         ];
         let Err(error) = store.multi(operations).await else {
             return Ok(Decided::Written);

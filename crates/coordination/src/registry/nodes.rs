@@ -10,7 +10,7 @@ use super::attempts::Attempts;
 use super::reading::{Versioned, read, read_live_nodes};
 use crate::records::{LiveNodeRecord, MemberRecord, Record as _, decode_at};
 use crate::tree::Node;
-use crate::{Coordination, CreateMode, Operation, Znode};
+use crate::{Coordination, CreateMode, MultiOp, Znode};
 
 /// Writes a data node and its address to the members. The record outlives the node's sessions.
 pub async fn register_member(store: &dyn Coordination, record: &MemberRecord) -> Result<(), Error> {
@@ -160,7 +160,7 @@ enum Standing {
     /// This node's own registration.
     Us,
     /// Nothing, or a registration that this node may replace with these operations.
-    Replaceable(Vec<Operation>),
+    Replaceable(Vec<MultiOp>),
     /// The same node id on another host or in another directory.
     Elsewhere(LiveNodeRecord),
 }
@@ -171,7 +171,7 @@ fn standing(
     current: Option<Znode>,
     session: Option<i64>,
 ) -> Result<Standing, Error> {
-    let create = Operation::create(node.path(), record.encode(), CreateMode::Ephemeral);
+    let create = MultiOp::create(node.path(), record.encode(), CreateMode::Ephemeral);
     let Some(current) = current else {
         return Ok(Standing::Replaceable(vec![create]));
     };
@@ -184,7 +184,7 @@ fn standing(
     if other.same_place(record) {
         // The old process is dead, so its znode does not change any more. But it may disappear at
         // any time.
-        let delete = Operation::delete(node.path(), current.stat.version);
+        let delete = MultiOp::delete(node.path(), current.stat.version);
         return Ok(Standing::Replaceable(vec![delete, create]));
     }
     Ok(Standing::Elsewhere(other))

@@ -15,7 +15,7 @@ use super::reading::{
 use super::restoration::absent;
 use crate::records::{DeletedRecord, NameRecord, Record as _};
 use crate::tree::Node;
-use crate::{ANY_VERSION, Coordination, CreateMode, Operation};
+use crate::{ANY_VERSION, Coordination, CreateMode, MultiOp};
 
 /// Removes a table that is being deleted or created.
 ///
@@ -68,7 +68,7 @@ async fn removal(
     table: &Versioned<Table>,
     unconfirmed: &BTreeSet<NodeId>,
     forgotten: &BTreeSet<NodeId>,
-) -> Result<Vec<Operation>, Error> {
+) -> Result<Vec<MultiOp>, Error> {
     let Table { id, name, .. } = &table.value;
     if let Some(&node) = members_of(store, forgotten).await?.first() {
         return Err(Error::NotForgotten { node });
@@ -78,21 +78,17 @@ async fn removal(
         .ok_or_else(|| Error::NotInitialised {
             path: Node::Cluster.path(),
         })?;
-    let mut operations = vec![Operation::delete(Node::Table(*id).path(), table.version)];
+    let mut operations = vec![MultiOp::delete(Node::Table(*id).path(), table.version)];
     if !mutant!(ClusterNotMoved) {
         let path = Node::Cluster.path();
-        operations.push(Operation::set(
-            path,
-            cluster.value.encode(),
-            cluster.version,
-        ));
+        operations.push(MultiOp::set(path, cluster.value.encode(), cluster.version));
     }
     let name_node = Node::Name(name.clone());
     let holder: Option<Versioned<NameRecord>> = read(store, &name_node).await?;
     if let Some(holder) = holder.filter(|holder| holder.value.table == *id)
         && !mutant!(NameLeftBehind)
     {
-        operations.push(Operation::delete(name_node.path(), holder.version));
+        operations.push(MultiOp::delete(name_node.path(), holder.version));
     }
     if !unconfirmed.is_empty() && !is_removed(store, *id).await? {
         let (parent, record) = (
@@ -102,7 +98,7 @@ async fn removal(
                 forgotten: Vec::new(),
             },
         );
-        operations.push(Operation::create(
+        operations.push(MultiOp::create(
             parent,
             record.encode(),
             CreateMode::Persistent,
@@ -161,10 +157,10 @@ async fn missing_tombstones(
     store: &dyn Coordination,
     table: TableId,
     nodes: &BTreeSet<NodeId>,
-) -> Result<Vec<Operation>, Error> {
+) -> Result<Vec<MultiOp>, Error> {
     let missing = nodes - &tombstones(store, table).await?;
     let create = |node| {
-        Operation::create(
+        MultiOp::create(
             Node::Tombstone(table, node).path(),
             "",
             CreateMode::Persistent,
@@ -186,7 +182,7 @@ async fn clear_parent(store: &dyn Coordination, table: TableId) -> Result<(), Er
         };
         let forgotten = found.value.forgotten.drain(..).collect();
         let mut operations = missing_tombstones(store, table, &forgotten).await?;
-        operations.push(Operation::set(
+        operations.push(MultiOp::set(
             parent.path(),
             found.value.encode(),
             found.version,

@@ -10,7 +10,7 @@ use super::attempts::Attempts;
 use super::reading::{is_removed, read_cluster, read_table, table_of};
 use crate::records::{NameRecord, Record as _};
 use crate::tree::Node;
-use crate::{Coordination, CreateMode, Operation};
+use crate::{Coordination, CreateMode, MultiOp};
 
 /// The result of a restoration. Each variant is certain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,20 +48,20 @@ pub async fn restore_table(
     }
 }
 
-fn restoration(table: &Table, cluster_version: i32) -> Vec<Operation> {
+fn restoration(table: &Table, cluster_version: i32) -> Vec<MultiOp> {
     let record = NameRecord { table: table.id };
     let mut operations = Vec::new();
     if !mutant!(RelistUnfenced) {
-        operations.push(Operation::check(Node::Cluster.path(), cluster_version));
+        operations.push(MultiOp::check(Node::Cluster.path(), cluster_version));
         operations.extend(absent(&Node::Tombstones(table.id)));
     }
     operations.extend([
-        Operation::create(
+        MultiOp::create(
             Node::Name(table.name.clone()).path(),
             record.encode(),
             CreateMode::Persistent,
         ),
-        Operation::create(
+        MultiOp::create(
             Node::Table(table.id).path(),
             table.encode(),
             CreateMode::Persistent,
@@ -96,10 +96,10 @@ async fn obstacle(
 }
 
 /// Two operations that fail a `multi` if the znode exists.
-pub(super) fn absent(node: &Node) -> [Operation; 2] {
+pub(super) fn absent(node: &Node) -> [MultiOp; 2] {
     [
-        Operation::create(node.path(), "", CreateMode::Persistent),
-        Operation::delete(node.path(), 0),
+        MultiOp::create(node.path(), "", CreateMode::Persistent),
+        MultiOp::delete(node.path(), 0),
     ]
 }
 

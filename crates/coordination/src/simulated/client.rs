@@ -13,7 +13,7 @@ use super::message::{Failure, Opened, Reply, Request, Value};
 use super::standing::Standing;
 use crate::store::validate_multi;
 use crate::{
-    Connect, Coordination, Error, Operation, Outcome, Path, SessionState, Watch, Znode, path,
+    Connect, Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, Watch, Znode, path,
 };
 
 /// The pause between two attempts.
@@ -195,10 +195,10 @@ impl Coordination for Session {
         }
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         validate_multi(&operations, 0)?;
         match self.write(Request::Multi { operations }).await? {
-            Value::Outcomes(outcomes) => Ok(outcomes),
+            Value::Multi(outcomes) => Ok(outcomes),
             _ => Err(of_another_kind()),
         }
     }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::standing::Standing;
-use crate::{Error, Operation, Outcome, WatchSender, Znode};
+use crate::{Error, MultiOp, MultiOpResult, WatchSender, Znode};
 
 /// A session's request to a server.
 pub(super) enum Request {
     Get { path: String },
     Children { path: String },
-    Multi { operations: Vec<Operation> },
+    Multi { operations: Vec<MultiOp> },
     Sync,
     Watch { root: String, sender: WatchSender },
 }
@@ -26,7 +26,7 @@ impl Request {
 pub(super) enum Value {
     Znode(Option<Znode>),
     Children(Option<Vec<String>>),
-    Outcomes(Vec<Outcome>),
+    Multi(Vec<MultiOpResult>),
     Done,
 }
 

@@ -13,7 +13,7 @@ use super::message::{Delivery, Event, Opened, Reply};
 use super::party::{Client, Live, Obstacles};
 use super::random::Random;
 use crate::tree_state::{Edit, State, Transaction};
-use crate::{ANY_VERSION, Operation, Znode, path};
+use crate::{ANY_VERSION, MultiOp, Znode, path};
 
 use super::view::View;
 
@@ -228,7 +228,7 @@ impl Model {
     /// Deletes a znode outside of any session.
     pub(super) fn take_away(&mut self, path: &str) -> bool {
         let nobody = 0;
-        let delete = vec![Operation::delete(path, ANY_VERSION)];
+        let delete = vec![MultiOp::delete(path, ANY_VERSION)];
         let Ok((transaction, _)) = self.committed.stage(nobody, delete) else {
             return false;
         };

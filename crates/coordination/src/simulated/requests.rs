@@ -264,7 +264,7 @@ impl Model {
                 if !unconfirmed {
                     self.catch_up(session);
                 }
-                Ok(Value::Outcomes(outcomes))
+                Ok(Value::Multi(outcomes))
             }
             Request::Sync => {
                 self.catch_up(session);

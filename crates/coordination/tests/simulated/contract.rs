@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordination::simulated::{Ensemble, EnsembleOptions, Faults};
-use coordination::{CreateMode, Error, Operation, Outcome, SessionState, SharedCoordination};
+use coordination::{CreateMode, Error, MultiOp, MultiOpResult, SessionState, SharedCoordination};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinHandle;
@@ -148,15 +148,15 @@ impl User {
             format!("{}@{}", record.names, self.id)
         };
         let operations = vec![
-            Operation::check(key, version),
-            Operation::set(key, format!("{list},{name}"), version),
+            MultiOp::check(key, version),
+            MultiOp::set(key, format!("{list},{name}"), version),
         ];
         let result = self.session.multi(operations).await;
         self.note(&format!("append {name} {key} {result:?}"));
         let mut record = self.record.lock().unwrap();
         match result {
             Ok(outcomes) => {
-                let [_, Outcome::Set(stat)] = outcomes[..] else {
+                let [_, MultiOpResult::Set(stat)] = outcomes[..] else {
                     unreachable!("{outcomes:?}");
                 };
                 record

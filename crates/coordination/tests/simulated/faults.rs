@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordination::simulated::{Ensemble, EnsembleOptions};
-use coordination::{Change, CreateMode, Error, Operation, SessionState};
+use coordination::{Change, CreateMode, Error, MultiOp, SessionState};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::driver::{Driven, id, until};
@@ -225,8 +225,8 @@ async fn without_faults_nothing_is_counted_and_nothing_is_lost() {
     let session = driven.session(1).await;
     session.create("/a", "0".into(), PERSISTENT).await.unwrap();
     for version in 0..500 {
-        let check = Operation::check("/a", version);
-        let set = Operation::set("/a", version.to_string(), version);
+        let check = MultiOp::check("/a", version);
+        let set = MultiOp::set("/a", version.to_string(), version);
         session.multi(vec![check, set]).await.unwrap();
         let znode = session.get("/a").await.unwrap().unwrap();
         assert_eq!(znode.stat.version, version + 1);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use coordination::{
-    Coordination, Error, Operation, Outcome, SessionState, SharedCoordination, Watch, Znode,
+    Coordination, Error, MultiOp, MultiOpResult, SessionState, SharedCoordination, Watch, Znode,
 };
 use tokio::sync::watch;
 
@@ -32,7 +32,7 @@ pub(crate) enum Fate {
 pub(crate) struct Lossy {
     inner: SharedCoordination,
     script: Arc<Mutex<VecDeque<Fate>>>,
-    late: Arc<Mutex<Vec<Vec<Operation>>>>,
+    late: Arc<Mutex<Vec<Vec<MultiOp>>>>,
     down: Arc<AtomicBool>,
 }
 
@@ -56,7 +56,7 @@ impl Lossy {
     }
 
     /// Applies the late writes and returns their results.
-    pub(crate) async fn land(&self) -> Vec<Result<Vec<Outcome>, Error>> {
+    pub(crate) async fn land(&self) -> Vec<Result<Vec<MultiOpResult>, Error>> {
         let late = std::mem::take(&mut *self.late.lock().unwrap());
         let mut results = Vec::new();
         for operations in late {
@@ -78,7 +78,7 @@ impl Coordination for Lossy {
         self.inner.children(path).await
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         let fate = self.script.lock().unwrap().pop_front();
         match fate.unwrap_or(Fate::Fine) {
             Fate::Fine => return self.inner.multi(operations).await,

@@ -138,7 +138,7 @@ mod tests {
     use coordination::embedded::Embedded;
     use coordination::records::Record as _;
     use coordination::tree::Node;
-    use coordination::{CreateMode, Operation};
+    use coordination::{CreateMode, MultiOp};
     use model::NodeId;
     use tokio::time::timeout;
 
@@ -210,8 +210,8 @@ mod tests {
         let intruder = stage.store.session();
         let path = Node::Live(NodeId(1)).path();
         let taken = intruder.multi(vec![
-            Operation::delete(path.clone(), 0),
-            Operation::create(
+            MultiOp::delete(path.clone(), 0),
+            MultiOp::create(
                 path.clone(),
                 live("there", 2).encode(),
                 CreateMode::Ephemeral,

@@ -15,7 +15,7 @@ use coordination::embedded::Embedded;
 use coordination::records::{DeletedRecord, LiveNodeRecord, Record as _};
 use coordination::registry;
 use coordination::tree::Node;
-use coordination::{Connect, Coordination, CreateMode, Operation as Change, SharedCoordination};
+use coordination::{Connect, Coordination, CreateMode, MultiOp, SharedCoordination};
 use datanode::{DataNodeService, Health, Options};
 use items::{EncodedItem, Value};
 use model::{
@@ -257,10 +257,10 @@ impl Cluster {
         let found = session.get(&path).await.unwrap().unwrap();
         let mut record = LiveNodeRecord::decode(&path, &found.data).unwrap();
         change(&mut record);
-        let mut operations = vec![Change::delete(path.clone(), found.stat.version)];
+        let mut operations = vec![MultiOp::delete(path.clone(), found.stat.version)];
         if by.is_some() {
             let content = record.encode();
-            operations.push(Change::create(path, content, CreateMode::Ephemeral));
+            operations.push(MultiOp::create(path, content, CreateMode::Ephemeral));
         }
         by.unwrap_or(&*session).multi(operations).await.unwrap();
     }
@@ -350,9 +350,9 @@ impl Cluster {
         let parent_record = record.encode();
         let nodes = nodes.iter().map(|node| {
             let path = Node::Tombstone(table, *node).path();
-            Change::create(path, "", CreateMode::Persistent)
+            MultiOp::create(path, "", CreateMode::Persistent)
         });
-        let parent_node = Change::create(parent.clone(), parent_record, CreateMode::Persistent);
+        let parent_node = MultiOp::create(parent.clone(), parent_record, CreateMode::Persistent);
         let operations = std::iter::once(parent_node).chain(nodes).collect();
         session.multi(operations).await.unwrap();
         parent

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::settings::{merge, stored};
 use super::{arn, indexes, keys};
-use crate::operation::Operation;
+use crate::operation::OperationName;
 use crate::stream;
 
 /// The number of items and their size in bytes.
@@ -22,11 +22,16 @@ pub struct Sizes {
 }
 
 /// The response to one of these operations. `before` are the table's features before the operation.
-pub fn response(operation: Operation, table: &Table, before: &Features, sizes: &Sizes) -> String {
+pub fn response(
+    operation: OperationName,
+    table: &Table,
+    before: &Features,
+    sizes: &Sizes,
+) -> String {
     let (member, status) = match operation {
-        Operation::CreateTable => ("TableDescription", "CREATING"),
-        Operation::UpdateTable => ("TableDescription", status(table)),
-        Operation::DeleteTable => ("TableDescription", "DELETING"),
+        OperationName::CreateTable => ("TableDescription", "CREATING"),
+        OperationName::UpdateTable => ("TableDescription", status(table)),
+        OperationName::DeleteTable => ("TableDescription", "DELETING"),
         _ => ("Table", status(table)),
     };
     json!({ member: description(table, before, status, sizes) }).to_string()

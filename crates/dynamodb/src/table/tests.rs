@@ -6,7 +6,7 @@ use model::{Features, Table, TableId, TableSettings, TableState};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::operation::Operation;
+use crate::operation::OperationName;
 use crate::tags;
 
 fn parse<T>(
@@ -65,7 +65,7 @@ fn table(settings: TableSettings) -> Table {
     }
 }
 
-fn described(operation: Operation, settings: &TableSettings) -> Value {
+fn described(operation: OperationName, settings: &TableSettings) -> Value {
     let sizes = Sizes {
         table: (7, 1234),
         ..Sizes::default()
@@ -112,7 +112,7 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
         sort: Some(key("at", Kind::N)),
     };
     assert_eq!(settings.schema, schema);
-    let response = described(Operation::CreateTable, &settings);
+    let response = described(OperationName::CreateTable, &settings);
     assert_eq!(response["TableDescription"]["TableStatus"], "CREATING");
     let mut expected = json!({"Table": {
         "AttributeDefinitions": [
@@ -143,7 +143,7 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
             "WriteUnitsPerSecond": 4000,
         },
     }});
-    assert_eq!(described(Operation::DescribeTable, &settings), expected);
+    assert_eq!(described(OperationName::DescribeTable, &settings), expected);
 
     // every read: DescribeContinuousBackups and DescribeTimeToLive by name, tags by ARN
     assert_eq!(
@@ -182,10 +182,10 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
             "TableClassSummary": {"TableClass": "STANDARD_INFREQUENT_ACCESS"},
         }}),
     );
-    assert_eq!(described(Operation::DescribeTable, &settings), expected);
+    assert_eq!(described(OperationName::DescribeTable, &settings), expected);
 
     // destroy: DeleteTable
-    let deleted = &described(Operation::DeleteTable, &settings)["TableDescription"];
+    let deleted = &described(OperationName::DeleteTable, &settings)["TableDescription"];
     assert_eq!(deleted["TableStatus"], "DELETING");
     assert_eq!(deleted["TableId"], expected["Table"]["TableId"]);
     for member in ["AttributeDefinitions", "CreationDateTime", "KeySchema"] {
@@ -195,7 +195,7 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
 
 #[test]
 fn a_table_that_was_created_without_dynamodbs_protocol_is_billed_on_demand() {
-    let table = &described(Operation::DescribeTable, &TableSettings::default())["Table"];
+    let table = &described(OperationName::DescribeTable, &TableSettings::default())["Table"];
     assert_eq!(
         table["BillingModeSummary"],
         json!({"BillingMode": "PAY_PER_REQUEST"})
@@ -222,7 +222,7 @@ fn the_time_of_creation_has_no_exponent() {
             ..table(TableSettings::default())
         };
         let response = response(
-            Operation::DescribeTable,
+            OperationName::DescribeTable,
             &table,
             &table.features,
             &Sizes::default(),
@@ -239,7 +239,8 @@ fn the_settings_of_a_new_table() {
     let settings = |changes: &Value| create(&minimal(changes)).unwrap().settings;
     let encrypted =
         settings(&json!({"SSESpecification": {"Enabled": true, "KMSMasterKeyId": "k"}}));
-    let description = &described(Operation::DescribeTable, &encrypted)["Table"]["SSEDescription"];
+    let description =
+        &described(OperationName::DescribeTable, &encrypted)["Table"]["SSEDescription"];
     assert_eq!(*description, json!({"Status": "DISABLED"}));
     // Without an effect, but not refused either.
     let plain = settings(&json!({}));
@@ -254,7 +255,7 @@ fn the_settings_of_a_new_table() {
         assert_eq!(settings(&changes), plain, "{changes}");
     }
     let warm = settings(&json!({"WarmThroughput": {"ReadUnitsPerSecond": 20000}}));
-    let warm = &described(Operation::DescribeTable, &warm)["Table"]["WarmThroughput"];
+    let warm = &described(OperationName::DescribeTable, &warm)["Table"]["WarmThroughput"];
     let expected =
         json!({"ReadUnitsPerSecond": 20000, "WriteUnitsPerSecond": 4000, "Status": "ACTIVE"});
     assert_eq!(*warm, expected);
@@ -387,7 +388,7 @@ fn the_billing_mode_and_the_throughput_must_match() {
     );
     let back = json!({"BillingMode": "PROVISIONED", "ProvisionedThroughput": throughput});
     assert_eq!(apply(&back), Ok(()));
-    let table = &described(Operation::UpdateTable, &settings)["TableDescription"];
+    let table = &described(OperationName::UpdateTable, &settings)["TableDescription"];
     assert_eq!(table["ProvisionedThroughput"]["ReadCapacityUnits"], 1);
     assert_eq!(table.get("OnDemandThroughput"), None);
     assert_eq!(table.get("BillingModeSummary"), None);

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
     use api::Reason;
     use clap::Parser;
-    use load::{Operation, Table};
+    use load::{RequestKind, Table};
     use std::time::Duration;
 
     #[derive(Parser)]
@@ -132,7 +132,7 @@ mod tests {
         let CommandLine { args } = CommandLine::parse_from(["bench", "--table", "people"]);
         let mut measured = Measured::default();
         for micros in 1..=1000 {
-            measured.succeeded(Operation::Put, Duration::from_micros(micros));
+            measured.succeeded(RequestKind::Put, Duration::from_micros(micros));
         }
         measured.failed::<Table>(api::Error::new(Reason::NoLeader, "x").into());
         measured.elapsed = Duration::from_secs(2);

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep};
 use zookeeper::testing::Ensemble;
 
 use crate::support::{
-    ClusterOptions, Expected, Kv, Outcome, Process, Scale, Tables, assert_nothing_left,
+    ClusterOptions, Expected, Kv, Process, Scale, Tables, WriteResult, assert_nothing_left,
     create_until_there, delete_until_gone, eventually, now_and_then,
 };
 
@@ -119,14 +119,14 @@ impl Owner {
             let random: u64 = self.random.random();
             let value = format!("generation{}-{random:x}", self.generation);
             let answer = kv.put(&self.name, key.as_str(), value.as_str()).await;
-            let outcome = Outcome::of_put(&answer);
+            let outcome = WriteResult::of_put(&answer);
             self.keys[n].note(&value, outcome);
             match outcome {
-                Outcome::Confirmed(_) => self.seen.confirmed += 1,
-                Outcome::Refused(_) => self.seen.refused += 1,
-                Outcome::Unknown => self.seen.unknown += 1,
+                WriteResult::Confirmed(_) => self.seen.confirmed += 1,
+                WriteResult::Refused(_) => self.seen.refused += 1,
+                WriteResult::Unknown => self.seen.unknown += 1,
             }
-            if !matches!(outcome, Outcome::Confirmed(_)) {
+            if !matches!(outcome, WriteResult::Confirmed(_)) {
                 ticks.tick().await;
             }
         }

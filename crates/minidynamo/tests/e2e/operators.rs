@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use coordination::records::{NameRecord, Record as _};
 use coordination::tree::Node;
-use coordination::{ANY_VERSION, CreateMode, Operation};
+use coordination::{ANY_VERSION, CreateMode, MultiOp};
 use model::{TableId, TableName, TableState};
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ async fn lose(cluster: &Cluster, name: &str) -> String {
     let session = cluster.zookeeper.session(&cluster.chroot).await;
     let table = Node::Table(id.parse::<TableId>().unwrap());
     let name = Node::Name(name.parse::<TableName>().unwrap());
-    let gone = [table, name].map(|node| Operation::delete(node.path(), ANY_VERSION));
+    let gone = [table, name].map(|node| MultiOp::delete(node.path(), ANY_VERSION));
     session.multi(gone.into()).await.unwrap();
     session.close().await;
     id

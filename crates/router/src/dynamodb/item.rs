@@ -3,7 +3,7 @@
 use ::dynamodb::json::Json;
 use ::dynamodb::read::GetItem;
 use ::dynamodb::write::WriteItem;
-use ::dynamodb::{Error, Operation, index};
+use ::dynamodb::{Error, OperationName, index};
 use items::EncodedItem;
 use model::{RequestId, Response, Write, Written};
 use tokio::time::Instant;
@@ -33,14 +33,14 @@ impl Service {
 
     pub(super) async fn write(
         &self,
-        operation: Operation,
+        operation: OperationName,
         request: &Json<'_>,
         identity: Option<RequestId>,
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let write = match operation {
-            Operation::PutItem => WriteItem::put(request),
-            Operation::DeleteItem => WriteItem::delete(request),
+            OperationName::PutItem => WriteItem::put(request),
+            OperationName::DeleteItem => WriteItem::delete(request),
             _ => WriteItem::update(request),
         }?;
         let table = self.table(&write.table, deadline).await?;

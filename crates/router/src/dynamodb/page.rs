@@ -2,7 +2,7 @@
 
 use ::dynamodb::json::Json;
 use ::dynamodb::page::ReadPage;
-use ::dynamodb::{Error, Operation, index};
+use ::dynamodb::{Error, OperationName, index};
 use api::Reason;
 use model::IndexSource;
 use tokio::time::Instant;
@@ -13,12 +13,12 @@ use super::{Service, patiently, reference};
 impl Service {
     pub(super) async fn page(
         &self,
-        operation: Operation,
+        operation: OperationName,
         request: &Json<'_>,
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let read = match operation {
-            Operation::Query => ReadPage::query(request),
+            OperationName::Query => ReadPage::query(request),
             _ => ReadPage::scan(request),
         }?;
         let mut table = self.table(&read.table, deadline).await?;

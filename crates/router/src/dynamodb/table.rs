@@ -7,7 +7,7 @@ use ::dynamodb::expiry::{self, UpdateTimeToLive};
 use ::dynamodb::json::Json;
 use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response};
 use ::dynamodb::tags::{self, TagResource, UntagResource};
-use ::dynamodb::{Error, Exception, Operation, constant};
+use ::dynamodb::{Error, Exception, OperationName, constant};
 use model::table::default_shape;
 use model::{Consistency, Features, Level, Table, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
@@ -22,15 +22,15 @@ use crate::tables::settings::check_level;
 impl Service {
     pub(super) async fn administer(
         &self,
-        operation: Operation,
+        operation: OperationName,
         request: &Json<'_>,
         key: Option<&AccessKey>,
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let body = match operation {
-            Operation::CreateTable => self.create_table(request, deadline).await?,
-            Operation::DeleteTable => self.delete_table(request, deadline).await?,
-            Operation::UpdateTable => {
+            OperationName::CreateTable => self.create_table(request, deadline).await?,
+            OperationName::DeleteTable => self.delete_table(request, deadline).await?,
+            OperationName::UpdateTable => {
                 let update = UpdateTable::parse(request)?;
                 let change = |table: &mut Table| update.apply(table, self.database.now_millis());
                 let changed = self.change(&update.name, change, table::not_found, deadline);
@@ -38,7 +38,7 @@ impl Service {
                 self.describe(operation, &table, &before.value.features, deadline)
                     .await
             }
-            Operation::UpdateTimeToLive => {
+            OperationName::UpdateTimeToLive => {
                 let update = UpdateTimeToLive::parse(request)?;
                 let change = |table: &mut Table| {
                     update.apply(&mut table.features, self.database.now_millis())
@@ -47,7 +47,7 @@ impl Service {
                     .await?;
                 update.response()
             }
-            Operation::ListTables => {
+            OperationName::ListTables => {
                 let list = ListTables::parse(request)?;
                 let after = list.after.as_ref().map_or("", TableName::as_str);
                 let (tables, has_more) = self
@@ -56,14 +56,14 @@ impl Service {
                 let mut names = tables.iter().map(|table| &table.value.name);
                 ListTables::response(names.clone(), names.next_back().filter(|_| has_more))
             }
-            Operation::TagResource => {
+            OperationName::TagResource => {
                 let tag = TagResource::parse(request)?;
                 let change = |table: &mut Table| tag.apply(&mut table.settings);
                 let not_found = tags::resource_not_found;
                 self.change(&tag.table, change, not_found, deadline).await?;
                 String::new()
             }
-            Operation::UntagResource => {
+            OperationName::UntagResource => {
                 let untag = UntagResource::parse(request)?;
                 let change = |table: &mut Table| {
                     untag.apply(&mut table.settings);
@@ -74,13 +74,13 @@ impl Service {
                     .await?;
                 String::new()
             }
-            Operation::ListTagsOfResource => {
+            OperationName::ListTagsOfResource => {
                 let name = tags::resource(request)?;
                 let table = self.find(&name, deadline).await?;
                 let table = table.ok_or_else(|| tags::resource_not_found(&name))?;
                 tags::list(&table.value.settings)
             }
-            Operation::DescribeContinuousBackups => {
+            OperationName::DescribeContinuousBackups => {
                 let name = table::name(request)?;
                 let table = self.find(&name, deadline).await?;
                 table.ok_or_else(|| table::not_found_for_backups(&name))?;
@@ -90,7 +90,7 @@ impl Service {
                 let name = table::name(request)?;
                 let table = self.find(&name, deadline).await?;
                 let table = table.ok_or_else(|| table::not_found(&name))?;
-                if operation == Operation::DescribeTimeToLive {
+                if operation == OperationName::DescribeTimeToLive {
                     expiry::describe(&table.value.features)
                 } else {
                     self.describe(operation, &table, &table.value.features, deadline)
@@ -134,7 +134,7 @@ impl Service {
             error => error,
         })?;
         Ok(response(
-            Operation::CreateTable,
+            OperationName::CreateTable,
             &created,
             &created.features,
             &Sizes::default(),
@@ -156,7 +156,7 @@ impl Service {
         }
         let description = self
             .describe(
-                Operation::DeleteTable,
+                OperationName::DeleteTable,
                 &entry,
                 &entry.value.features,
                 deadline,
@@ -211,7 +211,7 @@ impl Service {
     /// The table with the current sizes of itself and its indexes.
     async fn describe(
         &self,
-        operation: Operation,
+        operation: OperationName,
         table: &TableEntry,
         before: &Features,
         deadline: Instant,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
-use ::dynamodb::{Exception, Operation};
+use ::dynamodb::{Exception, OperationName};
 use api::v1::{DynamodbRequest, DynamodbResponse};
 use api::{Error, Reason};
 use tokio::time::Instant;
@@ -16,7 +16,7 @@ pub(crate) async fn dynamodb(
     request: DynamodbRequest,
     deadline: Instant,
 ) -> Result<DynamodbResponse, Error> {
-    let operation = Operation::from_name(&request.operation);
+    let operation = OperationName::from_name(&request.operation);
     let operation = operation.map_err(|error| named(error, Right::Read))?;
     let named = |error| named(error, operation.right());
     let json = Json::parse(&request.body).map_err(named)?;

@@ -62,7 +62,7 @@ pub(crate) struct Work {
 
 /// The result of a transaction for its caller.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum TransactionResult {
     /// All writes are applied.
     Committed {
         /// One version per item, in the order of the request. 0 if an item's table was deleted
@@ -95,13 +95,13 @@ impl Transactions {
         self: &Arc<Self>,
         session: &Arc<Session>,
         work: Work,
-    ) -> Outcome {
+    ) -> TransactionResult {
         let Ok(room) = Arc::clone(&self.room).try_acquire_owned() else {
             let error = Error::new(
                 Reason::Overloaded,
                 "too many transactions are in progress on this router: try again later",
             );
-            return Outcome::NotBegun(error.retry_after(Duration::from_millis(200)));
+            return TransactionResult::NotBegun(error.retry_after(Duration::from_millis(200)));
         };
         let (reply, answer) = oneshot::channel();
         let driver = Driver::new(Arc::clone(self), Arc::clone(session), work);
@@ -109,7 +109,7 @@ impl Transactions {
         // If the task ended without an answer, its runtime was shut down.
         answer
             .await
-            .unwrap_or(Outcome::Unknown { committed: false })
+            .unwrap_or(TransactionResult::Unknown { committed: false })
     }
 }
 
@@ -167,7 +167,7 @@ struct Driver {
     decision: Decision,
     /// Why groups did not prepare.
     errors: BTreeMap<usize, Error>,
-    not_begun: Option<Outcome>,
+    not_begun: Option<TransactionResult>,
     /// The version of the first item that each group has put.
     first_versions: BTreeMap<usize, u64>,
     /// The items whose conditions failed, if their writes asked for them.
@@ -204,7 +204,7 @@ impl Driver {
         }
     }
 
-    async fn run(mut self, reply: oneshot::Sender<Outcome>, room: OwnedSemaphorePermit) {
+    async fn run(mut self, reply: oneshot::Sender<TransactionResult>, room: OwnedSemaphorePermit) {
         let shared = Arc::clone(&self.shared);
         let over = shared.transactions.sessions.is_over(&shared.session);
         tokio::pin!(over);
@@ -358,7 +358,7 @@ impl Driver {
             (Note::Failed(error), Event::PrepareFailed { group, .. }) => {
                 self.errors.insert(*group, error);
             }
-            (Note::Failed(error), _) => self.not_begun = Some(Outcome::NotBegun(error)),
+            (Note::Failed(error), _) => self.not_begun = Some(TransactionResult::NotBegun(error)),
             (Note::FirstVersion(version), Event::Applied { group }) => {
                 self.first_versions.insert(*group, version);
             }
@@ -368,28 +368,28 @@ impl Driver {
         event
     }
 
-    fn outcome(&mut self, answer: Conclusion) -> Outcome {
+    fn outcome(&mut self, answer: Conclusion) -> TransactionResult {
         match answer {
-            Conclusion::Committed => Outcome::Committed {
+            Conclusion::Committed => TransactionResult::Committed {
                 versions: versions(&self.shared.plan, &self.first_versions),
             },
-            Conclusion::Unknown { committed } => Outcome::Unknown { committed },
+            Conclusion::Unknown { committed } => TransactionResult::Unknown { committed },
             Conclusion::NotBegun => self.not_begun.take().unwrap_or_else(|| {
-                Outcome::NotBegun(unavailable("the transaction did not begin in time"))
+                TransactionResult::NotBegun(unavailable("the transaction did not begin in time"))
             }),
             Conclusion::Cancelled => self.cancelled(),
         }
     }
 
-    fn cancelled(&mut self) -> Outcome {
+    fn cancelled(&mut self) -> TransactionResult {
         if let Some(used) = self.token_use {
-            return Outcome::TokenUsed(used);
+            return TransactionResult::TokenUsed(used);
         }
         // Each shard of a committed transaction knows its token, so one answer is enough.
         let answers = |vote: &Vote| matches!(vote, Vote::Prepared | Vote::Rejected(_));
         let is_new = self.coordinator.votes().any(answers);
         if self.shared.token.is_some() && !is_new && !mutant!(CancelledUnasked) {
-            return Outcome::TokenUnclear;
+            return TransactionResult::TokenUnclear;
         }
         let Plan {
             groups,
@@ -411,7 +411,7 @@ impl Driver {
         // make the transaction's outcome unknown.
         let certain = |error: &Error| error.reason.certainly_not_applied();
         let error = std::mem::take(&mut self.errors).into_values();
-        Outcome::Cancelled {
+        TransactionResult::Cancelled {
             rejected: Rejected {
                 reasons,
                 items: std::mem::take(&mut self.failed_items),
@@ -560,7 +560,7 @@ pub(crate) fn versions(plan: &Plan, first_versions: &BTreeMap<usize, u64>) -> Ve
 }
 
 /// Returns when the caller no longer waits for the answer.
-async fn hung_up(reply: &mut Option<oneshot::Sender<Outcome>>) {
+async fn hung_up(reply: &mut Option<oneshot::Sender<TransactionResult>>) {
     match reply {
         Some(reply) => reply.closed().await,
         None => std::future::pending().await,

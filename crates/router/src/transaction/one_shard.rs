@@ -10,7 +10,7 @@ use model::{Command, Refusal, Response, Token, TransactionId, Write};
 use tokio::time::Instant;
 
 use super::Transactions;
-use super::coordinate::Outcome;
+use super::coordinate::TransactionResult;
 use super::group::writes_of;
 use super::plan::Group;
 
@@ -20,7 +20,7 @@ const CLOCKS_DIFFER: &str =
     "this router's clock is far behind that of the shard's leader: set the clocks";
 
 pub(crate) enum OneShard {
-    Ended(Outcome),
+    Ended(TransactionResult),
     /// The table was deleted before anything was applied: look up again what its name refers to.
     PlanAgain,
 }
@@ -42,13 +42,13 @@ impl Transactions {
         let outcome = match self.operate(group, command, deadline).await {
             Ok(Response::Applied { version }) => {
                 let versions = (version..).take(writes.len()).collect();
-                Outcome::Committed { versions }
+                TransactionResult::Committed { versions }
             }
-            Ok(Response::TokenUsed(used)) => Outcome::TokenUsed(used),
+            Ok(Response::TokenUsed(used)) => TransactionResult::TokenUsed(used),
             Ok(Response::Refused(Refusal::Expired)) => {
                 return Err(Error::invalid("issued_at_millis", CLOCKS_DIFFER));
             }
-            Ok(Response::Rejected(rejected)) => Outcome::Cancelled {
+            Ok(Response::Rejected(rejected)) => TransactionResult::Cancelled {
                 // The shard got all writes in the order of the request.
                 rejected,
                 error: None,

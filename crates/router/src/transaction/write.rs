@@ -19,7 +19,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::Transactions;
 use crate::database::TableRef;
-use crate::transaction::coordinate::{Outcome, Work};
+use crate::transaction::coordinate::{TransactionResult, Work};
 use crate::transaction::one_shard::OneShard;
 use crate::transaction::tokens;
 
@@ -101,7 +101,7 @@ pub(crate) async fn write(
             continue;
         };
         match outcome {
-            Outcome::Committed { mut versions } => {
+            TransactionResult::Committed { mut versions } => {
                 if let Some(token) = token {
                     transactions.has_committed(token);
                 }
@@ -109,7 +109,7 @@ pub(crate) async fn write(
                 counters.committed();
                 return Ok(versions);
             }
-            Outcome::Cancelled { rejected, error } => {
+            TransactionResult::Cancelled { rejected, error } => {
                 let reasons = &rejected.reasons;
                 let again = error.is_none()
                     && reasons.iter().flatten().all(CancellationReason::passes)
@@ -128,8 +128,8 @@ pub(crate) async fn write(
                 let rejected = Some(rejected);
                 return Err(WriteFailure { error, rejected });
             }
-            Outcome::NotBegun(error) => return Err(error.into()),
-            Outcome::TokenUsed(TokenUse::Committed(first)) => {
+            TransactionResult::NotBegun(error) => return Err(error.into()),
+            TransactionResult::TokenUsed(TokenUse::Committed(first)) => {
                 let plan = transactions.plan("items", &keys, deadline).await?;
                 let is_applied = transactions.apply_committed(first, &plan.groups, deadline);
                 if plan.groups.len() > 1 && !is_applied.await {
@@ -142,8 +142,11 @@ pub(crate) async fn write(
                 }
                 return Ok(Vec::new());
             }
-            Outcome::TokenUsed(TokenUse::Mismatch) => return Err(tokens::mismatch().into()),
-            Outcome::TokenUsed(TokenUse::Pending(_)) | Outcome::TokenUnclear => {
+            TransactionResult::TokenUsed(TokenUse::Mismatch) => {
+                return Err(tokens::mismatch().into());
+            }
+            TransactionResult::TokenUsed(TokenUse::Pending(_))
+            | TransactionResult::TokenUnclear => {
                 let failure = tokens::still_running().into();
                 if Instant::now() + token_pause + least >= deadline {
                     return Err(failure);
@@ -152,7 +155,7 @@ pub(crate) async fn write(
                 sleep(token_pause.mul_f64(rand::random_range(0.5..=1.0))).await;
                 token_pause = (token_pause * 2).min(TOKEN_PAUSE.1);
             }
-            Outcome::Unknown { committed } => return Err(unknown(committed).into()),
+            TransactionResult::Unknown { committed } => return Err(unknown(committed).into()),
         }
     }
 }
@@ -177,7 +180,10 @@ fn has_written(
 }
 
 /// Executes one attempt. `None`: an obstacle has gone, so a new attempt may succeed.
-async fn attempt(transactions: &Arc<Transactions>, work: Work) -> Result<Option<Outcome>, Error> {
+async fn attempt(
+    transactions: &Arc<Transactions>,
+    work: Work,
+) -> Result<Option<TransactionResult>, Error> {
     let [group] = &work.plan.groups[..] else {
         let session = transactions.sessions.connected()?;
         return Ok(Some(transactions.coordinate(&session, work).await));

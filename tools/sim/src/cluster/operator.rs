@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use coordination::records::Record as _;
 use coordination::tree::Node;
-use coordination::{ANY_VERSION, Connect, CreateMode, Error, Operation};
+use coordination::{ANY_VERSION, Connect, CreateMode, Error, MultiOp};
 use model::Table;
 
 use crate::host::Exit;
@@ -95,9 +95,7 @@ async fn delete(coordination: &dyn Connect, paths: &[String; 2]) -> Result<(), E
     let store = coordination.connect().await?;
     store.sync(&paths[0]).await?;
     if store.get(&paths[0]).await?.is_some() {
-        let away = paths
-            .iter()
-            .map(|path| Operation::delete(path, ANY_VERSION));
+        let away = paths.iter().map(|path| MultiOp::delete(path, ANY_VERSION));
         store.multi(away.collect()).await?;
     }
     store.close().await;
@@ -116,7 +114,7 @@ async fn create(
     if missing {
         let back = paths.iter().zip(contents);
         let back =
-            back.map(|(path, data)| Operation::create(path, data.clone(), CreateMode::Persistent));
+            back.map(|(path, data)| MultiOp::create(path, data.clone(), CreateMode::Persistent));
         store.multi(back.collect()).await?;
     }
     store.close().await;

@@ -43,7 +43,7 @@ pub(crate) use node::Direct;
 pub(crate) use process::{BINARY, Process};
 pub(crate) use residue::{OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on};
 pub(crate) use scale::Scale;
-pub(crate) use workload::{Expected, Outcome, Workload, WorkloadOptions};
+pub(crate) use workload::{Expected, Workload, WorkloadOptions, WriteResult};
 pub(crate) use zookeeper::ZooKeeper;
 
 pub(crate) use ::zookeeper::testing::free_port;

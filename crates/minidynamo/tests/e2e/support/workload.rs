@@ -41,7 +41,7 @@ pub(crate) struct WorkloadOptions {
 
 /// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum WriteResult {
     /// With this version.
     Confirmed(u64),
     /// Certainly not applied.
@@ -50,7 +50,7 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
-impl Outcome {
+impl WriteResult {
     /// Classifies the answer to a put.
     pub(crate) fn of_put(answer: &Result<u64, Failure>) -> Self {
         match answer {
@@ -70,7 +70,7 @@ pub(crate) struct Write {
     pub(crate) value: String,
     pub(crate) started: Instant,
     pub(crate) ended: Instant,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: WriteResult,
 }
 
 impl Write {
@@ -173,7 +173,7 @@ impl Shared {
             let started = Instant::now();
             let answer = kv.put(&table, key.as_str(), value.as_str()).await;
             let ended = Instant::now();
-            let outcome = Outcome::of_put(&answer);
+            let outcome = WriteResult::of_put(&answer);
             let expected = keys.entry((table.clone(), key.clone())).or_default();
             expected.note(&value, outcome);
             if n % 8 == 0
@@ -189,7 +189,7 @@ impl Shared {
                 ended,
                 outcome,
             });
-            if let Outcome::Confirmed(_) = outcome {
+            if let WriteResult::Confirmed(_) = outcome {
                 self.confirmed.send_modify(|count| *count += 1);
             } else {
                 // The write may have been refused at once. Pause, so that the other processes get
@@ -213,9 +213,9 @@ pub(crate) struct Expected {
 
 impl Expected {
     /// Records the result of a put.
-    pub(crate) fn note(&mut self, value: &str, outcome: Outcome) {
+    pub(crate) fn note(&mut self, value: &str, outcome: WriteResult) {
         match outcome {
-            Outcome::Confirmed(version) => {
+            WriteResult::Confirmed(version) => {
                 assert!(
                     version > self.version,
                     "version {version} after {}",
@@ -224,10 +224,10 @@ impl Expected {
                 self.version = version;
                 self.confirmed = Some(value.to_owned());
             }
-            Outcome::Unknown => {
+            WriteResult::Unknown => {
                 self.unknown.insert(value.to_owned());
             }
-            Outcome::Refused(_) => {}
+            WriteResult::Refused(_) => {}
         }
     }
 
@@ -251,9 +251,9 @@ impl History {
         let mut counts = BTreeMap::new();
         for write in &self.0 {
             let answer = match write.outcome {
-                Outcome::Confirmed(_) => continue,
-                Outcome::Refused(reason) => reason.to_string(),
-                Outcome::Unknown => "unknown".to_owned(),
+                WriteResult::Confirmed(_) => continue,
+                WriteResult::Refused(reason) => reason.to_string(),
+                WriteResult::Unknown => "unknown".to_owned(),
             };
             *counts.entry(answer).or_default() += 1;
         }
@@ -302,7 +302,7 @@ impl History {
         let all = tables.values().flat_map(Shards::all);
         let mut first: HashMap<_, _> = all.map(|shard| (shard, None)).collect();
         for write in self.0.iter().filter(|write| write.started >= moment) {
-            if let Outcome::Confirmed(_) = write.outcome {
+            if let WriteResult::Confirmed(_) = write.outcome {
                 let shard = tables[&write.table].shard_of(&write.key);
                 let took = write.ended - moment;
                 let entry = first.get_mut(&shard).unwrap();

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use async_trait::async_trait;
 use coordination::embedded::Embedded;
 use coordination::{
-    Connect, Coordination, Error, Operation, Outcome, Path, SessionState, Watch, WatchSender, Znode,
+    Connect, Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, Watch, WatchSender,
+    Znode,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -158,7 +159,7 @@ impl Coordination for Handle {
         self.0.inner.children(path).await
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         self.0.check()?;
         self.0.shared.writes.fetch_add(1, Ordering::SeqCst);
         // Can't fail: the session owns the sender.
