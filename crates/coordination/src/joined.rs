@@ -109,13 +109,13 @@ impl Joined {
     }
 
     /// Sends waiting writes until there are none left.
-    async fn pump(self, mut lane: Lane) {
+    async fn pump(self, mut slot: RequestSlot) {
         loop {
             let taken = {
                 let mut queue = self.queue.lock();
                 let taken = queue.take();
                 if taken.is_empty() {
-                    lane.leave(&mut queue);
+                    slot.leave(&mut queue);
                     return;
                 }
                 taken
@@ -126,12 +126,12 @@ impl Joined {
 }
 
 /// The slot of one request in flight. It is released even if its task is cancelled.
-struct Lane {
+struct RequestSlot {
     queue: Arc<Mutex<Queue>>,
     left: bool,
 }
 
-impl Lane {
+impl RequestSlot {
     /// Releases the slot while the queue is locked, so that the next caller sees it.
     fn leave(&mut self, queue: &mut Queue) {
         queue.in_flight -= 1;
@@ -139,7 +139,7 @@ impl Lane {
     }
 }
 
-impl Drop for Lane {
+impl Drop for RequestSlot {
     fn drop(&mut self) {
         if !self.left {
             self.queue.lock().in_flight -= 1;
@@ -220,19 +220,19 @@ impl Coordination for Joined {
             return self.store.multi(operations).await;
         }
         let (reply, result) = oneshot::channel();
-        let lane = {
+        let slot = {
             let mut queue = self.queue.lock();
             queue.waiting.push_back(Asked { operations, reply });
             (queue.in_flight < MAX_IN_FLIGHT).then(|| {
                 queue.in_flight += 1;
-                Lane {
+                RequestSlot {
                     queue: Arc::clone(&self.queue),
                     left: false,
                 }
             })
         };
-        if let Some(lane) = lane {
-            tokio::spawn(self.clone().pump(lane));
+        if let Some(slot) = slot {
+            tokio::spawn(self.clone().pump(slot));
         }
         // The answer is missing only if the task was cancelled with its runtime.
         result.await.unwrap_or(Err(Error::ConnectionLoss))

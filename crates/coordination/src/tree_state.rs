@@ -42,7 +42,7 @@ pub(super) struct Transaction {
 
 /// A transaction does not fit the tree that it is applied to, so one of the two is damaged.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Misfit(pub(super) String);
+pub(super) struct TreeMismatch(pub(super) String);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Node {
@@ -157,9 +157,9 @@ impl State {
     }
 
     /// Applies a transaction that was staged on another copy.
-    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<(), Misfit> {
+    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<(), TreeMismatch> {
         if transaction.zxid != self.zxid + 1 {
-            return Err(Misfit(format!(
+            return Err(TreeMismatch(format!(
                 "transaction {} follows {}",
                 transaction.zxid, self.zxid
             )));
@@ -171,15 +171,16 @@ impl State {
         Ok(())
     }
 
-    fn edit(&mut self, zxid: i64, edit: &Edit) -> Result<(), Misfit> {
-        let misfit = |path: &str| Misfit(format!("{path} is not as transaction {zxid} needs it"));
+    fn edit(&mut self, zxid: i64, edit: &Edit) -> Result<(), TreeMismatch> {
+        let mismatch =
+            |path: &str| TreeMismatch(format!("{path} is not as transaction {zxid} needs it"));
         match edit {
             Edit::Create { path, data, owner } => {
                 let node = Node::new(data.clone(), zxid, *owner);
-                self.link(path, node, 1).ok_or_else(|| misfit(path))
+                self.link(path, node, 1).ok_or_else(|| mismatch(path))
             }
             Edit::Set { path, data } => {
-                let node = self.nodes.get_mut(path).ok_or_else(|| misfit(path))?;
+                let node = self.nodes.get_mut(path).ok_or_else(|| mismatch(path))?;
                 node.data = data.clone();
                 node.version = node.version.wrapping_add(1).max(0);
                 node.modified_zxid = zxid;
@@ -191,7 +192,7 @@ impl State {
                     .then(|| self.unlink(path))
                     .flatten()
                     .map(drop)
-                    .ok_or_else(|| misfit(path))
+                    .ok_or_else(|| mismatch(path))
             }
         }
     }

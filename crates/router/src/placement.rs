@@ -67,14 +67,14 @@ pub fn place(
         return Err(TooFewNodes { replicas, live });
     }
     let mut counts: BTreeMap<NodeId, u32> = zones.keys().map(|&node| (node, 0)).collect();
-    let mut homes = counts.clone();
+    let mut led_shards = counts.clone();
     let shards = (0..shards).map(|_| {
         let mut nodes = choose(&counts, &zones, replicas as usize, random);
         for node in &nodes {
             *counts.entry(*node).or_default() += 1;
         }
         nodes.shuffle(random);
-        home_first(&mut nodes, &mut homes);
+        preferred_leader_first(&mut nodes, &mut led_shards);
         nodes
     });
     Ok(shards.collect())
@@ -128,13 +128,13 @@ fn choose(
 
 /// Moves the node to the front that is the preferred leader of the fewest shards, and counts this
 /// shard for it. The first node wins ties.
-fn home_first(nodes: &mut [NodeId], homes: &mut BTreeMap<NodeId, u32>) {
-    let shards = |node: &NodeId| homes.get(node).copied().unwrap_or_default();
+fn preferred_leader_first(nodes: &mut [NodeId], led_shards: &mut BTreeMap<NodeId, u32>) {
+    let shards = |node: &NodeId| led_shards.get(node).copied().unwrap_or_default();
     let fewest = (0..nodes.len()).min_by_key(|&place| nodes.get(place).map(shards));
     let Some(place) = fewest else { return };
     nodes.swap(0, place);
-    if let Some(&home) = nodes.first() {
-        *homes.entry(home).or_default() += 1;
+    if let Some(&leader) = nodes.first() {
+        *led_shards.entry(leader).or_default() += 1;
     }
 }
 
@@ -168,12 +168,12 @@ mod tests {
     }
 
     /// How many shards have each node as preferred leader.
-    fn homes(nodes: &[Candidate], shards: &[Vec<NodeId>]) -> Vec<usize> {
-        let home_to = |candidate: &Candidate| {
-            let at_home = |shard: &&Vec<NodeId>| shard[0] == candidate.node;
-            shards.iter().filter(at_home).count()
+    fn led_shards(nodes: &[Candidate], shards: &[Vec<NodeId>]) -> Vec<usize> {
+        let led_by = |candidate: &Candidate| {
+            let is_led = |shard: &&Vec<NodeId>| shard[0] == candidate.node;
+            shards.iter().filter(is_led).count()
         };
-        nodes.iter().map(home_to).collect()
+        nodes.iter().map(led_by).collect()
     }
 
     /// How many replicas a shard has in each zone that it uses.
@@ -227,17 +227,17 @@ mod tests {
         }
 
         #[test]
-        fn every_node_is_home_to_its_share_of_the_shards_or_nearly_so(
+        fn every_node_is_preferred_leader_of_about_its_share_of_the_shards(
             count in 3u64..20,
             shards in 1u32..80,
             five: bool,
             seed: u64,
         ) {
             let (nodes, _, placed) = placed_anywhere(count, shards, five, seed);
-            let homes = homes(&nodes, &placed);
+            let led_shards = led_shards(&nodes, &placed);
             let share = shards as usize / nodes.len();
             let near = |&count: &usize| count + 1 >= share && count <= share + 2;
-            prop_assert!(homes.iter().all(near), "{:?}", homes);
+            prop_assert!(led_shards.iter().all(near), "{:?}", led_shards);
         }
 
         #[test]
@@ -287,13 +287,16 @@ mod tests {
     }
 
     #[test]
-    fn of_12_shards_each_of_3_nodes_is_home_to_4_and_each_of_5_to_2_or_3() {
+    fn of_12_shards_each_of_3_nodes_leads_4_and_each_of_5_leads_2_or_3() {
         for seed in 0..200 {
             let random = &mut StdRng::seed_from_u64(seed);
             for (count, expected) in [(3, 4..=4), (5, 2..=3)] {
                 let nodes = nodes(count, 0);
-                let homes = homes(&nodes, &place(&nodes, 12, 3, random).unwrap());
-                assert!(homes.iter().all(|n| expected.contains(n)), "{homes:?}");
+                let led_shards = led_shards(&nodes, &place(&nodes, 12, 3, random).unwrap());
+                assert!(
+                    led_shards.iter().all(|n| expected.contains(n)),
+                    "{led_shards:?}"
+                );
             }
         }
     }

@@ -69,10 +69,10 @@ pub async fn run_node() -> Result<(), Failure> {
 /// Runs the proxy in front of a node and prints its address. It ends with its connection to the
 /// node.
 pub async fn run_proxy(node: &str) -> Result<(), Failure> {
-    let lane = Arc::new(Lane::default());
-    let carrying = carry(Arc::clone(&lane), connect(node).await?);
+    let multiplexer = Arc::new(Multiplexer::default());
+    let carrying = carry(Arc::clone(&multiplexer), connect(node).await?);
     let serving = server()
-        .add_service(ProxyServer::new(Forwarder(lane)))
+        .add_service(ProxyServer::new(Forwarder(multiplexer)))
         .serve_with_incoming(listen()?);
     tokio::select! {
         served = serving => served.map_err(Failure::to("serve")),
@@ -108,14 +108,14 @@ async fn connect(node: &str) -> Result<NodeClient<Channel>, Failure> {
 }
 
 /// Exchanges frames with the node until the connection ends. Returns the reason.
-async fn carry(lane: Arc<Lane>, mut node: NodeClient<Channel>) -> String {
-    let mut frames = match node.carry(Outgoing(Arc::clone(&lane))).await {
+async fn carry(multiplexer: Arc<Multiplexer>, mut node: NodeClient<Channel>) -> String {
+    let mut frames = match node.carry(Outgoing(Arc::clone(&multiplexer))).await {
         Ok(frames) => frames.into_inner(),
         Err(status) => return status.message().to_owned(),
     };
     loop {
         match frames.message().await {
-            Ok(Some(frame)) => lane.complete(frame),
+            Ok(Some(frame)) => multiplexer.complete(frame),
             Ok(None) => return "it closed the stream".to_owned(),
             Err(status) => return status.message().to_owned(),
         }
@@ -124,7 +124,7 @@ async fn carry(lane: Arc<Lane>, mut node: NodeClient<Channel>) -> String {
 
 /// The messages that wait to be sent to the node, and the callers that wait for answers.
 #[derive(Debug, Default)]
-struct Lane(Mutex<State>);
+struct Multiplexer(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -134,7 +134,7 @@ struct State {
     waker: Option<Waker>,
 }
 
-impl Lane {
+impl Multiplexer {
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code panics while it holds the lock.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -172,7 +172,7 @@ impl Lane {
 }
 
 /// The frames to the node. They are built when the transport asks for them.
-struct Outgoing(Arc<Lane>);
+struct Outgoing(Arc<Multiplexer>);
 
 impl Stream for Outgoing {
     type Item = Frame;
@@ -189,7 +189,7 @@ impl Stream for Outgoing {
 }
 
 /// The service that clients call.
-struct Forwarder(Arc<Lane>);
+struct Forwarder(Arc<Multiplexer>);
 
 #[tonic::async_trait]
 impl Proxy for Forwarder {
@@ -276,18 +276,21 @@ mod tests {
 
     #[test]
     fn what_gathers_goes_out_as_one_frame_and_answers_find_their_callers() {
-        let lane = Arc::new(Lane::default());
-        let mut outgoing = Outgoing(Arc::clone(&lane));
+        let multiplexer = Arc::new(Multiplexer::default());
+        let mut outgoing = Outgoing(Arc::clone(&multiplexer));
         assert!(outgoing.next().now_or_never().is_none());
-        let (first, second) = (lane.submit(content("a")), lane.submit(content("b")));
+        let (first, second) = (
+            multiplexer.submit(content("a")),
+            multiplexer.submit(content("b")),
+        );
         let mut frame = outgoing.next().now_or_never().flatten().unwrap();
         assert_eq!(frame.messages.len(), 2);
         assert!(outgoing.next().now_or_never().is_none(), "each once");
         frame.messages.reverse();
-        lane.complete(frame);
+        multiplexer.complete(frame);
         assert_eq!(first.now_or_never().unwrap().unwrap(), "a");
         assert_eq!(second.now_or_never().unwrap().unwrap(), "b");
-        assert!(lane.lock().waiting.is_empty());
+        assert!(multiplexer.lock().waiting.is_empty());
     }
 
     #[tokio::test]
@@ -297,9 +300,12 @@ mod tests {
         let proxy = proxy_in.local_addr().unwrap().to_string();
         let nodes = server().add_service(NodeServer::new(Mirror));
         tokio::spawn(nodes.serve_with_incoming(node_in));
-        let lane = Arc::new(Lane::default());
-        tokio::spawn(carry(Arc::clone(&lane), connect(&node).await.unwrap()));
-        let proxies = server().add_service(ProxyServer::new(Forwarder(lane)));
+        let multiplexer = Arc::new(Multiplexer::default());
+        tokio::spawn(carry(
+            Arc::clone(&multiplexer),
+            connect(&node).await.unwrap(),
+        ));
+        let proxies = server().add_service(ProxyServer::new(Forwarder(multiplexer)));
         tokio::spawn(proxies.serve_with_incoming(proxy_in));
         let target = Echo::connect(&proxy).await.unwrap().with_size(100);
         assert!(target.get(Bytes::new()).await.unwrap());

@@ -143,7 +143,7 @@ enum Event {
 
 impl std::fmt::Debug for SimulatedNetwork {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Fabric")
+        f.write_str("SimulatedNetwork")
     }
 }
 

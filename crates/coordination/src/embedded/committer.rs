@@ -194,7 +194,7 @@ impl Committer {
             for transaction in transactions {
                 visible
                     .apply(transaction)
-                    .map_err(|misfit| io::Error::other(misfit.0))?;
+                    .map_err(|mismatch| io::Error::other(mismatch.0))?;
             }
         }
         self.tell_watches(transactions);

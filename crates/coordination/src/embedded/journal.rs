@@ -133,7 +133,7 @@ fn apply(payload: &[u8], state: &mut State) -> Result<(), String> {
         // After a crash between writing a snapshot and creating its journal, the old journal still
         // contains transactions from before the snapshot.
         if transaction.zxid > state.zxid() {
-            state.apply(&transaction).map_err(|misfit| misfit.0)?;
+            state.apply(&transaction).map_err(|mismatch| mismatch.0)?;
         }
     }
     Ok(())

@@ -46,12 +46,12 @@ impl StoreSync {
         if let Err(error) = self.store.persist() {
             return self.failed.tell(Failure::storage(error.to_string()));
         }
-        let mut by_seat: BTreeMap<usize, Points> = BTreeMap::new();
+        let mut by_slot: BTreeMap<usize, Points> = BTreeMap::new();
         for point in points {
             let slot = self.workers.slot_of(point.0);
-            by_seat.entry(slot).or_default().push(point);
+            by_slot.entry(slot).or_default().push(point);
         }
-        for (slot, points) in by_seat {
+        for (slot, points) in by_slot {
             self.workers.send_to(slot, Input::StoreDurable { points });
         }
     }

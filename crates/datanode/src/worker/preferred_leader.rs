@@ -56,7 +56,7 @@ const NEWS_TICKS: u32 = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sight {
     /// The preferred leader leads.
-    AtHome,
+    Preferred,
     /// This replica leads, and the preferred leader could take over.
     Ready,
     /// Neither of them.
@@ -95,7 +95,7 @@ impl PreferredLeader {
     /// Records the observation of one tick.
     fn note(&mut self, sight: Sight, shortest: u32) {
         match sight {
-            Sight::AtHome => {
+            Sight::Preferred => {
                 self.ready = 0;
                 self.led = self.led.saturating_add(1);
                 if self.led >= wait(shortest, self.failed.saturating_sub(1)) {
@@ -161,7 +161,7 @@ impl PreferredLeader {
     ) -> Sight {
         let id = preferred_leader.id;
         if replica.leader() == Some(id) {
-            return Sight::AtHome;
+            return Sight::Preferred;
         }
         let could_leave = replica.role() == Role::Leader
             && replica.transferring().is_none()
@@ -236,23 +236,23 @@ mod tests {
             assert_eq!(ticks_until_due(&mut preferred_leader), times * SHORTEST);
             preferred_leader.transferred();
             // It leads for a short time and fails.
-            noted(&mut preferred_leader, Sight::AtHome, SHORTEST - 1);
+            noted(&mut preferred_leader, Sight::Preferred, SHORTEST - 1);
             noted(&mut preferred_leader, Sight::Away, 3);
         }
     }
 
     #[test]
-    fn a_home_that_keeps_what_it_gets_is_trusted_again() {
+    fn a_preferred_leader_that_keeps_the_leadership_is_trusted_again() {
         let mut preferred_leader = PreferredLeader::new(Some(NodeId(1)));
         for _ in 0..3 {
             preferred_leader.transferred();
         }
         // The last wait was four times as long.
-        noted(&mut preferred_leader, Sight::AtHome, 4 * SHORTEST - 1);
+        noted(&mut preferred_leader, Sight::Preferred, 4 * SHORTEST - 1);
         noted(&mut preferred_leader, Sight::Away, 1);
-        noted(&mut preferred_leader, Sight::AtHome, 4 * SHORTEST - 1);
+        noted(&mut preferred_leader, Sight::Preferred, 4 * SHORTEST - 1);
         assert_eq!(preferred_leader.failed, 3);
-        noted(&mut preferred_leader, Sight::AtHome, 1);
+        noted(&mut preferred_leader, Sight::Preferred, 1);
         assert_eq!(preferred_leader.failed, 0);
         assert_eq!(ticks_until_due(&mut preferred_leader), SHORTEST);
     }

@@ -1,6 +1,6 @@
 //! Quiesced groups, and the nodes that they rely on.
 //!
-//! A group with nothing to do sends no heartbeats ([`raft::Replica::rest`]). Instead, the nodes
+//! A group with nothing to do sends no heartbeats ([`raft::Replica::quiesce`]). Instead, the nodes
 //! send each other one empty frame for all groups, as often as a heartbeat. A quiesced follower
 //! relies on its leader's node, and a quiesced leader on its followers' nodes. If such a node is
 //! silent for an election timeout, or returns as another process, all replicas that rely on it wake

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_go_home_after_five_seconds_or_two_election_timeouts() {
+    fn the_preferred_leader_takes_over_after_five_seconds_or_two_election_timeouts() {
         let ticks = |heartbeat, election| {
             raft(heartbeat, election)
                 .tuning()

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
-use super::machine::{Effect, Event, Known, Machine, Patience};
+use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{features, relist, repair};
 use crate::data_nodes::policy::Limits;
 use crate::data_nodes::run::{End, Request, Reread};
@@ -68,7 +68,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
 /// Runs the controller. Dropping the future cancels everything in progress.
 async fn lead(database: &Arc<Database>, session: &Arc<Session>) {
     let timing = &database.options.timing;
-    let mut machine = Machine::new(Patience {
+    let mut machine = Controller::new(Patience {
         creating_poll: timing.creating_poll,
         destroy_timeout: timing.destroy_timeout,
     });

@@ -70,7 +70,7 @@ pub(crate) enum Event {
     /// A write for a table has failed. If the table was changed by another router, an event with
     /// its new version follows.
     WriteFailed { table: TableId },
-    /// The time of [`Machine::wake_at`] has come.
+    /// The time of [`Controller::wake_at`] has come.
     Time,
 }
 
@@ -102,7 +102,7 @@ pub(crate) enum Effect {
 
 /// The drives of all tables that are not `available`.
 #[derive(Debug)]
-pub(crate) struct Machine {
+pub(crate) struct Controller {
     patience: Patience,
     drives: BTreeMap<TableId, Drive>,
     nodes: Known,
@@ -135,7 +135,7 @@ enum Stage {
     },
 }
 
-impl Machine {
+impl Controller {
     pub(crate) fn new(patience: Patience) -> Self {
         Self {
             patience,

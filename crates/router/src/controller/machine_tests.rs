@@ -78,7 +78,7 @@ fn destroy_failed(node: NodeId) -> Event {
 
 /// Runs a machine and records its effects.
 struct Script {
-    machine: Machine,
+    machine: Controller,
     trace: Vec<String>,
 }
 
@@ -90,7 +90,7 @@ impl Script {
             destroy_timeout: millis(5000),
         };
         Self {
-            machine: Machine::new(patience),
+            machine: Controller::new(patience),
             trace: Vec::new(),
         }
     }

@@ -310,7 +310,7 @@ async fn a_new_connection_is_told_nothing_of_what_an_old_one_had() {
 }
 
 #[tokio::test]
-async fn a_retired_lane_sends_what_it_has_and_ends() {
+async fn a_retired_multiplexer_sends_what_it_has_and_ends() {
     let multiplexer = multiplexer(SMALL);
     let mut outgoing = multiplexer.outgoing();
     let sent = submit(&multiplexer);
@@ -327,7 +327,7 @@ async fn a_retired_lane_sends_what_it_has_and_ends() {
 }
 
 #[tokio::test]
-async fn a_transport_that_is_idle_is_woken_when_the_lane_retires() {
+async fn a_transport_that_is_idle_is_woken_when_the_multiplexer_retires() {
     let multiplexer = multiplexer(SMALL);
     let mut outgoing = multiplexer.outgoing();
     let next = outgoing.next();

@@ -25,7 +25,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use self::content::{Content, Dice};
+use self::content::{Content, Rng};
 use super::{Disk, DiskFile, Space};
 
 /// A disk in memory. Clones are handles to the same disk.
@@ -181,15 +181,15 @@ impl SimDisk {
     #[must_use]
     pub fn crash(&self, seed: u64) -> Self {
         let mut state = self.state().clone();
-        let mut dice = Dice::new(seed);
-        let survivors = dice.below(state.pending_names.len() as u64 + 1) as usize;
+        let mut rng = Rng::new(seed);
+        let survivors = rng.below(state.pending_names.len() as u64 + 1) as usize;
         for change in &state.pending_names[..survivors] {
             change.apply(&mut state.durable_names);
         }
         state.pending_names.clear();
         state.names = state.durable_names.clone();
         for file in state.files.values_mut() {
-            file.crash(&mut dice);
+            file.crash(&mut rng);
         }
         Self::without_faults(state)
     }

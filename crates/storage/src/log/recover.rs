@@ -52,7 +52,7 @@ impl Log {
         dir: &Path,
         options: LogOptions,
     ) -> Result<(Log, BTreeMap<ShardId, RecoveredGroup>), LogError> {
-        let numbers = survey(&*disk, dir)?;
+        let numbers = list_segments(&*disk, dir)?;
         let files = Files::new(disk, dir.to_path_buf(), options);
         let recovery = Recovery {
             files,
@@ -70,7 +70,7 @@ impl Log {
 }
 
 /// The numbers of all segment files, including unused ones.
-fn survey(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<u64>, LogError> {
+fn list_segments(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<u64>, LogError> {
     let context = |verb: &str| LogError::io(format!("{verb} {}", dir.display()));
     disk.create_dir_all(dir).map_err(context("make"))?;
     let names = disk.list(dir).map_err(context("list"))?;

@@ -18,11 +18,11 @@ const PIECES: usize = 64;
 /// Clones share the same stages.
 #[derive(Clone)]
 pub(super) struct Stages {
-    seats: Arc<Mutex<Vec<Arc<Mutex<Seat>>>>>,
+    slots: Arc<Mutex<Vec<Arc<Mutex<Slot>>>>>,
     rng: Arc<Mutex<Rng>>,
 }
 
-struct Seat {
+struct Slot {
     stage: Option<Box<dyn Stage>>,
     /// The stage is busy until this time.
     busy_until: u64,
@@ -39,29 +39,29 @@ impl fmt::Debug for Stages {
 impl Stages {
     pub(super) fn new(rng: Rng) -> Self {
         Self {
-            seats: Arc::default(),
+            slots: Arc::default(),
             rng: Arc::new(Mutex::new(rng)),
         }
     }
 
     pub(super) fn clear(&self) {
-        let seats = std::mem::take(&mut *self.seats.lock());
-        for seat in seats {
-            let stage = seat.lock().stage.take();
+        let slots = std::mem::take(&mut *self.slots.lock());
+        for slot in slots {
+            let stage = slot.lock().stage.take();
             drop(stage);
         }
     }
 
     /// Runs every stage for one step of time.
     pub(super) fn step(&self, now: u64, speed: Speed) {
-        let seats = self.seats.lock().clone();
-        for seat in seats {
-            let mut seat = seat.lock();
-            let Seat {
+        let slots = self.slots.lock().clone();
+        for slot in slots {
+            let mut slot = slot.lock();
+            let Slot {
                 stage,
                 busy_until,
                 takes: took,
-            } = &mut *seat;
+            } = &mut *slot;
             let Some(running) = stage else { continue };
             let takes = time_of(running.name(), speed);
             if takes < *took {
@@ -104,24 +104,24 @@ fn time_of(stage: &str, speed: Speed) -> u64 {
 
 impl Threads for Stages {
     fn start(&self, stage: Box<dyn Stage>) -> io::Result<Box<dyn Running>> {
-        let seat = Seat {
+        let slot = Slot {
             stage: Some(stage),
             busy_until: 0,
             takes: 0,
         };
-        let seat = Arc::new(Mutex::new(seat));
-        self.seats.lock().push(seat.clone());
-        Ok(Box::new(Seated(seat)))
+        let slot = Arc::new(Mutex::new(slot));
+        self.slots.lock().push(slot.clone());
+        Ok(Box::new(RunningStage(slot)))
     }
 }
 
-struct Seated(Arc<Mutex<Seat>>);
+struct RunningStage(Arc<Mutex<Slot>>);
 
-impl Running for Seated {
+impl Running for RunningStage {
     /// Completes the remaining work of the stage. No other stage can add work meanwhile.
     fn join(self: Box<Self>) {
-        let mut seat = self.0.lock();
-        if let Some(mut stage) = seat.stage.take() {
+        let mut slot = self.0.lock();
+        if let Some(mut stage) = slot.stage.take() {
             while stage.step(Wait::Never) == Step::Worked {}
         }
     }

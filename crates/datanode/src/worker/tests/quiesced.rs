@@ -108,7 +108,7 @@ fn a_leader_that_stopped_while_all_rested_is_replaced_once_somebody_asks() {
 }
 
 #[test]
-fn a_group_goes_home_before_it_rests() {
+fn a_group_moves_to_its_preferred_leader_before_it_quiesces() {
     for preferred_leader in 1..=3 {
         let mut harness = Harness::with(3, 1, Some(NodeId(preferred_leader)));
         harness.elect();

@@ -7,9 +7,9 @@ use std::ops::Range;
 use super::pages::{Pages, SECTOR, is_zero};
 
 /// A small random number generator with a seed (SplitMix64).
-pub(super) struct Dice(u64);
+pub(super) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(super) fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -124,14 +124,14 @@ impl Content {
         }
     }
 
-    pub(super) fn crash(&mut self, dice: &mut Dice) {
-        if dice.below(2) == 0 {
+    pub(super) fn crash(&mut self, rng: &mut Rng) {
+        if rng.below(2) == 0 {
             self.durable.resize(self.seen.len());
         }
         // A crash has the effects of a failed sync, and more.
         self.fail_sync();
         for (sector, versions) in std::mem::take(&mut self.lost) {
-            let choice = dice.below(versions.len() as u64 + 1) as usize;
+            let choice = rng.below(versions.len() as u64 + 1) as usize;
             if let Some(version) = versions.get(choice) {
                 self.durable.put_sector(sector, version);
             }
