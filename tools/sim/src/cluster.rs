@@ -8,16 +8,13 @@
 //! | 201 | an operator, only at times: changes ZooKeeper's records or uses the operator commands |
 
 mod commands;
-mod disks;
 mod operator;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use coordination::records::decode_at;
 use coordination::simulated::{Ensemble, EnsembleOptions};
 use coordination::{Connect, Znode, tree};
 use datanode::Tuning;
@@ -26,10 +23,11 @@ use model::{NodeId, ShardId, Table, TableState};
 use parking_lot::Mutex;
 use storage::disk::SimDisk;
 
-pub use self::disks::NodeDisks;
 use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
-use crate::host::{Exit, Host};
+use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address};
+use crate::disks::{Death, NodeDisks};
+use crate::host::{Exit, Host, STOPPED};
 use crate::invariants::{Disks, FoundLog, Invariants, Rest};
 use crate::network::{HostId, SimulatedNetwork};
 use crate::probe::{Leaders, Probe, Tamper};
@@ -37,29 +35,13 @@ use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::system;
 use crate::trace::Trace;
+use crate::true_time::TrueTime;
+use crate::znodes::tables_of;
 
 /// The host of all clients.
 pub const CLIENTS: HostId = HostId(200);
 /// The host of the operator.
 const OPERATOR: HostId = HostId(201);
-/// The port on which every server listens.
-const PORT: u16 = 7000;
-/// The port on which routers speak DynamoDB's protocol.
-pub const DYNAMODB_PORT: u16 = 8000;
-
-/// The address at which clients reach a router.
-pub fn grpc_address(router: HostId) -> String {
-    router.at(PORT).to_string()
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Death {
-    /// The process is killed. What it has written stays, synced or not.
-    Process,
-    /// The machine loses power. Unsynced data is lost, torn or reordered.
-    Power,
-}
-
 /// The commands of an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
@@ -71,17 +53,6 @@ pub enum Command {
     Forget,
     /// Moves some replicas to other nodes.
     Move,
-}
-
-/// Simulated time as clients see it, for histories. Clones share the same clock.
-#[derive(Debug, Clone, Default)]
-pub struct TrueTime(Arc<AtomicU64>);
-
-impl TrueTime {
-    /// Microseconds since the beginning of the run.
-    pub fn micros(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
 }
 
 /// For each process, a function that returns its number of unanswered operations.
@@ -541,7 +512,7 @@ impl Cluster {
 
     /// Advances everything by one step of simulated time.
     pub fn step(&mut self) {
-        let now = self.now.0.fetch_add(STEP_MICROS, Ordering::Relaxed) + STEP_MICROS;
+        let now = self.now.advance(STEP_MICROS);
         system::set_time(now);
         self.network.advance(now);
         self.ensemble.advance(now);
@@ -602,30 +573,4 @@ async fn run_router(
         }
         Err(error) => exit.with(error.to_string()),
     }
-}
-
-/// The reason of a process that ended because it was asked to.
-pub const STOPPED: &str = "it was asked to";
-
-/// The tables in ZooKeeper.
-pub fn tables_of(znodes: &BTreeMap<String, Znode>) -> Result<Vec<Table>, String> {
-    let mut tables = Vec::new();
-    for (path, znode) in znodes {
-        let Ok(node @ tree::Node::Table(_)) = tree::Node::parse(path) else {
-            continue;
-        };
-        tables.push(decode_at(&node, &znode.data).map_err(|error| error.to_string())?);
-    }
-    Ok(tables)
-}
-
-/// The shards of all tables, and the nodes on which they are placed.
-pub fn wanted_shards(
-    znodes: &BTreeMap<String, Znode>,
-) -> Result<BTreeMap<ShardId, Vec<NodeId>>, String> {
-    let tables = tables_of(znodes)?;
-    let shards = tables.iter().flat_map(Table::shard_ids);
-    Ok(shards
-        .map(|(id, shard)| (id, shard.nodes.clone()))
-        .collect())
 }

@@ -24,6 +24,9 @@ use crate::STEP_MICROS;
 use crate::network::{HostId, SimulatedNetwork};
 use crate::rng::Rng;
 
+/// The reason of a process that ended because it was asked to.
+pub const STOPPED: &str = "it was asked to";
+
 pub struct Host {
     id: HostId,
     clock: HostClock,

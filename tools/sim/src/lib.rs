@@ -48,7 +48,10 @@
 //!   the same conformance suites as the originals.
 //! * One process does one run, because some libraries keep counters in statics ([`system`]).
 
+mod addresses;
 pub mod cluster;
+pub mod disks;
+pub mod fault;
 pub mod host;
 pub mod invariants;
 pub mod nemesis;
@@ -60,7 +63,9 @@ pub mod run;
 pub mod scenario;
 pub mod system;
 pub mod trace;
+pub mod true_time;
 pub mod workload;
+mod znodes;
 
 /// The length of a simulated time step, in microseconds.
 pub const STEP_MICROS: u64 = 2_000;

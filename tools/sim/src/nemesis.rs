@@ -9,7 +9,6 @@ mod coordinators;
 mod deletion;
 mod end;
 mod hunt;
-mod kind;
 mod ledger;
 
 use std::collections::BTreeMap;
@@ -18,9 +17,9 @@ use self::behind::Restart;
 use self::coordinators::Coordinators;
 use self::deletion::Deletion;
 use self::hunt::Hunt;
-pub use self::kind::Kind;
 use self::ledger::Losses;
 use crate::cluster::{CLIENTS, Cluster};
+use crate::fault::Kind;
 use crate::network::{HostId, Quality};
 use crate::rng::Rng;
 use crate::scenario::Scenario;

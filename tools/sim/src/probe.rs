@@ -11,7 +11,7 @@ use datanode::worker::{Input, Outputs, Worker};
 use model::{NodeId, Refusal, Response, ShardId};
 use parking_lot::Mutex;
 
-use crate::cluster::NodeDisks;
+use crate::disks::NodeDisks;
 use crate::invariants::{Invariants, Turn};
 use crate::network::HostId;
 use crate::rng::Rng;

@@ -9,7 +9,7 @@ mod transactions;
 use datanode::ReadMode;
 use model::limits;
 
-use crate::nemesis::Kind;
+use crate::fault::Kind;
 use crate::workload::{Churn, Transactions, WorkTable, Workload};
 
 #[derive(Debug, Clone)]

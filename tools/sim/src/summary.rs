@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use sim::nemesis::Kind;
+use sim::fault::Kind;
 use sim::run::Report;
 
 use crate::Arguments;

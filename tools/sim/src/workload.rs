@@ -35,10 +35,11 @@ pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
 use self::sdk::Sdk;
 pub use self::transact::Transactions;
-use crate::cluster::{TrueTime, grpc_address};
+use crate::addresses::grpc_address;
 use crate::network::{HostId, SimulatedNetwork};
 use crate::rng::Rng;
 use crate::trace::Trace;
+use crate::true_time::TrueTime;
 
 /// A table that all clients use.
 #[derive(Debug, Clone)]

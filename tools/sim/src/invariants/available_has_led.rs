@@ -8,7 +8,7 @@ use model::{ShardId, Table, TableState};
 use raft::Role;
 
 use super::{Invariant, Turn};
-use crate::cluster::tables_of;
+use crate::znodes::tables_of;
 
 #[derive(Default)]
 pub(super) struct AvailableHasLed {

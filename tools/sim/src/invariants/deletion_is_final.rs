@@ -6,7 +6,7 @@ use coordination::Znode;
 use model::{TableId, TableState};
 
 use super::Invariant;
-use crate::cluster::tables_of;
+use crate::znodes::tables_of;
 
 #[derive(Default)]
 pub(super) struct DeletionIsFinal {

@@ -8,7 +8,7 @@ use model::{NodeId, ShardId, Table, TableState};
 use raft::{Index, Member, Membership, ReplicaId};
 
 use super::{Invariant, Turn};
-use crate::cluster::tables_of;
+use crate::znodes::tables_of;
 
 /// The latest committed configuration of each group.
 #[derive(Default)]

@@ -10,8 +10,8 @@ use storage::state::StateStore as _;
 
 use super::found::records;
 use super::{Disks, FoundLog, Invariant, Rest, Turn};
-use crate::cluster::wanted_shards;
 use crate::network::HostId;
+use crate::znodes::wanted_shards;
 
 /// The node of each host. It stays the same as long as the host's disks do.
 #[derive(Default)]

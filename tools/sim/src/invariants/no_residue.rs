@@ -7,7 +7,7 @@ use coordination::tree::Node;
 use model::TableState;
 
 use super::{Invariant, Rest};
-use crate::cluster::tables_of;
+use crate::znodes::tables_of;
 
 pub(super) struct NoResidue;
 

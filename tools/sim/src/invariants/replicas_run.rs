@@ -46,7 +46,7 @@ impl Invariant for ReplicasRun {
     }
 
     fn ended(&mut self, host: HostId, reason: &str, disks_failed: bool) -> Result<(), String> {
-        if reason == crate::cluster::STOPPED || disks_failed {
+        if reason == crate::host::STOPPED || disks_failed {
             return Ok(());
         }
         Err(format!("the process of host {} ends: {reason}", host.0))

@@ -9,11 +9,14 @@ use super::coordinators::Coordinators;
 use super::deletion::Deletion;
 use super::hunt::Hunt;
 use super::ledger::Losses;
-use super::{Kind, Nemesis, Undo, both_ways};
-use crate::cluster::{CLIENTS, Cluster, Command, Death, tables_of};
+use super::{Nemesis, Undo, both_ways};
+use crate::cluster::{CLIENTS, Cluster, Command};
+use crate::disks::Death;
+use crate::fault::Kind;
 use crate::host::Speed;
 use crate::network::{HostId, Quality};
 use crate::probe::Tampering;
+use crate::znodes::tables_of;
 
 /// One hour in milliseconds.
 const HOUR: i64 = 3_600_000;

@@ -4,7 +4,8 @@
 //! whether an outdated leader still serves reads.
 
 use super::{Nemesis, Undo, both_ways};
-use crate::cluster::{Cluster, Death};
+use crate::cluster::Cluster;
+use crate::disks::Death;
 use crate::network::HostId;
 
 /// A node that is to restart without the leader noticing.

@@ -21,9 +21,10 @@ use coordination::records::{MemberRecord, RouterRecord, decode_at};
 use coordination::tree::Node;
 use model::{NodeId, RouterId, Table, TableId, TableState};
 
-use crate::cluster::{Cluster, tables_of};
+use crate::cluster::Cluster;
 use crate::network::HostId;
 use crate::rng::Rng;
+use crate::znodes::tables_of;
 
 /// The interval between two reads of the tables, in microseconds.
 const LOOK: u64 = 20_000;

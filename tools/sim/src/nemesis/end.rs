@@ -3,7 +3,8 @@
 use coordination::simulated::Faults;
 
 use super::{Nemesis, Undo};
-use crate::cluster::{Cluster, Death};
+use crate::cluster::Cluster;
+use crate::disks::Death;
 use crate::host::Speed;
 use crate::network::Quality;
 use crate::probe::Tampering;

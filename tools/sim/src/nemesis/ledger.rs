@@ -20,8 +20,9 @@ use coordination::tree::Node;
 use model::{ShardId, TransactionId};
 
 use super::deletion::Known;
-use crate::cluster::{Cluster, tables_of};
+use crate::cluster::Cluster;
 use crate::network::HostId;
+use crate::znodes::tables_of;
 
 pub(super) struct Losses {
     /// The number of committed transactions that were handled so far.

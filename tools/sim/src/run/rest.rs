@@ -11,9 +11,10 @@ use storage::meta::ReplicaState;
 use storage::snapshot::load_meta;
 use storage::state::StateStore as _;
 
-use crate::cluster::{Cluster, tables_of};
+use crate::cluster::Cluster;
 use crate::invariants::{intents, ledger_entries, name_of, records};
 use crate::network::HostId;
+use crate::znodes::tables_of;
 
 pub(super) fn is_at_rest(cluster: &Cluster) -> bool {
     why_not(cluster).is_none()

@@ -3,7 +3,7 @@
 use model::limits;
 
 use super::{Scenario, base, table};
-use crate::nemesis::Kind;
+use crate::fault::Kind;
 use crate::workload::Workload;
 
 pub(super) fn disks() -> Scenario {

@@ -1,7 +1,7 @@
 //! Scenarios for indexes, streams and expiry.
 
 use super::{Scenario, base, table};
-use crate::nemesis::Kind;
+use crate::fault::Kind;
 use crate::workload::Workload;
 
 /// Changes reach indexes late and twice, leaders change, and replicas need snapshots.

@@ -3,7 +3,7 @@
 use datanode::ReadMode;
 
 use super::{Scenario, base, table};
-use crate::nemesis::Kind;
+use crate::fault::Kind;
 use crate::workload::Workload;
 
 pub(super) fn elections() -> Scenario {

@@ -1,7 +1,7 @@
 //! Scenarios in which tables come and go.
 
 use super::{Scenario, base};
-use crate::nemesis::Kind;
+use crate::fault::Kind;
 use crate::workload::{Churn, Workload};
 
 pub(super) fn tables() -> Scenario {

@@ -1,7 +1,7 @@
 //! Scenarios of transactions.
 
 use super::{Scenario, base, table};
-use crate::nemesis::Kind;
+use crate::fault::Kind;
 use crate::workload::{Churn, Transactions, Workload};
 
 pub(super) fn transactions() -> Scenario {

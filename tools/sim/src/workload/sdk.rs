@@ -15,7 +15,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
-use crate::cluster::DYNAMODB_PORT;
+use crate::addresses::DYNAMODB_PORT;
 use crate::network::{HostId, SimulatedNetwork};
 use crate::rng::Rng;
 

@@ -12,12 +12,19 @@ use storage::disk::{Disk, SimDisk, Space};
 use storage::meta::ReplicaState;
 use storage::state::{MemoryStore, StateStore, StoreError};
 
-use super::Death;
 use crate::invariants::records;
 use crate::network::HostId;
 use crate::rng::Rng;
 
 const DISK_BYTES: u64 = 1 << 40;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Death {
+    /// The process is killed. What it has written stays, synced or not.
+    Process,
+    /// The machine loses power. Unsynced data is lost, torn or reordered.
+    Power,
+}
 
 /// Clones share the same disks.
 #[derive(Clone)]
@@ -106,14 +113,14 @@ impl NodeDisks {
     }
 
     /// The shards of the replicas that the node hosts.
-    pub(super) fn hosted(&self) -> Result<BTreeSet<ShardId>, String> {
+    pub(crate) fn hosted(&self) -> Result<BTreeSet<ShardId>, String> {
         let records = records(&*self.store.view())?.into_iter();
         let hosted = records.filter(|(_, state)| *state == ReplicaState::Hosted);
         Ok(hosted.map(|(shard, _)| shard).collect())
     }
 
     /// Deletes the log permanently.
-    pub(super) fn lose_log(&self) -> io::Result<()> {
+    pub(crate) fn lose_log(&self) -> io::Result<()> {
         let (disk, dir) = (self.disk(), Path::new("/data/log"));
         for name in disk.list(dir)? {
             disk.remove(&dir.join(name))?;
@@ -122,7 +129,7 @@ impl NodeDisks {
     }
 
     /// Flips a bit in a batch of the log.
-    pub(super) fn damage_log(&self, rng: &mut Rng) -> io::Result<()> {
+    pub(crate) fn damage_log(&self, rng: &mut Rng) -> io::Result<()> {
         const FIRST_BATCH: usize = 4096;
         let (disk, dir) = (self.disk(), Path::new("/data/log"));
         let path = dir.join(rng.pick(&disk.list(dir)?).ok_or(io::ErrorKind::NotFound)?);
@@ -140,7 +147,7 @@ impl NodeDisks {
     }
 
     /// How to treat the disks of a process that ended by itself.
-    pub(super) fn death(&self) -> Death {
+    pub(crate) fn death(&self) -> Death {
         if self.faults.lock().doomed {
             Death::Power
         } else {
@@ -149,7 +156,7 @@ impl NodeDisks {
     }
 
     /// After a process was killed: everything that it wrote is kept.
-    pub(super) fn keep_all(&self) {
+    pub(crate) fn keep_all(&self) {
         self.store.killed();
         // Handles of the dead process must not reach the disk any more. Its faults end with it.
         let mut disk = self.disk.lock();
@@ -160,7 +167,7 @@ impl NodeDisks {
     }
 
     /// After a power loss: unsynced data may be there, missing or torn.
-    pub(super) fn lose(&self, rng: &mut Rng) {
+    pub(crate) fn lose(&self, rng: &mut Rng) {
         let most = self.store.unpersisted_batches();
         let kept = if rng.chance(0.5) {
             0
