@@ -1,46 +1,22 @@
 //! Runs a comparison: starts and fills all systems, then measures every point in each round. At
 //! each point, the systems run one after the other.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use client::Consistency;
 use load::Plan;
 
 use crate::Failure;
-use crate::dynamodb::{ITEM_BYTES, Items};
+use crate::dynamodb::Items;
 use crate::footprint;
 use crate::machine::{Machine, Versions, now};
 use crate::measurements::{Measurements, Run};
-use crate::points::{self, ITEMS, Point, Work};
+use crate::options::{Options, Places};
+use crate::points::{self, ITEM_BYTES, ITEMS, Point, System, Work};
 use crate::report::{Comparison, Conditions, Setting};
 use crate::run_load::{fill, run_load};
 use crate::systems::ours::{REPLICAS, SHARDS};
-use crate::systems::{Emulator, Places, System, Systems};
-
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// Use the short form of the comparison.
-    pub quick: bool,
-    /// Compare DynamoDB's protocol instead of our own.
-    pub dynamodb: bool,
-    /// The number of runs of each system at each point.
-    pub rounds: u32,
-    /// The duration of the load before each measurement.
-    pub warmup: Duration,
-    /// The duration of each measurement.
-    pub duration: Duration,
-    /// The number of connections to each system.
-    pub connections: usize,
-    /// The number of different keys.
-    pub keys: u64,
-    /// Measure only points whose names contain this text.
-    pub only: Option<String>,
-    /// The parent of the servers' data directory, which is removed afterwards.
-    pub directory: PathBuf,
-    /// The paths of the programs.
-    pub places: Places,
-}
+use crate::systems::{Emulator, Systems};
 
 /// Does a comparison. All servers are stopped when it returns or is dropped.
 pub async fn run(options: &Options) -> Result<Comparison, Failure> {

@@ -14,10 +14,8 @@ use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::points::Work;
+use crate::points::{ITEM_BYTES, Work};
 
-/// The size of an item, in bytes.
-pub(crate) const ITEM_BYTES: usize = 300;
 /// The number of items with the same partition key. They differ in the sort key.
 const ITEMS_PER_PARTITION: u64 = 10;
 /// The largest batch that DynamoDB accepts.

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Failure;
-use crate::compare::Options;
 use crate::dynamodb::Items;
+use crate::options::Options;
 use crate::points::Work;
 use crate::systems::{Flags, Ours};
 

@@ -5,11 +5,10 @@
 
 use serde::Serialize;
 
-use crate::dynamodb::ITEM_BYTES;
 use crate::footprint::Footprint;
 use crate::measurements::{Measurements, Run, Spread, ratios};
-use crate::points::{self, CLIENTS, ITEMS, LARGE, OVERLOAD, Point, TOGETHER, Work};
-use crate::systems::System::{self, Calls, Ceiling, DynamoDb, Emulator, Etcd, Ours};
+use crate::points::System::{self, Calls, Ceiling, DynamoDb, Emulator, Etcd, Ours};
+use crate::points::{self, CLIENTS, ITEM_BYTES, ITEMS, LARGE, OVERLOAD, Point, TOGETHER, Work};
 
 /// The condition for a measured value.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]

@@ -25,6 +25,7 @@ pub mod footprint;
 pub mod goals;
 pub mod machine;
 pub mod measurements;
+mod options;
 pub mod plot;
 pub mod points;
 pub mod repair;
@@ -33,7 +34,7 @@ mod run_load;
 mod server;
 mod systems;
 
-pub use systems::{Places, System};
+pub use options::{Options, Places};
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde::Serialize;
 
-use crate::systems::Places;
+use crate::options::Places;
 
 #[derive(Debug, Clone, Serialize)]
 pub struct Machine {

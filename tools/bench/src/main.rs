@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bench::compare::{self, Options};
-use bench::{Failure, Places, ceiling, features, interrupted, plot, report, write};
+use bench::{
+    Failure, Options, Places, ceiling, compare, features, interrupted, plot, report, write,
+};
 use clap::{Parser, Subcommand};
 
 /// Compares Mini-DynamoDB with a three-node etcd and with two bare gRPC hops, all on this machine

@@ -6,8 +6,7 @@ use std::time::Duration;
 use load::{Latency, Measured};
 use serde::Serialize;
 
-use crate::points::Point;
-use crate::systems::System;
+use crate::points::{Point, System};
 
 #[derive(Debug, Clone, Serialize)]
 pub struct Run {

@@ -4,9 +4,8 @@
 use std::fmt::Write;
 
 use crate::measurements::{Run, Spread};
-use crate::points::{LARGE, Point, Work};
+use crate::points::{LARGE, Point, System, Work};
 use crate::report::Comparison;
-use crate::systems::System;
 
 const WIDTH: f64 = 980.0;
 const HEIGHT: f64 = 400.0;

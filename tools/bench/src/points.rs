@@ -1,15 +1,48 @@
-//! The measured points: kinds of work with a number of clients.
+//! The measured points: kinds of work with a number of clients, and the systems that run them.
 
 use load::{Distribution, Placement, Workload};
 use serde::Serialize;
 
-use crate::dynamodb::ITEM_BYTES;
-use crate::systems::System::{self, Calls, Ceiling, DynamoDb, Emulator, Etcd, Ours};
+use self::System::{Calls, Ceiling, DynamoDb, Emulator, Etcd, Ours};
 
 /// The default size of a value, in bytes.
 pub const SMALL: usize = 128;
 /// The number of items in a transaction.
 pub const ITEMS: usize = 3;
+
+/// The size of an item in DynamoDB's protocol, in bytes.
+pub(crate) const ITEM_BYTES: usize = 300;
+
+/// A compared system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum System {
+    /// Mini-DynamoDB, used like the client library does: over a stream.
+    Ours,
+    /// The same cluster, with one gRPC call per operation.
+    Calls,
+    /// The same cluster, through DynamoDB's protocol.
+    DynamoDb,
+    /// Dynoxide, an emulator of DynamoDB.
+    Emulator,
+    Etcd,
+    /// Two bare gRPC hops.
+    Ceiling,
+}
+
+impl System {
+    /// The name in reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ours => "Mini-DynamoDB",
+            Self::Calls => "… by calls",
+            Self::DynamoDb => "… by HTTP",
+            Self::Emulator => "Dynoxide",
+            Self::Etcd => "etcd",
+            Self::Ceiling => "ceiling",
+        }
+    }
+}
 
 /// A kind of work, with its equivalent in etcd.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

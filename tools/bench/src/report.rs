@@ -8,8 +8,7 @@ use crate::footprint::Footprint;
 use crate::goals::{Row, rows};
 use crate::machine::{Machine, Versions};
 use crate::measurements::{Measurements, Run, Spread};
-use crate::points::Point;
-use crate::systems::System;
+use crate::points::{Point, System};
 
 /// The parameters of the comparison.
 #[derive(Debug, Clone, Serialize)]

@@ -7,59 +7,16 @@ pub(crate) mod ours;
 
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
-
 pub(crate) use bare::Bare;
 pub(crate) use emulator::Emulator;
 pub(crate) use members::Members;
 pub(crate) use ours::{Flags, Ours};
 
 use crate::Failure;
-use crate::compare::Options;
 use crate::dynamodb::Items;
+use crate::options::Options;
 use crate::points::Work;
 use crate::server::Server;
-
-/// A compared system.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum System {
-    /// Mini-DynamoDB, used like the client library does: over a stream.
-    Ours,
-    /// The same cluster, with one gRPC call per operation.
-    Calls,
-    /// The same cluster, through DynamoDB's protocol.
-    DynamoDb,
-    /// Dynoxide, an emulator of DynamoDB.
-    Emulator,
-    Etcd,
-    /// Two bare gRPC hops.
-    Ceiling,
-}
-
-impl System {
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Ours => "Mini-DynamoDB",
-            Self::Calls => "… by calls",
-            Self::DynamoDb => "… by HTTP",
-            Self::Emulator => "Dynoxide",
-            Self::Etcd => "etcd",
-            Self::Ceiling => "ceiling",
-        }
-    }
-}
-
-/// The paths of the programs.
-#[derive(Debug, Clone)]
-pub struct Places {
-    pub minidynamo: PathBuf,
-    pub etcd: PathBuf,
-    pub emulator: PathBuf,
-    /// This program, which also runs as both processes of the ceiling.
-    pub own: PathBuf,
-}
 
 /// All systems, running.
 pub(crate) struct Systems {
