@@ -99,7 +99,7 @@ impl Rest<'_> {
             let why = if refused.is_some() {
                 "whose put was refused"
             } else {
-                "which nobody wrote to it"
+                "which no client wrote to it"
             };
             return Err(self.lost(why, refused.into_iter()));
         }

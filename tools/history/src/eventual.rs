@@ -107,7 +107,7 @@ fn written(read: &Touch<'_>, value: &Bytes, writers: &[Writer<'_>]) -> Result<()
         };
         (why, Some(writer))
     } else {
-        ("nobody ever wrote it (corruption)", None)
+        ("no client ever wrote it (corruption)", None)
     };
     let operations = [read.operation]
         .into_iter()

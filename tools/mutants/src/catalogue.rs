@@ -90,7 +90,7 @@ catalogue! {
         needs: "candidates in the same term: slow or cut networks",
     }
     TermForgottenAtStart "term-forgotten-at-start" {
-        mistake: "A replica that starts again takes the term of its last entry for its own, and has voted for nobody.",
+        mistake: "A replica that starts again takes the term of its last entry for its own, and forgets its vote.",
         caught_by: "election safety; the term of a replica never falls",
         needs: "restarts during elections",
         seen_in: "PySyncObj",
@@ -120,20 +120,20 @@ catalogue! {
     PreviousTermUnchecked "previous-term-unchecked" {
         mistake: "An append is taken by the index of the entry before it, whatever that entry's term.",
         caught_by: "log matching; state machine safety",
-        needs: "deposed leaders with entries that nobody has",
+        needs: "deposed leaders with entries that no other replica has",
     }
     ConflictKept "conflict-kept" {
         mistake: "An entry that contradicts the leader's is kept instead of cut off with all behind it.",
         caught_by: "log matching; state machine safety",
-        needs: "deposed leaders with entries that nobody has",
+        needs: "deposed leaders with entries that no other replica has",
     }
     CommitBeyondMatch "commit-beyond-match" {
         mistake: "A heartbeat carries the commit index as it is, and a follower believes it for whatever its log has there.",
         caught_by: "state machine safety",
-        needs: "deposed leaders with entries that nobody has",
+        needs: "deposed leaders with entries that no other replica has",
     }
     QuiesceWithoutLastCommit "quiesce-without-last-commit" {
-        mistake: "A follower rests although it lacks the news of the last commit, and nobody brings them.",
+        mistake: "A follower quiesces before it learns of the last commit, and the leader never tells it.",
         caught_by: "who rests is level",
         needs: "lost messages after the last write, and nothing to do afterwards",
         seen_in: "TiKV, CockroachDB",
@@ -146,7 +146,7 @@ catalogue! {
     SnapshotKeepsLog "snapshot-keeps-log" {
         mistake: "After a snapshot was installed, the entries behind it stay although they are of another history.",
         caught_by: "log matching; a replica stops because a leader contradicts what it calls committed",
-        needs: "a deposed leader with many entries that nobody has, while the others compact their logs",
+        needs: "a deposed leader with many entries that no other replica has, while the others compact their logs",
         seen_in: "Scylla #9551",
     }
 
@@ -603,7 +603,7 @@ catalogue! {
     SupersededWait "superseded-wait" {
         mistake: "Who waits for an entry that can't be committed any more is answered only when another one comes up in its place.",
         caught_by: "at rest nothing is in flight",
-        needs: "deposed leaders with many entries that nobody has, and shards that fall silent then",
+        needs: "deposed leaders with many entries that no other replica has, and shards that fall silent then",
     }
     SnapshotAgainAtOnce "snapshot-again-at-once" {
         mistake: "A snapshot that a follower did not take is sent again at once, for as long as it takes none.",
@@ -626,7 +626,7 @@ catalogue! {
     AnswersByIndex "answers-by-index" {
         mistake: "Who waits for an entry gets the answer of whatever was committed at its index, of whatever term.",
         caught_by: "confirmed writes are lost; versions don't fit",
-        needs: "deposed leaders with writes that nobody has, and clients that wait long enough",
+        needs: "deposed leaders with writes that no other replica has, and clients that wait long enough",
         seen_in: "seen here",
     }
     ConsistentReadAnywhere "consistent-read-anywhere" {
@@ -699,7 +699,7 @@ catalogue! {
     }
 
     SealGivenUp "seal-given-up" {
-        mistake: "A shard that can't be sealed for some time passes for one that serves nobody.",
+        mistake: "A shard that can't be sealed for some time passes for one that serves no client.",
         caught_by: "a table is unreachable from every router once its deletion was confirmed",
         needs: "a router and a majority of a shard's nodes that are cut off from the coordination store and from the controller",
     }

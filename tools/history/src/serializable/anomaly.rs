@@ -44,7 +44,7 @@ fn wrong(
                 let why = format!("but {} was refused", brief(writer));
                 ("G1a (aborted read)", why, Some(writer))
             }
-            None => ("thin-air read", "which nobody wrote".to_owned(), None),
+            None => ("thin-air read", "which no client wrote".to_owned(), None),
         },
     };
     let detail = format!(

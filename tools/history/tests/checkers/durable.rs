@@ -98,7 +98,7 @@ fn refused_and_unheard_of_values() {
         check([put(1, 0..5, "x", "a").refused()], Some(("a", 1))),
         "whose put was refused",
     );
-    lost(check([], Some(("a", 1))), "which nobody wrote to it");
+    lost(check([], Some(("a", 1))), "which no client wrote to it");
     check([put(1, 0..5, "x", "a").refused()], None).unwrap();
 }
 

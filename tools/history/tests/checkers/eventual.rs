@@ -93,7 +93,7 @@ fn a_value_of_another_table() {
 }
 
 #[test]
-fn a_value_that_nobody_wrote() {
+fn a_value_that_no_client_wrote() {
     let write = || put(1, 0..5, "x", "a").version(1);
     fails(
         [write(), eventual_get(2, 20..25, "x").shows("A", 1)],
