@@ -30,7 +30,8 @@ pub struct Metrics {
     pub snapshots_sent: u64,
     /// Snapshots that could not be sent, since the node's start.
     pub snapshots_failed: u64,
-    /// Messages of other nodes that this version can't read and has skipped, since the node's start.
+    /// Messages of other nodes that this version can't read and has skipped, since the node's
+    /// start.
     pub unknown_messages: u64,
     /// The space of the disk with the data directory. `None` if the disk doesn't answer.
     pub disk: Option<Space>,

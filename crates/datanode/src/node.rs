@@ -99,7 +99,8 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether disk space, memory or file descriptors were lacking, so that a later start may succeed.
+    /// Whether disk space, memory or file descriptors were lacking, so that a later start may
+    /// succeed.
     pub fn is_shortage(&self) -> bool {
         self.fault() == Fault::Shortage
     }

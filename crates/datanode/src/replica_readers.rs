@@ -114,7 +114,8 @@ impl ReplicaReaders {
         };
     }
 
-    /// The replicas whose last known leader is this node. One that is cut off may have been deposed.
+    /// The replicas whose last known leader is this node. One that is cut off may have been
+    /// deposed.
     pub(crate) fn led_by(&self, node: NodeId) -> Vec<ReadHandle> {
         let leaders = self.shared.leaders.lock().clone().into_iter();
         let led = leaders.filter_map(|(shard, leader)| (leader == node).then_some(shard));

@@ -111,7 +111,8 @@ impl Tuning {
                 promise_millis: self.promise_millis(),
                 earlier_millis: 0,
             },
-            // A different seed on each replica, so that they don't start elections at the same time.
+            // A different seed on each replica, so that they don't start elections at the same
+            // time.
             seed: id.0 ^ shard.table.0.rotate_left(17) ^ u64::from(shard.number).rotate_left(43),
         }
     }

@@ -33,7 +33,8 @@ pub(crate) use self::links::{Links, Tables};
 /// How often the node checks which shards it leads.
 const TICK: Duration = Duration::from_millis(200);
 
-/// What the tasks of a shard depend on: the schema's version, and the index tables that get changes.
+/// What the tasks of a shard depend on: the schema's version, and the index tables that get
+/// changes.
 type Duties = (u64, Vec<TableId>);
 
 /// Runs until it is dropped.

@@ -1,9 +1,9 @@
 //! What the response to a write says about its cost, if the request asks: the members
 //! `ConsumedCapacity` and `ItemCollectionMetrics`.
 //!
-//! Shards report only the size of an item, and not even that for transactions. The rest is estimated
-//! from what the router reads before the write. So it is exact unless others write the same item
-//! meanwhile.
+//! Shards report only the size of an item, and not even that for transactions. The rest is
+//! estimated from what the router reads before the write. So it is exact unless others write the
+//! same item meanwhile.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,8 @@ impl Wanted {
         self.collections && !table.features.local.is_empty()
     }
 
-    /// The member `ConsumedCapacity` for writes. Each has its table, its size in bytes and its cost.
+    /// The member `ConsumedCapacity` for writes. Each has its table, its size in bytes and its
+    /// cost.
     pub(crate) fn report<'a>(
         self,
         writes: &[(&'a TableName, usize, &'a Cost)],

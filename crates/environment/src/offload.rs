@@ -37,7 +37,8 @@ impl Offload {
         }
     }
 
-    /// Starts the work and does not wait for it. The work may be dropped when the runtime shuts down.
+    /// Starts the work and does not wait for it. The work may be dropped when the runtime shuts
+    /// down.
     pub fn spawn(self, runtime: &tokio::runtime::Handle, work: impl FnOnce() + Send + 'static) {
         match self {
             Self::Threads => drop(runtime.spawn_blocking(work)),

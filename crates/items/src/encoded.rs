@@ -8,7 +8,8 @@
 //! * BOOL and NULL: none. The length of `true` is written as 1.
 //! * Sets: the members in ascending order, each after its length
 //! * Lists: the values
-//! * Maps: the members in ascending order of their names. Each is a name after its length, and a value.
+//! * Maps: the members in ascending order of their names. Each is a name after its length, and a
+//!   value.
 //!
 //! An item starts with its size in 3 bytes. Its attributes follow like the members of a map. An
 //! item without attributes has no bytes.

@@ -98,8 +98,8 @@ impl Index {
         })
     }
 
-    /// The [key](Self::key) and the attributes of the entry for the item under `own`. `projection` is
-    /// the index's [own](Self::projection), which the caller computes once for many items.
+    /// The [key](Self::key) and the attributes of the entry for the item under `own`. `projection`
+    /// is the index's [own](Self::projection), which the caller computes once for many items.
     pub fn entry(
         &self,
         projection: Option<&Projection>,

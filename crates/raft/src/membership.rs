@@ -9,8 +9,8 @@
 //! | *joint* (§6) | X B C | D B C | – | 2 of X B C, and 2 of D B C |
 //! | stable | X B C | – | – | 2 of X B C |
 //!
-//! All counting in this crate uses two functions: [`Membership::reached`] ("which value has a quorum
-//! reached?") and [`Membership::is_quorum`] ("are these a quorum?").
+//! All counting in this crate uses two functions: [`Membership::reached`] ("which value has a
+//! quorum reached?") and [`Membership::is_quorum`] ("are these a quorum?").
 //!
 //! | voters | outgoing | values | reached |
 //! |---|---|---|---|
@@ -52,8 +52,8 @@ impl Learner {
     }
 }
 
-/// The configuration of a group. An entry of the kind [`EntryKind::Configuration`] carries the whole
-/// of it.
+/// The configuration of a group. An entry of the kind [`EntryKind::Configuration`] carries the
+/// whole of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// Rises by one with each change.
@@ -224,7 +224,8 @@ fn majority_has(set: &[Member], value: impl Fn(ReplicaId) -> u64) -> u64 {
 }
 
 /// The configurations that a replica knows. The latest one is in force as soon as it is in the log,
-/// committed or not (§6). If its entry is removed from the log, the one before it is in force again.
+/// committed or not (§6). If its entry is removed from the log, the one before it is in force
+/// again.
 #[derive(Debug)]
 pub(crate) struct Configurations {
     /// The configuration of the applied state.

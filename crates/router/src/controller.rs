@@ -5,8 +5,9 @@
 //! gone. [`machine`] decides, as a pure state machine. [`driver`] stands for election, feeds the
 //! state machine and executes its effects.
 //!
-//! The controller also replaces lost replicas, see [`repair`], lists tables again that ZooKeeper has
-//! lost, see [`relist`], sets up indexes, see [`features`], and removes leftovers of transactions, see [`crate::transaction::sweep`].
+//! The controller also replaces lost replicas, see [`repair`], lists tables again that ZooKeeper
+//! has lost, see [`relist`], sets up indexes, see [`features`], and removes leftovers of
+//! transactions, see [`crate::transaction::sweep`].
 //!
 //! # Caveats
 //!

@@ -94,7 +94,8 @@ pub struct Timing {
     pub destroy_timeout: Duration,
     /// How long to wait for a data node's description of its replicas.
     pub describe_timeout: Duration,
-    /// How soon after a change the controller looks for tables that the coordination store has lost.
+    /// How soon after a change the controller looks for tables that the coordination store has
+    /// lost.
     pub relist_after: Duration,
     /// The controller replaces the replicas of a data node that was away for this long.
     pub replace_after: Duration,

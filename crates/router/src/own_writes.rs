@@ -17,7 +17,8 @@ use environment::Clock;
 use model::{Key, KeyHash, Partition, TableId};
 use parking_lot::Mutex;
 
-/// How long a write is remembered. By default, a replica that is cut off from its leader answers for 3 s.
+/// How long a write is remembered. By default, a replica that is cut off from its leader answers
+/// for 3 s.
 const MEMORY_MILLIS: u64 = 4000;
 /// The number of places for writes. Different items can share a place, which only causes
 /// unnecessary consistent reads. There are more places than writes within [`MEMORY_MILLIS`].

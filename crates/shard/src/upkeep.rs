@@ -95,7 +95,8 @@ impl Step<'_> {
             Some(old) => (old.schema.features.local.clone(), old.progress),
             None => (Vec::new(), Progress::default()),
         };
-        // Local indexes have no backfill. So not even a record from a restored ZooKeeper changes them.
+        // Local indexes have no backfill. So not even a record from a restored ZooKeeper changes
+        // them.
         if self.meta.items > 0 || !local.is_empty() {
             schema.features.local = local;
         }

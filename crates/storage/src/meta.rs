@@ -85,8 +85,8 @@ pub struct ShardMeta {
     /// Total size of those items: the replicated part of their keys ([`crate::keys::item_part`])
     /// and their encodings.
     pub bytes: u64,
-    /// Hash of those items, of the records of prepared transactions, of tokens, and of the data for indexes and
-    /// streams.
+    /// Hash of those items, of the records of prepared transactions, of tokens, and of the data for
+    /// indexes and streams.
     pub content: ContentHash,
     /// The nodes of the shard's Raft group when it was created.
     pub voters: Vec<NodeId>,
@@ -178,8 +178,8 @@ impl ItemCount {
     }
 }
 
-/// The lifecycle of a replica on this node. It only moves down this list, until the node gets another
-/// replica of the shard: that one begins as `Expected`, and then is `Hosted`.
+/// The lifecycle of a replica on this node. It only moves down this list, until the node gets
+/// another replica of the shard: that one begins as `Expected`, and then is `Hosted`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReplicaState {
     /// The replica is being created, and its state may not exist yet. Repeated after a crash.
@@ -217,7 +217,8 @@ pub struct ReplicaRecord {
     /// Has no meaning any more. It keeps the later fields in their places on disk.
     pub reserved: bool,
     /// Why the replica must not run any more: its content differed from that of the majority, or
-    /// its shard was given up. For an expected replica: set if its predecessor's state is still there.
+    /// its shard was given up. For an expected replica: set if its predecessor's state is still
+    /// there.
     pub condemned: Option<String>,
     /// The replica's id in its Raft group. 0 for the id of the node, which the replicas have that
     /// were created with their table.

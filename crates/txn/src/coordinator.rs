@@ -179,8 +179,8 @@ struct Group {
 }
 
 impl Group {
-    /// Whether the client gets the reason as the final result. After other reasons, the router tries
-    /// again.
+    /// Whether the client gets the reason as the final result. After other reasons, the router
+    /// tries again.
     fn refuses_for_good(&self) -> bool {
         match &self.vote {
             Vote::Rejected(reasons) => !reasons.iter().flatten().all(CancellationReason::passes),

@@ -261,7 +261,8 @@ fn uuid() -> String {
     parts.join("-")
 }
 
-/// Whether a response has status 200, and the start of its body. `None` until all of it has arrived.
+/// Whether a response has status 200, and the start of its body. `None` until all of it has
+/// arrived.
 fn response(received: &[u8]) -> Option<(bool, usize)> {
     let head = received.windows(4).position(|end| end == b"\r\n\r\n")?;
     let text = str::from_utf8(&received[..head]).ok()?;

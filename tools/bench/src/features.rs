@@ -14,7 +14,8 @@ use crate::points::Work;
 use crate::systems::{Flags, Ours};
 
 const CLIENTS: u32 = 64;
-/// The number of items that the clients overwrite. Ten have the same key in the table and each index.
+/// The number of items that the clients overwrite. Ten have the same key in the table and each
+/// index.
 const KEYS: u64 = 20_000;
 const BACKFILL_ITEMS: u64 = 1_000_000;
 

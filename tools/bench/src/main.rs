@@ -27,7 +27,8 @@ struct Arguments {
     /// etcd's puts
     #[arg(long, conflicts_with = "svg")]
     dynamodb: bool,
-    /// Output file of the JSON result [default: bench/results/full.json, quick.json or dynamodb.json]
+    /// Output file of the JSON result [default: bench/results/full.json, quick.json or
+    /// dynamodb.json]
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
     /// Output file of the chart [default: the JSON file's name with the ending svg]

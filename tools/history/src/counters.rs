@@ -2,8 +2,8 @@
 //! a refused one adds nothing.
 //!
 //! The *version* of such an item in the history is the counter. So [`crate::versions`] finds two
-//! writes that got the same number, and [`crate::linearizable`] a number that is older than it should
-//! be. A write that counts twice leaves a gap, which only the total shows.
+//! writes that got the same number, and [`crate::linearizable`] a number that is older than it
+//! should be. A write that counts twice leaves a gap, which only the total shows.
 
 use crate::render::place;
 use crate::touch::{Effect, Fate, borrow, by_place, touches};

@@ -12,7 +12,8 @@ use crate::{RequestKind, Target};
 /// The results of one client, or the sum for all clients.
 #[derive(Debug)]
 pub struct Measured<E> {
-    /// The latencies of successful operations in microseconds, in the order of [`RequestKind::ALL`].
+    /// The latencies of successful operations in microseconds, in the order of
+    /// [`RequestKind::ALL`].
     latencies: [Histogram<u64>; RequestKind::ALL.len()],
     /// The number of failed operations by reason.
     pub errors: BTreeMap<String, u64>,

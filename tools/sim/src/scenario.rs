@@ -40,8 +40,8 @@ pub struct Scenario {
     /// The time after which routers recover a transaction that another router has not finished, in
     /// milliseconds. `None`: as in production.
     pub recovery_millis: Option<u64>,
-    /// The time after which the replicas of an absent node are replaced, in milliseconds. `None`: as in
-    /// production.
+    /// The time after which the replicas of an absent node are replaced, in milliseconds. `None`:
+    /// as in production.
     pub replace_millis: Option<u64>,
     /// How leaders confirm consistent reads.
     pub read_mode: ReadMode,

@@ -7,7 +7,8 @@ use mutants::Mutant;
 use crate::runner;
 use crate::{Arguments, summary::Summary};
 
-/// Tests of the mutants' own crates detect these. In the simulation, the necessary events are too rare.
+/// Tests of the mutants' own crates detect these. In the simulation, the necessary events are too
+/// rare.
 const FOUND_BY_TESTS: &[Mutant] = &[
     Mutant::NewVotersAlone,
     Mutant::NonMemberUnheard,

@@ -98,7 +98,8 @@ pub struct Workload {
     /// Each shard has a client that must be served at any time. The faults must therefore leave a
     /// healthy majority.
     pub pulses: bool,
-    /// A stricter limit for the writes of these clients, and of the `thing_writers`, in microseconds.
+    /// A stricter limit for the writes of these clients, and of the `thing_writers`, in
+    /// microseconds.
     pub longest_write: Option<u64>,
 }
 

@@ -6,8 +6,8 @@
 //!  "participants":{"00000000000000aa":["YWxpY2U=","Ym9i"]}}
 //! ```
 //!
-//! Participants are grouped by table. A colon separates partition key and sort key, if there is one.
-//! So 100 of the longest keys in base64 stay below the size limit of a znode.
+//! Participants are grouped by table. A colon separates partition key and sort key, if there is
+//! one. So 100 of the longest keys in base64 stay below the size limit of a znode.
 
 use bytes::Bytes;
 use model::limits::{MAX_BATCH_ITEMS, MAX_KEY_BYTES, MAX_SORT_KEY_BYTES, MAX_ZNODE_BYTES};

@@ -2,8 +2,8 @@
 //!
 //! With the hash range and all node ids in every shard, the record would approach ZooKeeper's limit
 //! of 1 MiB. So hash ranges are omitted while they are the even division that every table starts
-//! with, and shard numbers while they are the positions of the shards. Node ids are listed once, and
-//! shards refer to them by position:
+//! with, and shard numbers while they are the positions of the shards. Node ids are listed once,
+//! and shards refer to them by position:
 //!
 //! ```text
 //! {"format":1,"id":"00000000000000aa","name":"people","state":"available","replicas":3,

@@ -1,7 +1,7 @@
 //! Removing a table, and the tombstones of nodes that have not yet destroyed their replicas.
 //!
-//! A forgotten node keeps its tombstones. If it returns after all, it destroys its replicas, and the
-//! table is not restored from them.
+//! A forgotten node keeps its tombstones. If it returns after all, it destroys its replicas, and
+//! the table is not restored from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

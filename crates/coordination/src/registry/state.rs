@@ -1,5 +1,5 @@
-//! Changes of a table's settings and placement, and of its state: `creating → available → deleting`, or
-//! `creating → deleting`.
+//! Changes of a table's settings and placement, and of its state:
+//! `creating → available → deleting`, or `creating → deleting`.
 
 use model::{Table, TableState};
 
@@ -33,8 +33,9 @@ pub async fn set_table_state(
     replace(store, table, value).await
 }
 
-/// Gives a table that the caller has read the settings and features of `next`, and returns the table
-/// with its new version. Fails with [`Error::Changed`] if another process has changed the table since.
+/// Gives a table that the caller has read the settings and features of `next`, and returns the
+/// table with its new version. Fails with [`Error::Changed`] if another process has changed the
+/// table since.
 pub async fn set_table_settings(
     store: &dyn Coordination,
     table: &Versioned<Table>,
@@ -49,8 +50,8 @@ pub async fn set_table_settings(
     replace(store, table, value).await
 }
 
-/// Changes where the replicas of a table are, see [`Table::place`]. Fails with [`Error::Changed`] if
-/// another process has changed the table since the caller has read it.
+/// Changes where the replicas of a table are, see [`Table::place`]. Fails with [`Error::Changed`]
+/// if another process has changed the table since the caller has read it.
 pub async fn set_table_placement(
     store: &dyn Coordination,
     table: &Versioned<Table>,

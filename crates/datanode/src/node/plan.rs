@@ -17,10 +17,10 @@
 //! | tombstoned | confirm | destroy, confirm | destroy, confirm | confirm |
 //! | neither listed nor tombstoned | – | report | quarantine | – |
 //!
-//! A shard's log decides who its members are, and the list may be older. So a replica runs as long as its
-//! table is listed. If another replica has taken its place, the members tell it. A replica that takes a
-//! place is created from a snapshot. `replicas` does that, and destroys replicas that were replaced or are
-//! no longer expected.
+//! A shard's log decides who its members are, and the list may be older. So a replica runs as long
+//! as its table is listed. If another replica has taken its place, the members tell it. A replica
+//! that takes a place is created from a snapshot. `replicas` does that, and destroys replicas that
+//! were replaced or are no longer expected.
 //!
 //! A node that holds nothing of a table in `deleting` must not create replicas. It may already have
 //! confirmed the deletion, and then there will be no tombstone for it, so new replicas would stay
@@ -115,7 +115,8 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         let table = wanted.tables.get(&shard.table).filter(|_| listed.is_none());
         let successor =
             table.and_then(|table| Some((table.successor(shard.number)?.1, table.replicas)));
-        // Until then the successor may be lost too, and an operator may need the old replicas again.
+        // Until then the successor may be lost too, and an operator may need the old replicas
+        // again.
         let is_superseded = successor
             .is_some_and(|(new, replicas)| replicas > 1 && new.nodes.len() == replicas as usize);
         match standing {

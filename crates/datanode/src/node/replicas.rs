@@ -463,8 +463,8 @@ impl Replicas {
     }
 
     /// Destroys the replicas that were replaced by others. The other members of the group have told
-    /// them so. A replica that can't ask them is replaced if a later configuration of the group has no
-    /// replica on this node. The same applies to a replica that is expected.
+    /// them so. A replica that can't ask them is replaced if a later configuration of the group has
+    /// no replica on this node. The same applies to a replica that is expected.
     pub(super) async fn destroy_removed(
         &mut self,
         tables: &BTreeMap<TableId, Table>,
@@ -545,8 +545,8 @@ impl Replicas {
         Ok(())
     }
 
-    /// Returns when the applier has reported all its work for the replica. Its reports name only the
-    /// shard, so a later one would count for the next replica of that shard.
+    /// Returns when the applier has reported all its work for the replica. Its reports name only
+    /// the shard, so a later one would count for the next replica of that shard.
     async fn leave_worker(&mut self, shard: ShardId) {
         if let Some(held) = self.held.get_mut(&shard) {
             held.dormant = None;

@@ -55,7 +55,8 @@ const RESERVE: &str = "reserve";
 /// Limits for the free space, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Limits {
-    /// Below this, the node takes no replicas from others. By default a fifth of the disk, at most 40 GiB.
+    /// Below this, the node takes no replicas from others. By default a fifth of the disk, at most
+    /// 40 GiB.
     replicas: u64,
     /// Below this, data must not grow.
     growth: u64,

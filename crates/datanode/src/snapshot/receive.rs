@@ -101,7 +101,8 @@ impl Receiver {
             ));
         };
         let replica = wire::decode_id(start.to_replica, self.node);
-        // Only a snapshot creates a replica, and only one that the coordination store has asked for.
+        // Only a snapshot creates a replica, and only one that the coordination store has asked
+        // for.
         let first = self.tasks.expected(shard, replica);
         if first.is_none() && !self.offer(shard, replica, &start).await {
             return Ok(unwanted);
@@ -241,8 +242,8 @@ impl Receiver {
     }
 }
 
-/// The first generation of a new replica. The store may bring back keys of an earlier replica that was
-/// destroyed, so the new one must not use them.
+/// The first generation of a new replica. The store may bring back keys of an earlier replica that
+/// was destroyed, so the new one must not use them.
 fn first_generation(version: u64) -> u32 {
     const FOR_EACH: u32 = 1 << 12;
     (version as u32).wrapping_mul(FOR_EACH).max(1)

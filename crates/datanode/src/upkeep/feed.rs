@@ -125,8 +125,8 @@ impl<'a> Feeder<'a> {
                 sleep(PAUSE).await;
                 continue;
             };
-            // Only a backlog that grows throttles writes. So they continue while an index catches up
-            // after an outage.
+            // Only a backlog that grows throttles writes. So they continue while an index catches
+            // up after an outage.
             let now = self.links.clock.now();
             let lag = now.wall_millis.saturating_sub(oldest_millis);
             let grows = last().saturating_sub(target) > self.sent() - first;
@@ -140,8 +140,8 @@ impl<'a> Feeder<'a> {
         }
     }
 
-    /// Sends the next changes, at most up to the position `last`. Returns the time of the first one,
-    /// or `None` if it can't be done now.
+    /// Sends the next changes, at most up to the position `last`. Returns the time of the first
+    /// one, or `None` if it can't be done now.
     async fn round(&self, last: u64) -> Option<u64> {
         // Another leader may have been further, and its changes may be trimmed.
         let after = self.sent().max(self.state()?.0.settled);

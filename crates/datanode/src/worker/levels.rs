@@ -30,8 +30,8 @@ impl Levels {
         }
     }
 
-    /// Fails with the reason if a learner might not understand the group's log and snapshots, or the
-    /// members its entry.
+    /// Fails with the reason if a learner might not understand the group's log and snapshots, or
+    /// the members its entry.
     pub(super) fn admit(&self, learner: Learner, group: &Membership) -> Result<(), String> {
         if learner.is_additional() {
             self.check(Level::GROWING_GROUPS, group.members())?;

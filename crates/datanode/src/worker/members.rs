@@ -53,8 +53,8 @@ impl Running {
         member.or_else(stranger).unwrap_or(NodeId(id.0))
     }
 
-    /// Remembers the node of a replica that sends a message. The replica may not be a member, or not
-    /// be known to be one.
+    /// Remembers the node of a replica that sends a message. The replica may not be a member, or
+    /// not be known to be one.
     pub(super) fn note_sender(&mut self, id: ReplicaId, node: NodeId) {
         if id.0 == node.0 || self.replica.membership().contains(id) {
             return;

@@ -71,8 +71,8 @@ impl PreferredLeader {
         }
     }
 
-    /// The members of the group have changed, and this node is preferred from now on. Has no effect if
-    /// the group had no preferred leader.
+    /// The members of the group have changed, and this node is preferred from now on. Has no effect
+    /// if the group had no preferred leader.
     pub(super) fn is_now(&mut self, node: Option<NodeId>) {
         if self.node.is_some() && self.node != node {
             *self = Self::new(node);

@@ -77,7 +77,8 @@ fn adds_to_backlog(operation: &Operation) -> bool {
     }
 }
 
-/// Whether this read needs no leader. Eventual reads of single items usually don't reach the worker.
+/// Whether this read needs no leader. Eventual reads of single items usually don't reach the
+/// worker.
 fn is_read_now(operation: &Operation) -> bool {
     match operation {
         Operation::Read(read) => {

@@ -149,8 +149,8 @@ impl Running {
         }
     }
 
-    /// Whether a follower answers and has space for a snapshot. A learner can't answer before it has
-    /// got its first one.
+    /// Whether a follower answers and has space for a snapshot. A learner can't answer before it
+    /// has got its first one.
     fn is_fit(&self, id: ReplicaId) -> bool {
         let followers = self.replica.progress();
         let is_new = self.learner() == Some(id);

@@ -1,8 +1,8 @@
 //! Slows down the writers of a shard whose log grows faster than a new replica can catch up.
 //!
-//! The leader keeps a limited amount of log for a learner. If more is written during a snapshot, the
-//! learner needs another one, and a busy shard would never be repaired. So after two such snapshots
-//! the log may only approach its limit: writes get slower and slower, but never stop.
+//! The leader keeps a limited amount of log for a learner. If more is written during a snapshot,
+//! the learner needs another one, and a busy shard would never be repaired. So after two such
+//! snapshots the log may only approach its limit: writes get slower and slower, but never stop.
 
 /// The number of snapshots that the log may outrun.
 const FREE_SNAPSHOTS: u32 = 2;

@@ -40,8 +40,8 @@ fn usage_in_help(usage: &str) -> Option<String> {
     Some(command.render_usage().to_string())
 }
 
-/// Joins the parser's message into one line: each paragraph and each tip becomes a sentence. The last
-/// one is the usage, or where to find it.
+/// Joins the parser's message into one line: each paragraph and each tip becomes a sentence. The
+/// last one is the usage, or where to find it.
 fn line(rendered: &str, usage: Option<String>) -> String {
     let text = rendered.strip_prefix("error: ").unwrap_or(rendered);
     let text = text.replace("\n  tip: ", "\n\n");

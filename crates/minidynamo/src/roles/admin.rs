@@ -1,5 +1,5 @@
-//! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready` and
-//! `/metrics`.
+//! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready`
+//! and `/metrics`.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

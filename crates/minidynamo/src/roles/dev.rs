@@ -39,8 +39,8 @@ const POLL: Duration = Duration::from_millis(20);
 /// necessary because a shard may have lost its nodes.
 const ELECTIONS: Duration = Duration::from_secs(5);
 
-/// The filter for the log level `warn`. After a restart, the nodes have new ports, and look for each
-/// other at the old ones first. That needs no warning.
+/// The filter for the log level `warn`. After a restart, the nodes have new ports, and look for
+/// each other at the old ones first. That needs no warning.
 const WARNINGS: &str = "warn,rpc::connection=error";
 
 /// Runs the cluster until a signal ends it.

@@ -9,8 +9,8 @@ use super::log_writer::LogWriter;
 use crate::config::log::{Format, Settings};
 use crate::failure::Failure;
 
-/// The filter for the log level `info`. What these libraries log in addition is only useful to their
-/// developers. `minidynamo` itself logs when ZooKeeper can't be reached.
+/// The filter for the log level `info`. What these libraries log in addition is only useful to
+/// their developers. `minidynamo` itself logs when ZooKeeper can't be reached.
 const QUIET_LIBRARIES: &str = "info,fjall=warn,lsm_tree=warn,zookeeper_client=error";
 
 fn filter(level: &str) -> Result<EnvFilter, Failure> {

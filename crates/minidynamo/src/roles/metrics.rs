@@ -1,6 +1,7 @@
 //! The metrics of a process for Prometheus, combined from its parts.
 //!
-//! Most values are read when Prometheus asks. Only requests and snapshots are counted as they occur.
+//! Most values are read when Prometheus asks. Only requests and snapshots are counted as they
+//! occur.
 
 mod exposition;
 

@@ -4,8 +4,8 @@ use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-/// How long to wait for a process that was just killed. It keeps its ports and locks until all of its
-/// threads have ended, which takes a moment on a busy machine.
+/// How long to wait for a process that was just killed. It keeps its ports and locks until all of
+/// its threads have ended, which takes a moment on a busy machine.
 pub(super) const ENDING: Duration = Duration::from_secs(5);
 /// Interval between checks whether it has ended.
 pub(super) const POLL: Duration = Duration::from_millis(20);

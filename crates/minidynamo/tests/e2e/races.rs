@@ -134,8 +134,8 @@ async fn creates_and_deletes_of_one_name_race_and_leave_it_or_nothing() {
                 Err(failure) => is_no_surprise(&failure),
             }
         }
-        // While ZooKeeper elects a leader, the routers refuse all requests. That may take longer than
-        // the race.
+        // While ZooKeeper elects a leader, the routers refuse all requests. That may take longer
+        // than the race.
         assert!(
             done > 0 || leader_dies,
             "round {round}: nobody could do anything"

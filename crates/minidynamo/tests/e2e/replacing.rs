@@ -156,8 +156,8 @@ async fn a_new_node_gets_its_share_of_replicas_and_leaders_under_load() {
     cluster.assert_verified(TABLE).await;
 }
 
-/// Marks the replicas of a stopped node as damaged, as the node itself does when their content differs
-/// from that of the others.
+/// Marks the replicas of a stopped node as damaged, as the node itself does when their content
+/// differs from that of the others.
 fn condemn_all(data_dir: &Path) {
     let store = FjallStore::open(&data_dir.join("store"), &FjallOptions::default()).unwrap();
     let view = store.view();

@@ -1,5 +1,5 @@
-//! Commands for indexes, streams and expiry. The controller and the shards' leaders send them, never
-//! a client. Each of them may be repeated or arrive late.
+//! Commands for indexes, streams and expiry. The controller and the shards' leaders send them,
+//! never a client. Each of them may be repeated or arrive late.
 
 use serde::{Deserialize, Serialize};
 

@@ -14,8 +14,8 @@
 //!            has all entries, committed and applied        the election timer resumes
 //! ```
 //!
-//! A quiesced replica counts no ticks. This does not affect safety, which doesn't depend on ticks. It
-//! does not affect liveness either, because of these rules:
+//! A quiesced replica counts no ticks. This does not affect safety, which doesn't depend on ticks.
+//! It does not affect liveness either, because of these rules:
 //!
 //! | replica that might stay quiesced | why it wakes |
 //! |---|---|

@@ -46,8 +46,8 @@ impl Replica {
     ///
     /// # Errors
     /// Nothing has changed. [`Refusal::NotLeader`], [`Refusal::Transferring`],
-    /// [`Refusal::Changing`], also until an earlier replacement has ended; [`Refusal::Stale`] if the
-    /// version is another one, the learner is a member already, or `replaces` is no voter.
+    /// [`Refusal::Changing`], also until an earlier replacement has ended; [`Refusal::Stale`] if
+    /// the version is another one, the learner is a member already, or `replaces` is no voter.
     pub fn add_learner(&mut self, learner: Learner, version: u64) -> Result<(), Refusal> {
         let latest = self.changeable(version)?;
         if !latest.is_stable() {
@@ -69,8 +69,8 @@ impl Replica {
     /// the version rises. So a late call of [`Replica::add_learner`] is refused in any case.
     ///
     /// # Errors
-    /// Nothing has changed. The same as for [`Replica::add_learner`]; [`Refusal::Stale`] also if the
-    /// learner has become a voter already.
+    /// Nothing has changed. The same as for [`Replica::add_learner`]; [`Refusal::Stale`] also if
+    /// the learner has become a voter already.
     pub fn remove_learner(&mut self, version: u64) -> Result<(), Refusal> {
         let latest = self.changeable(version)?;
         if !latest.outgoing.is_empty() {

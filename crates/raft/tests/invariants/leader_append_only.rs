@@ -1,4 +1,5 @@
-//! Leader Append-Only: "a leader never overwrites or deletes entries in its log; it only appends new entries" (§5.3).
+//! Leader Append-Only: "a leader never overwrites or deletes entries in its log; it only appends
+//! new entries" (§5.3).
 
 use raft::Role;
 

@@ -1,15 +1,16 @@
 //! Brings the indexes, streams and expiry of tables to their shards.
 //!
-//! For each table that is not [configured](Table::is_configured), the controller repeats these steps
-//! and records each result in the table's record. So the next controller can continue anywhere.
+//! For each table that is not [configured](Table::is_configured), the controller repeats these
+//! steps and records each result in the table's record. So the next controller can continue
+//! anywhere.
 //!
 //! 1. It sends the features to every shard that has an older version. If a shard has a newer one,
 //!    ZooKeeper has lost it, and the record gets it back.
 //! 2. It reads the shards' progress, and [`advance`] decides which index tables serve.
 //! 3. It creates an index table for each global index that needs one.
 //!
-//! It also deletes the index tables that no table names. That loses nothing: an index whose table is
-//! missing is built again.
+//! It also deletes the index tables that no table names. That loses nothing: an index whose table
+//! is missing is built again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -35,8 +35,8 @@ use model::{Consistency, NodeId, Operation, Refusal, Response};
 use rpc::{Answer, NotSent, Outcome};
 
 /// A consistent read waits this many times longer for silent replicas than for unreachable ones.
-/// Followers forward it to their leader. So if the leader's disk hangs, all replicas are silent until it
-/// has handed the shard over.
+/// Followers forward it to their leader. So if the leader's disk hangs, all replicas are silent
+/// until it has handed the shard over.
 const SILENCE_FACTOR: u32 = 4;
 
 /// Determines which replicas can execute an operation, and whether its outcome can be unknown.

@@ -106,7 +106,8 @@ mod tests {
         assert_eq!(first.client, 0x0123_4567_89ab_cdef);
         let again = headers(ID, "ttl=20261221T000000Z; attempt=2; max=3");
         assert_eq!(retries.identify(&again, b"a", 9), Some(first));
-        // Another call of the SDK never has the same id, but some programs always send the same one.
+        // Another call of the SDK never has the same id, but some programs always send the same
+        // one.
         let other = retries
             .identify(&headers(ID, "attempt=1"), b"b", 5)
             .unwrap();

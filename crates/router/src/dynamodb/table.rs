@@ -181,8 +181,8 @@ impl Service {
         }
     }
 
-    /// Up to `limit` tables after a name, and whether there are more. Index tables are left out, and
-    /// an access key for some tables does not see the others.
+    /// Up to `limit` tables after a name, and whether there are more. Index tables are left out,
+    /// and an access key for some tables does not see the others.
     pub(super) async fn visible_tables(
         &self,
         after: &str,

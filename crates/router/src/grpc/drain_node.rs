@@ -12,8 +12,8 @@ use crate::database::Database;
 use crate::directory::unavailable;
 use crate::tables::create::candidates;
 
-/// Starts or ends draining a node. The controller moves the replicas. Refused if there are not enough
-/// other nodes for them.
+/// Starts or ends draining a node. The controller moves the replicas. Refused if there are not
+/// enough other nodes for them.
 pub(crate) async fn drain_node(
     database: &Database,
     request: DrainNodeRequest,

@@ -170,8 +170,8 @@ impl<'a> Cluster<'a> {
 
     /// Whether a node's disk has room for one more copy of a shard.
     ///
-    /// The store needs more than the items' size while it compacts them. Without a margin, a move that
-    /// just fits would fill the node, be withdrawn, and start again.
+    /// The store needs more than the items' size while it compacts them. Without a margin, a move
+    /// that just fits would fill the node, be withdrawn, and start again.
     pub(crate) fn has_room(&self, id: ShardId, node: NodeId) -> bool {
         let needed = 2 * self.bytes(id) + self.reserved.get(&node).unwrap_or(&0);
         self.disk(node).is_none_or(|disk| disk.room_bytes > needed)

@@ -233,8 +233,8 @@ async fn eventual_gets_spread_over_all_replicas() {
     }
 }
 
-/// After a write, an eventual scan becomes a consistent one. Without a leader there must be time left
-/// for the eventual answer.
+/// After a write, an eventual scan becomes a consistent one. Without a leader there must be time
+/// left for the eventual answer.
 #[tokio::test]
 async fn an_eventual_scan_right_after_a_write_needs_no_leader() {
     let cluster = Cluster::start(3).await;

@@ -467,7 +467,8 @@ async fn repeated_while_a_shard_is_late() {
         stage.hold(stage.table, held, decides);
         let first = transact_with(&stage.client, items(), &token, millis(1000)).await;
         assert_eq!(reason(first), Reason::OutcomeUnknown);
-        // ZooKeeper may lose the transaction's entry, so its absence does not say that all is applied.
+        // ZooKeeper may lose the transaction's entry, so its absence does not say that all is
+        // applied.
         stage.lose_ledger().await;
         let second = transact_with(&other, items(), &token, millis(1000)).await;
         assert_eq!(reason(second), Reason::OutcomeUnknown);
@@ -513,7 +514,8 @@ async fn what_a_fallen_router_has_prepared_is_cancelled_by_another() {
     drop(stage.client.router);
     assert!(call.await.unwrap().is_err());
     stage.cluster.relay.pass_all();
-    // The client sends it again. What the first attempt has locked is no conflict: it is waited for.
+    // The client sends it again. What the first attempt has locked is no conflict: it is waited
+    // for.
     transact_with(&other, items(), "token", DEADLINE)
         .await
         .unwrap();

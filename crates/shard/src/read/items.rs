@@ -17,8 +17,8 @@ use crate::derived::{self, Configured};
 use crate::error::{ReadError, damaged};
 use crate::upkeep::entry_item;
 
-/// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte of
-/// small items could take longer than routers wait.
+/// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte
+/// of small items could take longer than routers wait.
 const MAX_LOCAL_ENTRIES: u32 = 1000;
 
 /// One state of a shard's items, for reading pages while the state machine continues. Drop it soon,

@@ -45,8 +45,8 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// [`LogError::Damaged`] and [`LogError::NewerFormat`] report a whole segment that is missing or
-    /// unreadable. After [`LogError::Io`] the caller may try again.
+    /// [`LogError::Damaged`] and [`LogError::NewerFormat`] report a whole segment that is missing
+    /// or unreadable. After [`LogError::Io`] the caller may try again.
     pub fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,

@@ -28,8 +28,9 @@ pub fn select_generation(batch: &mut Batch, shard: ShardId, generation: u32) {
     batch.put(Key::Generation(shard).encode(), pointer);
 }
 
-/// Copies a shard's state to another shard, and removes what that one had. Returns false if there is
-/// no state. The copy exists only once it is complete, and is durable when the store is persisted.
+/// Copies a shard's state to another shard, and removes what that one had. Returns false if there
+/// is no state. The copy exists only once it is complete, and is durable when the store is
+/// persisted.
 pub fn copy_shard(store: &dyn StateStore, from: ShardId, to: ShardId) -> Result<bool, StoreError> {
     const BATCH_BYTES: usize = 256 << 10;
     let view = store.view();

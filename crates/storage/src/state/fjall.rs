@@ -34,8 +34,8 @@ const MIN_OPEN_FILES: usize = 10;
 const TABLES_ON_DISK: u64 = 512;
 const MIN_TABLE_BYTES: u64 = 2 << 20;
 
-/// Bulk writes slow down while this many tables wait for their first compaction. At 30, fjall blocks
-/// all writers until the running compaction ends, which can take a minute.
+/// Bulk writes slow down while this many tables wait for their first compaction. At 30, fjall
+/// blocks all writers until the running compaction ends, which can take a minute.
 const BULK_WAITING_TABLES: usize = 10;
 /// The same for full memtables that wait to be written. fjall blocks all writers at 4.
 const BULK_WAITING_MEMTABLES: usize = 2;

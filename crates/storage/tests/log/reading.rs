@@ -25,8 +25,8 @@ fn options() -> LogOptions {
     }
 }
 
-/// Reads at changing positions until it is told to stop. Returns the number of entries read, and how
-/// many reads found their entries purged.
+/// Reads at changing positions until it is told to stop. Returns the number of entries read, and
+/// how many reads found their entries purged.
 fn read_along(reader: &LogReader, last: &AtomicU64, stop: &AtomicBool) -> (u64, u64) {
     let (mut entries_read, mut compacted) = (0, 0);
     let mut turn = 0;

@@ -72,7 +72,8 @@ impl Invariant for Bounded {
             let Some(before) = self.seen.insert((turn.host, shard), now) else {
                 continue;
             };
-            // Earlier entries come back only if the node has started again, within the same process.
+            // Earlier entries come back only if the node has started again, within the same
+            // process.
             let is_same = before.process == turn.process && before.first_in_memory <= first;
             // Only entries that were unneeded before and after the turn count, so that the order of
             // events within the turn doesn't matter.

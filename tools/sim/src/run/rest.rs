@@ -97,7 +97,8 @@ fn still_prepared(cluster: &Cluster) -> Option<String> {
     })
 }
 
-/// A settled shard has all its replicas and no others, and they have the members that ZooKeeper names.
+/// A settled shard has all its replicas and no others, and they have the members that ZooKeeper
+/// names.
 fn unsettled(cluster: &Cluster, id: ShardId, shard: &Shard) -> Option<String> {
     let mut applied = Vec::new();
     for node in cluster.nodes() {

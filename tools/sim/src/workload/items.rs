@@ -55,8 +55,8 @@ pub(super) fn all_keys() -> impl Iterator<Item = Bytes> {
     (0..PARTITIONS).flat_map(|partition| (0..SORT_KEYS).map(move |sort| key(partition, sort)))
 }
 
-/// A write in DynamoDB's protocol: the name of the action, and its parameters. A put of a plain value
-/// becomes an update of it.
+/// A write in DynamoDB's protocol: the name of the action, and its parameters. A put of a plain
+/// value becomes an update of it.
 pub(super) fn action_of(write: &Write) -> (&'static str, Value) {
     let key = String::from_utf8_lossy(&write.key);
     let counts = write.table == TABLE;

@@ -1,6 +1,6 @@
 //! One large item, and conditions that search it often. A few of them use up the budget of a log
-//! entry, and the shard refuses the others. All replicas must refuse the same ones, however they group
-//! the entries.
+//! entry, and the shard refuses the others. All replicas must refuse the same ones, however they
+//! group the entries.
 //!
 //! The conditions never hold, so the item stays as it is.
 

@@ -111,7 +111,8 @@ impl Worker {
         }
     }
 
-    /// Writes a key. Returns its version, and whether this client's own router has confirmed the write.
+    /// Writes a key. Returns its version, and whether this client's own router has confirmed the
+    /// write.
     async fn write(
         &mut self,
         table: &str,

@@ -1,5 +1,5 @@
-//! Scans, recorded as one read for each key: a page says what each key in its range holds, or that there
-//! is no item.
+//! Scans, recorded as one read for each key: a page says what each key in its range holds, or that
+//! there is no item.
 
 use std::collections::BTreeMap;
 

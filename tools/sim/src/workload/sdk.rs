@@ -1,8 +1,8 @@
-//! A client of DynamoDB's protocol over HTTP. It repeats a request without a response as the SDKs of
-//! AWS do: with the same `amz-sdk-invocation-id`, and at the same address.
+//! A client of DynamoDB's protocol over HTTP. It repeats a request without a response as the SDKs
+//! of AWS do: with the same `amz-sdk-invocation-id`, and at the same address.
 //!
-//! Only the router's process remembers these ids. An SDK that repeats a write after a restart of the
-//! router may therefore apply it twice, as with DynamoDB. This client gives up instead.
+//! Only the router's process remembers these ids. An SDK that repeats a write after a restart of
+//! the router may therefore apply it twice, as with DynamoDB. This client gives up instead.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -53,8 +53,8 @@ pub(super) enum Failure {
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Sdk {
-    /// Sends a write until there is a response, at most as often as there are numbers in `attempts`.
-    /// Sometimes the client does not wait for the response, as if it was lost.
+    /// Sends a write until there is a response, at most as often as there are numbers in
+    /// `attempts`. Sometimes the client does not wait for the response, as if it was lost.
     pub(super) async fn write(
         &self,
         request: &Request,
@@ -93,8 +93,8 @@ impl Sdk {
         })
     }
 
-    /// One attempt: the status and the body of the response. `None` if the router was restarted since
-    /// the first attempt. The request is then not sent.
+    /// One attempt: the status and the body of the response. `None` if the router was restarted
+    /// since the first attempt. The request is then not sent.
     async fn send(
         &self,
         request: &Request,

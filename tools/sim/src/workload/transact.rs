@@ -93,8 +93,9 @@ impl Worker {
         self.transact_write(writes, token, false).await.0
     }
 
-    /// Writes all items or none, by gRPC or in DynamoDB's protocol. With a token, the request is sent
-    /// twice, whatever the first result was. Also returns whether the first request was confirmed.
+    /// Writes all items or none, by gRPC or in DynamoDB's protocol. With a token, the request is
+    /// sent twice, whatever the first result was. Also returns whether the first request was
+    /// confirmed.
     pub(super) async fn transact_write(
         &self,
         writes: Vec<Write>,

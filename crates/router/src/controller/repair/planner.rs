@@ -1,9 +1,10 @@
 //! Decides which replicas to replace, as a pure state machine. It only remembers since when things
 //! are as they are.
 //!
-//! A node is *lost* once it was away for [`Timing::replace_after`], a new node has its address, or it
-//! is forgotten. Nodes that an operator drains are treated in the same way. If many nodes are away at
-//! the same time, a network or a power supply has probably failed. Then they don't count as lost.
+//! A node is *lost* once it was away for [`Timing::replace_after`], a new node has its address, or
+//! it is forgotten. Nodes that an operator drains are treated in the same way. If many nodes are
+//! away at the same time, a network or a power supply has probably failed. Then they don't count as
+//! lost.
 //!
 //! | the group | ZooKeeper's record of the shard | next step |
 //! |---|---|---|
@@ -14,9 +15,9 @@
 //! | is getting a new replica | | wait. Withdraw it if its node fails |
 //! | is exchanging a voter | | wait: this can't be withdrawn |
 //!
-//! The record names the new node before the group does. So it always names every node that may vote,
-//! and a deletion reaches them all. A withdrawal raises the version of the group's configuration. So
-//! a late request that adds the replica after all is refused.
+//! The record names the new node before the group does. So it always names every node that may
+//! vote, and a deletion reaches them all. A withdrawal raises the version of the group's
+//! configuration. So a late request that adds the replica after all is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -270,8 +271,8 @@ impl Planner {
         self.arriving.keys().filter(|(_, to)| *to == node).count() < ARRIVING
     }
 
-    /// Chooses the node for a new replica: in a zone that the shard uses least, and with little load.
-    /// If the nodes in these zones are busy, the shard waits for them.
+    /// Chooses the node for a new replica: in a zone that the shard uses least, and with little
+    /// load. If the nodes in these zones are busy, the shard waits for them.
     fn choose(
         &self,
         cluster: &Cluster<'_>,
@@ -358,8 +359,8 @@ fn may_have_replaced(cluster: &Cluster<'_>, table: &Table, node: NodeId) -> bool
     quarantined.any(|replica| replica.table == table.id.0) || table.shard_ids().any(is_left)
 }
 
-/// Tells operators that nothing is replaced, if so many nodes with replicas are away that a network or
-/// a power supply has probably failed.
+/// Tells operators that nothing is replaced, if so many nodes with replicas are away that a network
+/// or a power supply has probably failed.
 pub(crate) fn too_many_away(away: usize, members: usize) -> Option<String> {
     let are_too_many = away > 1 && 4 * away > members;
     are_too_many.then(|| {

@@ -1,4 +1,5 @@
-//! The planner against a model of ZooKeeper and of the groups. Replicas have the ids of their nodes.
+//! The planner against a model of ZooKeeper and of the groups. Replicas have the ids of their
+//! nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -20,7 +20,8 @@ impl Things {
         iterators
     }
 
-    /// Reads two records at a time, until there are this many. Iterators of ended shards become null.
+    /// Reads two records at a time, until there are this many. Iterators of ended shards become
+    /// null.
     pub(super) async fn records(&self, iterators: &mut [Value], count: usize) -> Vec<Value> {
         let mut records = Vec::new();
         eventually("the records are there", async || {

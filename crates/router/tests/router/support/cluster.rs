@@ -220,7 +220,8 @@ pub struct Client {
     pub origin: Uri,
 }
 
-/// Unlike tonic's `Channel`, it has no timer that can be faster than the router's answer on a busy machine.
+/// Unlike tonic's `Channel`, it has no timer that can be faster than the router's answer on a busy
+/// machine.
 type Transport = legacy::Client<legacy::connect::HttpConnector, tonic::body::Body>;
 
 const DEADLINE: Duration = Duration::from_secs(20);
