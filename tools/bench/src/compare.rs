@@ -1,8 +1,6 @@
 //! Runs a comparison: starts and fills all systems, then measures every point in each round. At
 //! each point, the systems run one after the other.
 
-use std::time::Duration;
-
 use client::Consistency;
 use load::Plan;
 
@@ -11,7 +9,7 @@ use crate::dynamodb::Items;
 use crate::footprint;
 use crate::machine::{Machine, Versions, now};
 use crate::measurements::{Measurements, Run};
-use crate::options::{Options, Places};
+use crate::options::Options;
 use crate::points::{self, ITEM_BYTES, ITEMS, Point, System, Work};
 use crate::report::{Comparison, Conditions, Setting};
 use crate::run_load::{fill, run_load};
@@ -200,7 +198,11 @@ fn show(round: u32, rounds: u32, point: &Point, system: System, run: &Run) {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+    use std::time::Duration;
+
     use super::*;
+    use crate::options::Places;
 
     fn options(only: Option<&str>) -> Options {
         Options {
