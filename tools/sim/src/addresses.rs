@@ -5,9 +5,9 @@ use crate::network::HostId;
 /// The port on which every server listens.
 pub(crate) const PORT: u16 = 7000;
 /// The port on which routers speak DynamoDB's protocol.
-pub const DYNAMODB_PORT: u16 = 8000;
+pub(crate) const DYNAMODB_PORT: u16 = 8000;
 
 /// The address at which clients reach a router.
-pub fn grpc_address(router: HostId) -> String {
+pub(crate) fn grpc_address(router: HostId) -> String {
     router.at(PORT).to_string()
 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::simulated::{Ensemble, EnsembleOptions};
-use coordination::{Connect, Znode, tree};
+use coordination::{Connect, tree};
 use datanode::Tuning;
 use environment::Environment;
 use model::{NodeId, ShardId, Table, TableState};

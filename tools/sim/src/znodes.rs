@@ -7,7 +7,7 @@ use coordination::{Znode, tree};
 use model::{NodeId, ShardId, Table};
 
 /// The tables in ZooKeeper.
-pub fn tables_of(znodes: &BTreeMap<String, Znode>) -> Result<Vec<Table>, String> {
+pub(crate) fn tables_of(znodes: &BTreeMap<String, Znode>) -> Result<Vec<Table>, String> {
     let mut tables = Vec::new();
     for (path, znode) in znodes {
         let Ok(node @ tree::Node::Table(_)) = tree::Node::parse(path) else {
@@ -19,7 +19,7 @@ pub fn tables_of(znodes: &BTreeMap<String, Znode>) -> Result<Vec<Table>, String>
 }
 
 /// The shards of all tables, and the nodes on which they are placed.
-pub fn wanted_shards(
+pub(crate) fn wanted_shards(
     znodes: &BTreeMap<String, Znode>,
 ) -> Result<BTreeMap<ShardId, Vec<NodeId>>, String> {
     let tables = tables_of(znodes)?;
