@@ -29,7 +29,8 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use crate::{
-    Coordination, Error, Operation, Outcome, Path, SessionState, SharedCoordination, Watch, Znode,
+    Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, SharedCoordination, Watch,
+    Znode,
 };
 
 /// Maximum size of a combined `multi`, well below the store's limit.
@@ -45,11 +46,11 @@ const MAX_TAKEN_OUT: usize = 3;
 /// Generous allowance for the store's chroot in front of each path.
 const ROOT_BYTES: usize = 256;
 
-type Reply = oneshot::Sender<Result<Vec<Outcome>, Error>>;
+type Reply = oneshot::Sender<Result<Vec<MultiOpResult>, Error>>;
 
 /// One caller's write.
 struct Asked {
-    operations: Vec<Operation>,
+    operations: Vec<MultiOp>,
     reply: Reply,
 }
 
@@ -61,7 +62,7 @@ impl Asked {
             .sum()
     }
 
-    fn answer(self, result: Result<Vec<Outcome>, Error>) {
+    fn answer(self, result: Result<Vec<MultiOpResult>, Error>) {
         // The caller may have given up.
         let _ = self.reply.send(result);
     }
@@ -108,13 +109,13 @@ impl Joined {
     }
 
     /// Sends waiting writes until there are none left.
-    async fn pump(self, mut lane: Lane) {
+    async fn pump(self, mut slot: RequestSlot) {
         loop {
             let taken = {
                 let mut queue = self.queue.lock();
                 let taken = queue.take();
                 if taken.is_empty() {
-                    lane.leave(&mut queue);
+                    slot.leave(&mut queue);
                     return;
                 }
                 taken
@@ -125,12 +126,12 @@ impl Joined {
 }
 
 /// The slot of one request in flight. It is released even if its task is cancelled.
-struct Lane {
+struct RequestSlot {
     queue: Arc<Mutex<Queue>>,
     left: bool,
 }
 
-impl Lane {
+impl RequestSlot {
     /// Releases the slot while the queue is locked, so that the next caller sees it.
     fn leave(&mut self, queue: &mut Queue) {
         queue.in_flight -= 1;
@@ -138,7 +139,7 @@ impl Lane {
     }
 }
 
-impl Drop for Lane {
+impl Drop for RequestSlot {
     fn drop(&mut self) {
         if !self.left {
             self.queue.lock().in_flight -= 1;
@@ -192,7 +193,7 @@ fn owner(together: &[Asked], position: usize) -> Option<usize> {
     })
 }
 
-fn distribute(together: Vec<Asked>, outcomes: Vec<Outcome>) {
+fn distribute(together: Vec<Asked>, outcomes: Vec<MultiOpResult>) {
     let mut outcomes = outcomes.into_iter();
     for asked in together {
         let own = outcomes.by_ref().take(asked.operations.len()).collect();
@@ -214,24 +215,24 @@ impl Coordination for Joined {
         self.store.children(path).await
     }
 
-    async fn multi(&self, operations: Vec<Operation>) -> Result<Vec<Outcome>, Error> {
+    async fn multi(&self, operations: Vec<MultiOp>) -> Result<Vec<MultiOpResult>, Error> {
         if operations.is_empty() {
             return self.store.multi(operations).await;
         }
         let (reply, result) = oneshot::channel();
-        let lane = {
+        let slot = {
             let mut queue = self.queue.lock();
             queue.waiting.push_back(Asked { operations, reply });
             (queue.in_flight < MAX_IN_FLIGHT).then(|| {
                 queue.in_flight += 1;
-                Lane {
+                RequestSlot {
                     queue: Arc::clone(&self.queue),
                     left: false,
                 }
             })
         };
-        if let Some(lane) = lane {
-            tokio::spawn(self.clone().pump(lane));
+        if let Some(slot) = slot {
+            tokio::spawn(self.clone().pump(slot));
         }
         // The answer is missing only if the task was cancelled with its runtime.
         result.await.unwrap_or(Err(Error::ConnectionLoss))

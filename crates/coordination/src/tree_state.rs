@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{ANY_VERSION, CreateMode, Error, Operation, Outcome, Stat, Znode, path};
+use crate::{ANY_VERSION, CreateMode, Error, MultiOp, MultiOpResult, Stat, Znode, path};
 
 /// An unconditional change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub(super) struct Transaction {
 
 /// A transaction does not fit the tree that it is applied to, so one of the two is damaged.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Misfit(pub(super) String);
+pub(super) struct TreeMismatch(pub(super) String);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Node {
@@ -111,8 +111,8 @@ impl State {
     pub(super) fn stage(
         &mut self,
         session: i64,
-        operations: Vec<Operation>,
-    ) -> Result<(Transaction, Vec<Outcome>), Error> {
+        operations: Vec<MultiOp>,
+    ) -> Result<(Transaction, Vec<MultiOpResult>), Error> {
         let zxid = self.zxid + 1;
         let mut staging = Staging {
             state: self,
@@ -157,9 +157,9 @@ impl State {
     }
 
     /// Applies a transaction that was staged on another copy.
-    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<(), Misfit> {
+    pub(super) fn apply(&mut self, transaction: &Transaction) -> Result<(), TreeMismatch> {
         if transaction.zxid != self.zxid + 1 {
-            return Err(Misfit(format!(
+            return Err(TreeMismatch(format!(
                 "transaction {} follows {}",
                 transaction.zxid, self.zxid
             )));
@@ -171,15 +171,16 @@ impl State {
         Ok(())
     }
 
-    fn edit(&mut self, zxid: i64, edit: &Edit) -> Result<(), Misfit> {
-        let misfit = |path: &str| Misfit(format!("{path} is not as transaction {zxid} needs it"));
+    fn edit(&mut self, zxid: i64, edit: &Edit) -> Result<(), TreeMismatch> {
+        let mismatch =
+            |path: &str| TreeMismatch(format!("{path} is not as transaction {zxid} needs it"));
         match edit {
             Edit::Create { path, data, owner } => {
                 let node = Node::new(data.clone(), zxid, *owner);
-                self.link(path, node, 1).ok_or_else(|| misfit(path))
+                self.link(path, node, 1).ok_or_else(|| mismatch(path))
             }
             Edit::Set { path, data } => {
-                let node = self.nodes.get_mut(path).ok_or_else(|| misfit(path))?;
+                let node = self.nodes.get_mut(path).ok_or_else(|| mismatch(path))?;
                 node.data = data.clone();
                 node.version = node.version.wrapping_add(1).max(0);
                 node.modified_zxid = zxid;
@@ -191,7 +192,7 @@ impl State {
                     .then(|| self.unlink(path))
                     .flatten()
                     .map(drop)
-                    .ok_or_else(|| misfit(path))
+                    .ok_or_else(|| mismatch(path))
             }
         }
     }
@@ -294,11 +295,11 @@ struct Staging<'a> {
 }
 
 impl Staging<'_> {
-    fn operation(&mut self, index: usize, operation: Operation) -> Result<Outcome, Error> {
+    fn operation(&mut self, index: usize, operation: MultiOp) -> Result<MultiOpResult, Error> {
         let operation_index = Some(index);
         match operation {
-            Operation::Create { path, data, mode } => self.create(path, data, mode, index),
-            Operation::Set {
+            MultiOp::Create { path, data, mode } => self.create(path, data, mode, index),
+            MultiOp::Set {
                 path,
                 data,
                 version,
@@ -316,9 +317,9 @@ impl Staging<'_> {
                     path,
                     operation: operation_index,
                 })?;
-                Ok(Outcome::Set(node.stat()))
+                Ok(MultiOpResult::Set(node.stat()))
             }
-            Operation::Delete { path, version } => {
+            MultiOp::Delete { path, version } => {
                 let node = self.expect(&path, version, index)?;
                 if !node.children.is_empty() {
                     return Err(Error::NotEmpty {
@@ -332,11 +333,11 @@ impl Staging<'_> {
                     before,
                 });
                 self.carry_out(Edit::Delete { path });
-                Ok(Outcome::Deleted)
+                Ok(MultiOpResult::Deleted)
             }
-            Operation::Check { path, version } => {
+            MultiOp::Check { path, version } => {
                 self.expect(&path, version, index)?;
-                Ok(Outcome::Checked)
+                Ok(MultiOpResult::Checked)
             }
         }
     }
@@ -349,7 +350,7 @@ impl Staging<'_> {
         data: Bytes,
         mode: CreateMode,
         index: usize,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<MultiOpResult, Error> {
         let operation = Some(index);
         let parent = path::split(&path).and_then(|(parent, _)| self.state.nodes.get(parent));
         let Some(parent) = parent else {
@@ -374,7 +375,7 @@ impl Staging<'_> {
             data,
             owner: if mode.is_ephemeral() { self.session } else { 0 },
         });
-        Ok(Outcome::Created { path: actual })
+        Ok(MultiOpResult::Created { path: actual })
     }
 
     fn expect(&self, path: &str, version: i32, index: usize) -> Result<&Node, Error> {
@@ -432,7 +433,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn operation() -> impl Strategy<Value = Operation> {
+    fn operation() -> impl Strategy<Value = MultiOp> {
         let path = proptest::sample::select(vec!["/a", "/b", "/a/x", "/a/y", "/b/x", "/b/x/z"]);
         let mode = proptest::sample::select(vec![
             CreateMode::Persistent,
@@ -442,10 +443,10 @@ mod tests {
         ]);
         let version = -1i32..3;
         (path, mode, version, 0u8..4).prop_map(|(path, mode, version, kind)| match kind {
-            0 => Operation::create(path, path, mode),
-            1 => Operation::set(path, format!("{version}"), version),
-            2 => Operation::delete(path, version),
-            _ => Operation::check(path, version),
+            0 => MultiOp::create(path, path, mode),
+            1 => MultiOp::set(path, format!("{version}"), version),
+            2 => MultiOp::delete(path, version),
+            _ => MultiOp::check(path, version),
         })
     }
 

@@ -14,10 +14,8 @@ use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::points::Work;
+use crate::points::{ITEM_BYTES, Work};
 
-/// The size of an item, in bytes.
-pub(crate) const ITEM_BYTES: usize = 300;
 /// The number of items with the same partition key. They differ in the sort key.
 const ITEMS_PER_PARTITION: u64 = 10;
 /// The largest batch that DynamoDB accepts.
@@ -263,7 +261,8 @@ fn uuid() -> String {
     parts.join("-")
 }
 
-/// Whether a response has status 200, and the start of its body. `None` until all of it has arrived.
+/// Whether a response has status 200, and the start of its body. `None` until all of it has
+/// arrived.
 fn response(received: &[u8]) -> Option<(bool, usize)> {
     let head = received.windows(4).position(|end| end == b"\r\n\r\n")?;
     let text = str::from_utf8(&received[..head]).ok()?;

@@ -8,13 +8,14 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Failure;
-use crate::compare::Options;
 use crate::dynamodb::Items;
+use crate::options::Options;
 use crate::points::Work;
 use crate::systems::{Flags, Ours};
 
 const CLIENTS: u32 = 64;
-/// The number of items that the clients overwrite. Ten have the same key in the table and each index.
+/// The number of items that the clients overwrite. Ten have the same key in the table and each
+/// index.
 const KEYS: u64 = 20_000;
 const BACKFILL_ITEMS: u64 = 1_000_000;
 

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bench::compare::{self, Options};
-use bench::{Failure, Places, ceiling, features, interrupted, plot, report, write};
+use bench::{
+    Failure, Options, Places, ceiling, compare, features, interrupted, plot, report, write,
+};
 use clap::{Parser, Subcommand};
 
 /// Compares Mini-DynamoDB with a three-node etcd and with two bare gRPC hops, all on this machine
@@ -26,7 +27,8 @@ struct Arguments {
     /// etcd's puts
     #[arg(long, conflicts_with = "svg")]
     dynamodb: bool,
-    /// Output file of the JSON result [default: bench/results/full.json, quick.json or dynamodb.json]
+    /// Output file of the JSON result [default: bench/results/full.json, quick.json or
+    /// dynamodb.json]
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
     /// Output file of the chart [default: the JSON file's name with the ending svg]
@@ -132,12 +134,12 @@ async fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 async fn compare_systems(arguments: &Arguments, options: &Options) -> Result<(), Failure> {
-    let outcome = tokio::select! {
-        outcome = compare::run(options) => outcome?,
+    let comparison = tokio::select! {
+        comparison = compare::run(options) => comparison?,
         // Dropping the other future stops every server.
         interrupted = interrupted() => return Err(interrupted),
     };
-    let document = outcome.document();
+    let document = comparison.document();
     if let Some(path) = json_path(arguments) {
         let json = serde_json::to_string_pretty(&document)
             .map_err(|error| Failure::new(format!("can't write JSON: {error}")))?;
@@ -146,7 +148,7 @@ async fn compare_systems(arguments: &Arguments, options: &Options) -> Result<(),
         if !arguments.dynamodb {
             let svg = arguments.svg.clone();
             let svg = svg.unwrap_or_else(|| path.with_extension("svg"));
-            write(&svg, &plot::svg(&outcome))?;
+            write(&svg, &plot::svg(&comparison))?;
             eprintln!("wrote {}", svg.display());
         }
     }

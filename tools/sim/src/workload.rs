@@ -35,10 +35,11 @@ pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
 use self::sdk::Sdk;
 pub use self::transact::Transactions;
-use crate::cluster::{TrueTime, grpc_address};
+use crate::addresses::grpc_address;
 use crate::network::{HostId, SimulatedNetwork};
 use crate::rng::Rng;
 use crate::trace::Trace;
+use crate::true_time::TrueTime;
 
 /// A table that all clients use.
 #[derive(Debug, Clone)]
@@ -97,7 +98,8 @@ pub struct Workload {
     /// Each shard has a client that must be served at any time. The faults must therefore leave a
     /// healthy majority.
     pub pulses: bool,
-    /// A stricter limit for the writes of these clients, and of the `thing_writers`, in microseconds.
+    /// A stricter limit for the writes of these clients, and of the `thing_writers`, in
+    /// microseconds.
     pub longest_write: Option<u64>,
 }
 

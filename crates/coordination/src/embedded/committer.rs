@@ -27,7 +27,7 @@ use tokio::sync::{oneshot, watch};
 use super::journal::Journal;
 use super::snapshot;
 use crate::tree_state::{Edit, State, Transaction};
-use crate::{Error, Operation, Outcome, SessionState, WatchSender, path};
+use crate::{Error, MultiOp, MultiOpResult, SessionState, WatchSender, path};
 
 /// The maximum number of operations per sync. Further writes wait for the next one.
 const MAX_BATCH_OPERATIONS: usize = 4096;
@@ -44,12 +44,12 @@ pub(super) enum Request {
     /// Applies a write.
     Multi {
         session: i64,
-        operations: Vec<Operation>,
-        answer: oneshot::Sender<Answer>,
+        operations: Vec<MultiOp>,
+        answer: oneshot::Sender<MultiResult>,
     },
 }
 
-pub(super) type Answer = Result<Vec<Outcome>, Error>;
+pub(super) type MultiResult = Result<Vec<MultiOpResult>, Error>;
 
 /// The state shared by sessions and the committer.
 pub(super) struct Shared {
@@ -117,7 +117,7 @@ pub(super) struct Committer {
 
 /// An answer that is held back until the sync.
 enum Waiting {
-    Multi(oneshot::Sender<Answer>, Answer),
+    Multi(oneshot::Sender<MultiResult>, MultiResult),
     Close(i64, oneshot::Sender<()>),
 }
 
@@ -194,7 +194,7 @@ impl Committer {
             for transaction in transactions {
                 visible
                     .apply(transaction)
-                    .map_err(|misfit| io::Error::other(misfit.0))?;
+                    .map_err(|mismatch| io::Error::other(mismatch.0))?;
             }
         }
         self.tell_watches(transactions);

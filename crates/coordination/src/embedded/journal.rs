@@ -133,7 +133,7 @@ fn apply(payload: &[u8], state: &mut State) -> Result<(), String> {
         // After a crash between writing a snapshot and creating its journal, the old journal still
         // contains transactions from before the snapshot.
         if transaction.zxid > state.zxid() {
-            state.apply(&transaction).map_err(|misfit| misfit.0)?;
+            state.apply(&transaction).map_err(|mismatch| mismatch.0)?;
         }
     }
     Ok(())
@@ -231,7 +231,7 @@ pub(super) fn unavailable(path: &Path, error: &io::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CreateMode, Operation};
+    use crate::{CreateMode, MultiOp};
 
     fn path(directory: &tempfile::TempDir) -> PathBuf {
         directory.path().join("journal")
@@ -244,7 +244,7 @@ mod tests {
         let mut journal = Journal::create(path, 0).unwrap();
         let mut ends = vec![journal.bytes()];
         for i in 0..count {
-            let create = Operation::create(format!("/{i}"), "data", CreateMode::Persistent);
+            let create = MultiOp::create(format!("/{i}"), "data", CreateMode::Persistent);
             let (transaction, _) = state.stage(1, vec![create]).unwrap();
             journal.append(&[transaction]).unwrap();
             ends.push(journal.bytes());

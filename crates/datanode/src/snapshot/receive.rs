@@ -22,7 +22,7 @@ use crate::failure::Failed;
 use crate::runtime::Workers;
 use crate::tasks::{FirstSnapshot, Tasks};
 use crate::wire;
-use crate::worker::{Answer, Input};
+use crate::worker::{Callback, Input};
 
 /// Receives snapshots for this node's replicas, at most one at a time per replica.
 #[derive(Clone)]
@@ -101,7 +101,8 @@ impl Receiver {
             ));
         };
         let replica = wire::decode_id(start.to_replica, self.node);
-        // Only a snapshot creates a replica, and only one that the coordination store has asked for.
+        // Only a snapshot creates a replica, and only one that the coordination store has asked
+        // for.
         let first = self.tasks.expected(shard, replica);
         if first.is_none() && !self.offer(shard, replica, &start).await {
             return Ok(unwanted);
@@ -164,7 +165,7 @@ impl Receiver {
     async fn ask<T: Send + 'static>(
         &self,
         shard: ShardId,
-        question: impl FnOnce(Answer<T>) -> Input,
+        question: impl FnOnce(Callback<T>) -> Input,
     ) -> Option<T> {
         let (answer, wait) = oneshot::channel();
         let answer = Box::new(move |value| drop(answer.send(value)));
@@ -241,8 +242,8 @@ impl Receiver {
     }
 }
 
-/// The first generation of a new replica. The store may bring back keys of an earlier replica that was
-/// destroyed, so the new one must not use them.
+/// The first generation of a new replica. The store may bring back keys of an earlier replica that
+/// was destroyed, so the new one must not use them.
 fn first_generation(version: u64) -> u32 {
     const FOR_EACH: u32 = 1 << 12;
     (version as u32).wrapping_mul(FOR_EACH).max(1)

@@ -4,7 +4,7 @@ use model::{NodeId, ShardId};
 use raft::{Refusal, ReplicaId};
 
 use super::group::{Group, Running};
-use super::input::{Answer, MemberChange};
+use super::input::{Callback, MemberChange};
 use super::state::{Turn, Worker};
 use super::throttle::Throttle;
 use shard::ContentComparison;
@@ -18,7 +18,7 @@ impl Worker {
         shard: ShardId,
         change: MemberChange,
         version: u64,
-        answer: Answer<Result<(), String>>,
+        answer: Callback<Result<(), String>>,
         turn: &mut Turn,
     ) {
         if let (MemberChange::Add(learner), Some(Group::Running(group))) =
@@ -53,8 +53,8 @@ impl Running {
         member.or_else(stranger).unwrap_or(NodeId(id.0))
     }
 
-    /// Remembers the node of a replica that sends a message. The replica may not be a member, or not
-    /// be known to be one.
+    /// Remembers the node of a replica that sends a message. The replica may not be a member, or
+    /// not be known to be one.
     pub(super) fn note_sender(&mut self, id: ReplicaId, node: NodeId) {
         if id.0 == node.0 || self.replica.membership().contains(id) {
             return;

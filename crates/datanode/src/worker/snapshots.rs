@@ -5,7 +5,7 @@ use model::ShardId;
 use raft::{Fitness, Index, Membership, ReplicaId, Term};
 
 use super::group::{Group, Installing, Retry, Running};
-use super::input::Answer;
+use super::input::Callback;
 use super::output::ApplyJob;
 use super::state::{Turn, Worker};
 
@@ -36,7 +36,7 @@ impl Worker {
         shard: ShardId,
         to: ReplicaId,
         installing: Installing,
-        answer: Answer<bool>,
+        answer: Callback<bool>,
         turn: &mut Turn,
     ) {
         let mut wanted = false;
@@ -55,7 +55,7 @@ impl Worker {
         &mut self,
         shard: ShardId,
         generation: u32,
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
         turn: &mut Turn,
     ) {
         let mut wanted = false;
@@ -81,7 +81,7 @@ impl Worker {
         index: Index,
         term: Term,
         membership: Membership,
-        answer: Answer<Option<Index>>,
+        answer: Callback<Option<Index>>,
         turn: &mut Turn,
     ) {
         let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
@@ -149,8 +149,8 @@ impl Running {
         }
     }
 
-    /// Whether a follower answers and has space for a snapshot. A learner can't answer before it has
-    /// got its first one.
+    /// Whether a follower answers and has space for a snapshot. A learner can't answer before it
+    /// has got its first one.
     fn is_fit(&self, id: ReplicaId) -> bool {
         let followers = self.replica.progress();
         let is_new = self.learner() == Some(id);
