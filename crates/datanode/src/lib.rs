@@ -44,6 +44,8 @@ pub mod runtime;
 mod senders;
 pub mod service;
 pub mod snapshot;
+#[cfg(test)]
+mod testing;
 mod tuning;
 mod upkeep;
 pub mod wire;

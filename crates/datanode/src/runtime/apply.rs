@@ -56,3 +56,55 @@ impl Work<Vec<ApplyJob>> for Apply {
         keys > READS_AT_ONCE || self.applier.reads_are_slow()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use model::{Consistency, Key, NodeId, Read, ShardId};
+    use shard::StateMachine;
+
+    use super::*;
+    use crate::failure::Failed;
+    use crate::operation::Reply;
+    use crate::operation::tests::Collected;
+    use crate::replica_readers::ReplicaReaders;
+    use crate::testing::{ManualClock, SlowStore};
+    use crate::tuning::Tuning;
+
+    #[test]
+    fn after_a_slow_read_consistent_reads_go_to_the_appliers_thread_for_ten_seconds() {
+        let store = Arc::new(SlowStore::default());
+        let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
+        let readers = ReplicaReaders::default();
+        let mut apply = Apply {
+            number: 0,
+            applier: Applier::new(store.clone(), readers, clock.clone(), Failed::default()),
+            workers: Workers::new(&Tuning::default()),
+        };
+        let machine = StateMachine::create(store.clone(), shard, vec![NodeId(1)]).unwrap();
+        let machine = Box::new(machine);
+        apply.turn(vec![vec![ApplyJob::Open { machine }]]);
+        let get = || {
+            let read = Read::Get {
+                key: Key::new("key".into()).unwrap(),
+                consistency: Consistency::Strong,
+            };
+            let reply = Reply::new(Arc::new(Collected::default()), 0, false, None);
+            vec![vec![ApplyJob::Reads {
+                shard,
+                reads: vec![(read, reply)],
+                leader: None,
+            }]]
+        };
+        for (millis, is_slow) in [(1, false), (2, true), (0, true)] {
+            store.next_get_takes(millis, &clock);
+            apply.turn(get());
+            assert_eq!(apply.is_for_thread(&get()), is_slow, "{millis} ms");
+        }
+        clock.advance(9_999);
+        assert!(apply.is_for_thread(&get()));
+        clock.advance(1);
+        assert!(!apply.is_for_thread(&get()));
+    }
+}

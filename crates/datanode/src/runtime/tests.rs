@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use environment::{Clock, Now, Step, Threads, Wait};
+use environment::{Step, Threads, Wait};
 use model::{ShardId, TableId};
 use raft::{Replica, Restored, Role};
 use storage::disk::SimDisk;
@@ -14,6 +14,7 @@ use storage::state::MemoryStore;
 
 use super::*;
 use crate::operation::Request;
+use crate::testing::ManualClock;
 use crate::tuning::raft_config;
 use crate::wire::PeerMessage;
 use crate::worker::{ApplyJob, Held, Input, Outputs, SendSnapshot};
@@ -73,19 +74,6 @@ impl Stepped {
     }
 }
 
-#[derive(Debug, Default)]
-struct Hands(AtomicU64);
-
-impl Clock for Hands {
-    fn now(&self) -> Now {
-        let millis = self.0.load(Ordering::Relaxed);
-        Now {
-            monotonic_millis: millis,
-            wall_millis: 1_000_000 + millis,
-        }
-    }
-}
-
 #[derive(Default)]
 struct Watcher {
     turns: AtomicU64,
@@ -115,9 +103,9 @@ impl Transport for Nowhere {
 
 #[test]
 fn one_thread_steps_a_replica_to_leadership_and_stops_it() {
-    let (stages, hands, watcher) = (
+    let (stages, clock, watcher) = (
         Stepped::default(),
-        Arc::new(Hands::default()),
+        Arc::new(ManualClock::default()),
         Arc::new(Watcher::default()),
     );
     let (tuning, disk) = (Tuning::default(), SimDisk::new());
@@ -132,7 +120,7 @@ fn one_thread_steps_a_replica_to_leadership_and_stops_it() {
         node: OWN,
         tuning: tuning.clone(),
         environment: Environment {
-            clock: hands.clone(),
+            clock: clock.clone(),
             threads: Arc::new(stages.clone()),
             ..Environment::default()
         },
@@ -168,7 +156,7 @@ fn one_thread_steps_a_replica_to_leadership_and_stops_it() {
     );
     // The first election starts after at most twice the timeout.
     for _ in 0..=2 * tuning.election_ticks {
-        hands.0.fetch_add(tuning.tick_millis, Ordering::Relaxed);
+        clock.advance(tuning.tick_millis);
         stages.settle();
     }
     assert!(watcher.committed.load(Ordering::Relaxed) > 0);

@@ -350,6 +350,7 @@ mod tests {
     use model::{Response, VersionedValue};
 
     use super::*;
+    use crate::testing::{ManualClock, SlowStore};
 
     fn seal(correlation: u64) -> internal::Operation {
         internal::Operation {
@@ -434,5 +435,50 @@ mod tests {
         let room = backlog.room();
         drop(fetched);
         assert!(!room.await, "the caller is gone");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn after_a_slow_read_other_tasks_run_while_an_eventual_read_waits_for_the_disk() {
+        let store = Arc::new(SlowStore::default());
+        let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
+        let machine = shard::StateMachine::create(store.clone(), shard, vec![NodeId(1)]).unwrap();
+        let (sender, _results) = mpsc::unbounded_channel();
+        let backlog = Arc::new(Backlog::default());
+        let intake = Intake {
+            clock: clock.clone(),
+            offload: Offload::Threads,
+            admission: Admission::new(10, 1000),
+            readers: ReplicaReaders::default(),
+            workers: Workers::new(&crate::tuning::Tuning::default()),
+            sink: Arc::new(Sink::new(sender, backlog.clone(), Offload::Threads)),
+            backlog,
+        };
+        intake.readers.serve(machine.reader());
+        let read = Read::Get {
+            key: model::Key::new("key".into()).unwrap(),
+            consistency: Consistency::Any,
+        };
+        let frame = OperationBatch {
+            operations: vec![internal::Operation {
+                table: shard.table.0,
+                kind: Some(Operation::Read(read).into()),
+                ..internal::Operation::default()
+            }],
+            cancelled: Vec::new(),
+        };
+        store.next_get_takes(10, &clock);
+        intake.take(frame.clone()).await;
+
+        let (report, mut reported) = tokio::sync::oneshot::channel();
+        store.during_next_get(move || {
+            let (heartbeat, heard) = std::sync::mpsc::channel();
+            tokio::spawn(async move { heartbeat.send(()) });
+            let heard = heard.recv_timeout(std::time::Duration::from_secs(20));
+            report.send(heard).unwrap();
+        });
+        // As a task, it runs on the runtime's only thread.
+        let reading = tokio::spawn(async move { intake.take(frame).await });
+        reading.await.unwrap();
+        assert_eq!(reported.try_recv(), Ok(Ok(())));
     }
 }

@@ -126,7 +126,8 @@ impl Sender {
             biased;
             sent = self.produce(snapshot, frames) => {
                 let answer = timeout(INSTALL, answer).await;
-                (answer.map_err(|_| "the follower did not install it in time")?, sent?)
+                let bytes = sent?;
+                (answer.map_err(|_| "the follower did not install it in time")?, bytes)
             }
             answer = &mut answer => (answer, 0),
         };
@@ -216,3 +217,6 @@ impl Sender {
         read.map_err(|error| error.to_string())
     }
 }
+
+#[cfg(test)]
+mod tests;

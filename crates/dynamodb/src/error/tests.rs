@@ -33,6 +33,10 @@ fn bodies_as_the_sdks_read_them() {
             r#"{"__type":"com.amazonaws.dynamodb.v20120810#ResourceNotFoundException","message":"Requested resource not found"}"#,
         ),
         (
+            Error::update_failed(UpdateError::CollectionTooLarge),
+            r#"{"__type":"com.amazonaws.dynamodb.v20120810#ItemCollectionSizeLimitExceededException","message":"Collection size exceeded."}"#,
+        ),
+        (
             Error::condition_failed(None),
             r#"{"__type":"com.amazonaws.dynamodb.v20120810#ConditionalCheckFailedException","message":"The conditional request failed"}"#,
         ),

@@ -719,3 +719,34 @@ fn an_index_that_does_not_fit_its_table_is_refused() {
         assert!(error.contains(problem), "{error}");
     }
 }
+
+#[test]
+fn backfilling_is_false_then_true_then_absent() {
+    use TableState::{Available, Creating};
+    const LIST: &str = "GlobalSecondaryIndexes";
+    let created = with_indexes(LIST, &[index("abc", &[("x", "HASH")], 0)]).unwrap();
+    let mut table = table(created.settings);
+    table.features = created.features;
+    table.features.version = 2;
+    let filled = Some(TableId(7));
+    for (state, configured, building, serving, status, backfilling) in [
+        // An index that is created with its table has nothing to backfill.
+        (Creating, 0, filled, None, "CREATING", None),
+        (Available, 2, None, None, "CREATING", Some(false)),
+        // The shards don't know the index table yet.
+        (Available, 1, filled, None, "CREATING", Some(false)),
+        (Available, 2, filled, None, "CREATING", Some(true)),
+        (Available, 2, None, filled, "ACTIVE", None),
+    ] {
+        (table.state, table.configured) = (state, configured);
+        let global = &mut table.features.global[0];
+        (global.building, global.serving) = (building, serving);
+        let sizes = Sizes::default();
+        let response = response(Operation::DescribeTable, &table, &table.features, &sizes);
+        let response: Value = serde_json::from_str(&response).unwrap();
+        let described = &response["Table"][LIST][0];
+        assert_eq!(described["IndexStatus"], status);
+        let expected = backfilling.map(Value::from);
+        assert_eq!(described.get("Backfilling"), expected.as_ref(), "{table:?}");
+    }
+}

@@ -349,3 +349,12 @@ fn reasons_of_the_shards() {
         })
     );
 }
+
+#[test]
+fn a_full_item_collection_is_a_reason_of_its_own() {
+    let full = model::CancellationReason::UpdateFailed(UpdateError::CollectionTooLarge);
+    let message = "Collection size exceeded.".to_owned();
+    let reason = CancellationReason::new("ItemCollectionSizeLimitExceeded", message);
+    let expected = Error::transaction_canceled(vec![reason]);
+    assert_eq!(canceled(vec![Some(full)].into()), expected);
+}

@@ -5,70 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use crate::support::{
-    Cli, ClusterOptions, Directory, Machine, Output, Process, eventually, free_port, node_id_in,
+    Cli, ClusterOptions, Directory, Http, Machine, Output, dev, eventually, free_port, node_id_in,
 };
-
-/// A client without an SDK. It can lose responses.
-struct Http(String);
-
-impl Http {
-    fn of(router: &Process) -> Self {
-        let address = router.dynamodb_address();
-        Self(address.trim_start_matches("http://").to_owned())
-    }
-
-    /// Sends an operation and does not wait for the response.
-    async fn send(&self, operation: &str, request: &Value, headers: &str) -> TcpStream {
-        let body = request.to_string();
-        let mut stream = TcpStream::connect(&self.0).await.unwrap();
-        let head = format!(
-            "POST / HTTP/1.1\r\nHost: {}\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n\
-             Content-Type: application/x-amz-json-1.0\r\nContent-Length: {}\r\n\
-             Connection: close\r\n{headers}\r\n",
-            self.0,
-            body.len()
-        );
-        stream.write_all((head + &body).as_bytes()).await.unwrap();
-        stream
-    }
-
-    async fn call(&self, operation: &str, request: Value, headers: &str) -> Value {
-        let mut stream = self.send(operation, &request, headers).await;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.unwrap();
-        let (_, body) = response.split_once("\r\n\r\n").unwrap();
-        // Operations on tags return nothing.
-        let body = if body.is_empty() { "null" } else { body };
-        serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {response}"))
-    }
-
-    /// Creates a table with the partition key `id` and waits until it is active.
-    async fn create_table(&self, name: &str) {
-        let request = json!({
-            "TableName": name,
-            "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "S" }],
-            "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
-            "BillingMode": "PAY_PER_REQUEST",
-        });
-        let created = self.call("CreateTable", request, "").await;
-        assert_eq!(
-            created["TableDescription"]["TableStatus"], "CREATING",
-            "{created}"
-        );
-        eventually("the table is active", Duration::from_secs(30), || async {
-            let request = json!({ "TableName": name });
-            let described = self.call("DescribeTable", request, "").await;
-            let active = described["Table"]["TableStatus"] == "ACTIVE";
-            active.then_some(()).ok_or(described)
-        })
-        .await;
-    }
-}
 
 /// `ADD n :one` on the item `a`.
 fn count() -> Value {
@@ -113,13 +54,6 @@ async fn an_update_that_an_sdk_repeats_counts_once_and_is_read_through_the_same_
         assert_eq!(found["Item"]["n"]["N"], n.to_string());
     }
     cluster.assert_replicas_equal("people").await;
-}
-
-fn dev(directory: &Directory) -> Process {
-    Process::new(directory, "dev", ["dev"])
-        .with_variable("MINIDYNAMO_LISTEN", "127.0.0.1:0")
-        .with_variable("MINIDYNAMO_ADMIN_LISTEN", "127.0.0.1:0")
-        .with_variable("MINIDYNAMO_DYNAMODB_LISTEN", "127.0.0.1:0")
 }
 
 /// Sends what Terraform's provider for AWS (version 6) sends for an `aws_dynamodb_table`.
@@ -393,6 +327,39 @@ fn people_with_an_index() -> Value {
     })
 }
 
+/// An import fails in its second batch and continues as its error says. An export of the result
+/// then continues in the middle.
+async fn import_and_export_continue(cli: &Cli, program: &str, directory: &Directory) {
+    let file = directory.path().join("lines.json");
+    let import = async |lines: &[String], options: &str| {
+        std::fs::write(&file, lines.join("\n")).unwrap();
+        let command = format!("{program} import parts {options} < '{}'", file.display());
+        Output::of("sh", &["-c", &command]).await
+    };
+    let people = cli.ok(&["export", "people"]).await;
+    let definition = people.lines().take(1).map(str::to_owned);
+    let items = (10..40).map(|id| json!({ "Item": { "id": { "S": id.to_string() } } }).to_string());
+    let lines: Vec<_> = definition.chain(items).collect();
+    let mut broken = lines.clone();
+    broken[28].pop();
+    let failed = import(&broken, "").await;
+    failed.assert_failed(2, "continue with --skip 26");
+    // The last line that is skipped would fail if it were read.
+    let mut rest = lines.clone();
+    rest[25].pop();
+    let continued = import(&rest, "--skip 26").await;
+    assert_eq!(continued.code, 0, "{continued:?}");
+
+    let exported = cli.ok(&["export", "parts"]).await;
+    let mut exported: Vec<_> = exported.lines().collect();
+    let last: Value = serde_json::from_str(exported[15]).unwrap();
+    let key = last["Item"].to_string();
+    let after = cli.ok(&["export", "parts", "--after", &key]).await;
+    assert_eq!(after.lines().collect::<Vec<_>>(), exported[16..]);
+    exported[1..].sort_unstable();
+    assert_eq!(exported, lines, "the table has its index and all items");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_exported_table_is_imported_with_its_indexes_and_a_put_can_expire() {
     let directory = Directory::of_this_test();
@@ -439,6 +406,7 @@ async fn an_exported_table_is_imported_with_its_indexes_and_a_put_can_expire() {
         },
     )
     .await;
+    import_and_export_continue(&cli, &program, &directory).await;
 
     cli.ok(&["create-table", "sessions"]).await;
     cli.ok(&["put", "sessions", "4711", "ada", "--ttl", "10m"])

@@ -13,6 +13,7 @@ mod dynamodb;
 mod failover;
 mod leases;
 mod lifecycle;
+mod listener;
 mod lost_answers;
 mod many;
 mod metrics;

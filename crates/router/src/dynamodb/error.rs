@@ -26,3 +26,44 @@ pub(super) fn translate(error: api::Error) -> Error {
     };
     Error::new(exception, error.message)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// SDKs decide by the status and the type whether they retry.
+    #[test]
+    fn each_reason_has_its_status_and_type() {
+        use Reason as R;
+        for (reason, status, name) in [
+            (R::NoLeader, 500, "InternalServerError"),
+            (R::NoQuorum, 500, "InternalServerError"),
+            (R::CoordinationUnavailable, 500, "InternalServerError"),
+            (R::OutcomeUnknown, 500, "InternalServerError"),
+            (R::ShardNotHosted, 500, "InternalServerError"),
+            (R::Corruption, 500, "InternalServerError"),
+            (R::Overloaded, 400, "ThrottlingException"),
+            (R::StorageFull, 400, "ThrottlingException"),
+            (R::TooFewNodes, 400, "LimitExceededException"),
+            (R::TransactionConflict, 400, "TransactionConflictException"),
+            (R::TransactionCancelled, 400, "TransactionConflictException"),
+            (R::InvalidRequest, 400, "ValidationException"),
+            (
+                R::IdempotencyMismatch,
+                400,
+                "IdempotentParameterMismatchException",
+            ),
+            (R::TableNotFound, 400, "ResourceNotFoundException"),
+            (R::TableNotReady, 400, "ResourceNotFoundException"),
+            (R::TableAlreadyExists, 400, "ResourceInUseException"),
+            (R::ConditionFailed, 400, "ConditionalCheckFailedException"),
+            (R::Unauthenticated, 400, "AccessDeniedException"),
+            (R::PermissionDenied, 400, "AccessDeniedException"),
+        ] {
+            let error = translate(api::Error::new(reason, "why"));
+            let body = String::from_utf8(error.body()).unwrap();
+            assert_eq!(error.status(), status, "{reason:?}");
+            assert!(body.contains(&format!("#{name}\"")), "{reason:?}: {body}");
+        }
+    }
+}

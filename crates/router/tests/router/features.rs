@@ -1,5 +1,6 @@
 //! Indexes, streams and expiry, through DynamoDB's protocol.
 
+mod batches;
 mod expiry;
 mod indexes;
 mod repairs;
@@ -113,7 +114,9 @@ impl Things {
                 .to_string()
                 .into(),
         };
-        match self.router.key_value().dynamodb(request).await {
+        let client = self.router.key_value();
+        let mut client = client.max_decoding_message_size(model::limits::MAX_MESSAGE_BYTES);
+        match client.dynamodb(request).await {
             Ok(response) => Ok(serde_json::from_slice(&response.into_inner().body).unwrap()),
             Err(status) => Err(error(&status).message),
         }

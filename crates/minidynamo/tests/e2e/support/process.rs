@@ -225,6 +225,14 @@ impl Process {
     }
 }
 
+/// Describes `minidynamo dev` on free ports.
+pub(crate) fn dev(directory: &Directory) -> Process {
+    Process::new(directory, "dev", ["dev"])
+        .with_variable("MINIDYNAMO_LISTEN", "127.0.0.1:0")
+        .with_variable("MINIDYNAMO_ADMIN_LISTEN", "127.0.0.1:0")
+        .with_variable("MINIDYNAMO_DYNAMODB_LISTEN", "127.0.0.1:0")
+}
+
 fn read(path: &Path) -> String {
     let bytes = fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
