@@ -47,6 +47,8 @@ mod senders;
 pub mod service;
 pub mod snapshot;
 mod tasks;
+#[cfg(test)]
+mod testing;
 mod tuning;
 mod upkeep;
 pub mod wire;
