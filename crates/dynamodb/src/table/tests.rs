@@ -743,7 +743,12 @@ fn backfilling_is_false_then_true_then_absent() {
         let global = &mut table.features.global[0];
         (global.building, global.serving) = (building, serving);
         let sizes = Sizes::default();
-        let response = response(Operation::DescribeTable, &table, &table.features, &sizes);
+        let response = response(
+            OperationName::DescribeTable,
+            &table,
+            &table.features,
+            &sizes,
+        );
         let response: Value = serde_json::from_str(&response).unwrap();
         let described = &response["Table"][LIST][0];
         assert_eq!(described["IndexStatus"], status);
