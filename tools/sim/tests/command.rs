@@ -136,15 +136,27 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("clocks-unasked", "never-expires-early", "expiry", "2"),
 ];
 
+/// The same with `--clients-only`. Otherwise an invariant catches these before any client notices.
+#[rustfmt::skip] // One row per line.
+const CAUGHT_BY_CLIENTS: &[(&str, &str, &str, &str)] = &[
+    ("old-local-entry-stays", "index-equals-table", "indexes", "2"),
+    ("backfill-ends-early", "index-equals-table", "indexes", "2"),
+    ("trimmed-by-clock", "stream-is-exact", "indexes", "1"),
+];
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "takes minutes without --release")]
 fn mutants_are_caught_by_the_property_that_is_meant_to_at_known_seeds() {
-    let differ = each(CAUGHT, |&(mutant, property, scenario, seed)| {
-        let caught = report_with(seed, scenario, &["--mutant", mutant]).failure;
-        let caught = caught.map_or_else(|| "nothing".to_owned(), |failure| failure.property);
-        (caught != property).then(|| format!("{mutant}, {scenario}, {seed}: {caught}"))
+    let tables = [(CAUGHT, &[][..]), (CAUGHT_BY_CLIENTS, &["--clients-only"])];
+    let differ = tables.map(|(rows, flags)| {
+        each(rows, |&(mutant, property, scenario, seed)| {
+            let arguments = [&["--mutant", mutant], flags].concat();
+            let caught = report_with(seed, scenario, &arguments).failure;
+            let caught = caught.map_or_else(|| "nothing".to_owned(), |failure| failure.property);
+            (caught != property).then(|| format!("{mutant}, {scenario}, {seed}: {caught}"))
+        })
     });
-    let differ: Vec<_> = differ.into_iter().flatten().collect();
+    let differ: Vec<_> = differ.into_iter().flatten().flatten().collect();
     assert!(differ.is_empty(), "{}", differ.join("\n"));
 }
 
