@@ -512,15 +512,7 @@ async fn the_routers_settings_decide_the_shape_of_a_new_table() {
     let shape = ["--default-shards=2", "--default-replicas=5"];
     cluster.add_router(&[&["--dynamodb-listen=127.0.0.1:0"][..], &shape].concat());
     cluster.start_all().await;
-    let table = json!({
-        "TableName": "people", "BillingMode": "PAY_PER_REQUEST",
-        "AttributeDefinitions": [{ "AttributeName": "name", "AttributeType": "S" }],
-        "KeySchema": [{ "AttributeName": "name", "KeyType": "HASH" }],
-    });
-    let created = Http::of(&cluster.routers[0])
-        .call("CreateTable", table, "")
-        .await;
-    assert!(created["TableDescription"].is_object(), "{created}");
+    Http::of(&cluster.routers[0]).create_table("people").await;
     let table = cluster.tables(0).describe("people", false).await.unwrap();
     let replicas = table.shards.iter().map(|shard| shard.replicas.len());
     assert_eq!(replicas.collect::<Vec<_>>(), [5, 5]);

@@ -30,8 +30,10 @@ pub(crate) async fn drain_node(
         });
         let placed: Vec<(u32, u32)> = placed.collect();
         let needed = placed.iter().map(|(_, replicas)| *replicas).max();
-        let needed = needed.filter(|_| !request.undo).unwrap_or(0);
         let check_others = async || {
+            let Some(needed) = needed.filter(|_| !request.undo) else {
+                return Ok(None);
+            };
             let others = candidates(&session).await?;
             let others = others.iter().filter(|other| other.node != node).count() as u32;
             Ok::<_, Error>((others < needed).then(|| too_few(node, needed, others)))
