@@ -73,9 +73,14 @@ impl Applier {
         }
     }
 
-    /// Whether reads have recently waited for the disk.
-    pub fn reads_are_slow(&self) -> bool {
-        self.readers.reads_are_slow(&*self.clock)
+    /// Whether a read of these items may wait for the disk.
+    pub fn needs_disk<'a>(
+        &self,
+        shard: ShardId,
+        mut keys: impl Iterator<Item = &'a model::Key>,
+    ) -> bool {
+        let reader = self.machines.get(&shard).map(StateMachine::reader);
+        reader.is_some_and(|reader| keys.any(|key| replica_readers::needs_disk(&reader, key)))
     }
 
     /// Like [`Applier::run_and_tell`], but returns everything at the end.
@@ -333,17 +338,11 @@ impl Applier {
                     Err(overloaded("too many answers wait to be sent"))
                 }
                 Some((machine, reader)) => match read {
-                    Read::Get { key, .. } => {
-                        let get = || replica_readers::get(reader, &key);
-                        self.readers.timed(&*self.clock, get)
-                    }
-                    Read::TransactGet { keys } => {
-                        let get = || replica_readers::transact_get(machine, &keys);
-                        self.readers.timed(&*self.clock, get)
-                    }
+                    Read::Get { key, .. } => replica_readers::get(reader, &key),
+                    Read::TransactGet { keys } => replica_readers::transact_get(machine, &keys),
                     read => {
-                        let items = reader.items();
-                        reply.answer_later(leader, move || replica_readers::page(items, &read));
+                        let items = reader.items_later();
+                        reply.answer_later(leader, move || replica_readers::page(items(), &read));
                         continue;
                     }
                 },

@@ -1,14 +1,14 @@
 //! Read handles for this node's replicas. Eventually consistent reads use them to bypass the
 //! worker.
 //!
-//! The thread that has the request answers it at once, without a queue.
+//! The thread that has the request answers it at once if the item is in memory. That thread also
+//! carries heartbeats, so it must not wait for the disk.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::{Error, Reason};
-use environment::Clock;
 use model::{Consistency, Key, NodeId, Read, Refusal, Response, ShardId, Undecided, limits};
 use parking_lot::{Mutex, RwLock};
 use raft::Index;
@@ -21,10 +21,6 @@ use shard::{Items, ReadError, ReadHandle, StateMachine};
 
 /// The number of checkpoints that a node remembers.
 const KEPT_CHECKPOINTS: usize = 8192;
-/// A read of at least `SLOW_MILLIS` has probably waited for the disk. All reads then count as slow
-/// for `SLOW_FOR_MILLIS`.
-const SLOW_MILLIS: u64 = 2;
-const SLOW_FOR_MILLIS: u64 = 10_000;
 /// Maximum number of undecided transactions in one list.
 const LISTED_UNDECIDED: usize = 100;
 
@@ -46,8 +42,6 @@ struct Shared {
     /// Until this time, the known ages of replicas are valid. Milliseconds on the node's monotonic
     /// clock.
     ages_until: AtomicU64,
-    /// Until this time, reads count as slow. Milliseconds on the node's monotonic clock.
-    slow_until: AtomicU64,
 }
 
 #[derive(Clone)]
@@ -61,6 +55,13 @@ struct Checkpoints {
     by_id: HashMap<(ShardId, u64), Checkpoint>,
     in_order: BTreeMap<u64, (ShardId, u64)>,
     passed: u64,
+}
+
+/// The result of [`ReplicaReaders::read`].
+pub enum EventualRead {
+    Answered(ShardResult),
+    /// The caller must read the item from this replica, on a thread that may wait.
+    NeedsDisk(ReadHandle),
 }
 
 /// The content hash of a replica at a checkpoint that a client requested.
@@ -141,20 +142,20 @@ impl ReplicaReaders {
         &self.shared.board
     }
 
-    /// Answers an eventual read from this replica. If its data is old, it answers only if no other
-    /// replica is better. May read from disk. `now_millis` is the time on the node's monotonic
-    /// clock.
+    /// Answers an eventual read from this replica, unless that needs the disk. If its data is old,
+    /// it answers only if no other replica is better. `now_millis` is the time on the node's
+    /// monotonic clock.
     pub fn read(
         &self,
         shard: ShardId,
         key: &Key,
         now_millis: u64,
         consistency: Consistency,
-    ) -> ShardResult {
+    ) -> EventualRead {
         let even_if_behind = consistency == Consistency::Any;
         let replica = self.shared.replicas.read().get(&shard).cloned();
         let ages_hold = now_millis < self.shared.ages_until.load(Ordering::Relaxed);
-        match replica {
+        EventualRead::Answered(match replica {
             None => Err(not_hosted()),
             Some(Replica::Stopped(detail)) => Err(stopped(&detail)),
             Some(Replica::Serving(_, DataAge::Behind { applied })) if !even_if_behind => {
@@ -163,9 +164,12 @@ impl ReplicaReaders {
             Some(Replica::Serving(..)) if !even_if_behind && !ages_hold => Ok(behind(Index(0))),
             Some(Replica::Serving(reader, _)) => {
                 self.shared.eventual_reads.fetch_add(1, Ordering::Relaxed);
+                if needs_disk(&reader, key) {
+                    return EventualRead::NeedsDisk(reader);
+                }
                 get(&reader, key)
             }
-        }
+        })
     }
 
     /// Whether a replica refuses writes and consistent reads because its table is being deleted.
@@ -229,28 +233,6 @@ impl ReplicaReaders {
         serving.collect()
     }
 
-    /// Runs a read from the store and records whether it was slow.
-    ///
-    /// Most reads find their data in memory, so the thread that has the request runs them. A read
-    /// that waits for the disk would delay heartbeats on that thread. So after a slow read, all
-    /// reads use `Offload::in_place` or a separate thread for a while.
-    pub fn timed<T>(&self, clock: &dyn Clock, read: impl FnOnce() -> T) -> T {
-        let begun = clock.now().monotonic_millis;
-        let result = read();
-        let ended = clock.now().monotonic_millis;
-        if ended >= begun + SLOW_MILLIS {
-            let until = ended + SLOW_FOR_MILLIS;
-            self.shared.slow_until.store(until, Ordering::Relaxed);
-        }
-        result
-    }
-
-    /// Whether reads have recently waited for the disk.
-    pub fn reads_are_slow(&self, clock: &dyn Clock) -> bool {
-        let until = self.shared.slow_until.load(Ordering::Relaxed);
-        until > 0 && clock.now().monotonic_millis < until
-    }
-
     /// Sets a problem of the node that does not stop it from serving, for operators. An empty text
     /// clears it. Each part uses its own `source`.
     pub fn set_trouble(&self, source: &'static str, trouble: String) {
@@ -302,6 +284,11 @@ impl ReplicaReaders {
 /// to choose one.
 fn behind(applied: Index) -> Response {
     Response::Refused(Refusal::Behind { applied: applied.0 })
+}
+
+/// Whether a read of this item may wait for the disk.
+pub fn needs_disk(reader: &ReadHandle, key: &Key) -> bool {
+    !reader.is_cached(key) && !mutant!(ReadBlocksHeartbeats)
 }
 
 /// Answers a read of one item.

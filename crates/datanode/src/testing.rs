@@ -28,6 +28,9 @@ impl Clock for ManualClock {
     }
 }
 
+/// The only key that a [`SlowStore`] has in its cache.
+pub(crate) const CACHED: &str = "cached";
+
 /// A store whose reads can wait, as for a disk.
 #[derive(Default)]
 pub(crate) struct SlowStore {
@@ -39,11 +42,6 @@ impl SlowStore {
     pub(crate) fn during_next_get(&self, wait: impl FnOnce() + Send + 'static) {
         *self.wait.lock() = Some(Box::new(wait));
     }
-
-    pub(crate) fn next_get_takes(&self, millis: u64, clock: &Arc<ManualClock>) {
-        let clock = clock.clone();
-        self.during_next_get(move || clock.advance(millis));
-    }
 }
 
 impl StateStore for SlowStore {
@@ -53,6 +51,11 @@ impl StateStore for SlowStore {
             wait();
         }
         self.inner.get(key)
+    }
+
+    fn is_cached(&self, key: &[u8]) -> bool {
+        key.windows(CACHED.len())
+            .any(|part| part == CACHED.as_bytes())
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {

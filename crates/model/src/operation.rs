@@ -543,12 +543,14 @@ impl Read {
         }
     }
 
-    /// The number of keys that it looks up at once. A page is read later, on another thread.
-    pub fn key_count(&self) -> usize {
-        match self {
-            Self::TransactGet { keys } => keys.len(),
-            _ => 1,
-        }
+    /// The keys that it looks up at once. None for a page, which another thread reads later.
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        let (one, several) = match self {
+            Self::Get { key, .. } => (Some(key), &[][..]),
+            Self::TransactGet { keys } => (None, &keys[..]),
+            _ => (None, &[][..]),
+        };
+        one.into_iter().chain(several.iter().map(|(key, _)| key))
     }
 }
 

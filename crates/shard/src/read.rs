@@ -115,16 +115,30 @@ impl ReadHandle {
         }))
     }
 
-    /// The current state of all items. Cheap. Later writes don't change it.
+    /// Whether [`get`](Self::get) can answer without the disk. Cheap.
+    pub fn is_cached(&self, key: &Key) -> bool {
+        let Shared { store, shard, .. } = &*self.shared;
+        let generation = self.shared.generation.load(Ordering::Acquire);
+        store.is_cached(&keys::item(*shard, generation, key))
+    }
+
+    /// The current state of all items. Later writes don't change it. May read from disk.
     pub fn items(&self) -> Result<Items, ReadError> {
-        let shard = self.shared.shard;
-        let view = self.shared.store.view();
-        let generation = current_generation(&*view, shard)?.ok_or(ReadError::NotThere(shard))?;
-        Ok(Items {
-            view,
-            shard,
-            generation,
-        })
+        self.items_later()()
+    }
+
+    /// The same in two steps. This call fixes the state and is cheap. The returned function may
+    /// read from disk.
+    pub fn items_later(&self) -> impl FnOnce() -> Result<Items, ReadError> + Send + use<> {
+        let (view, shard) = (self.shared.store.view(), self.shared.shard);
+        move || {
+            let generation = current_generation(&*view, shard)?;
+            Ok(Items {
+                generation: generation.ok_or(ReadError::NotThere(shard))?,
+                view,
+                shard,
+            })
+        }
     }
 
     /// The number of prepared, undecided transactions. Cheap.

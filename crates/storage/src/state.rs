@@ -50,7 +50,7 @@ use crate::keys::KeyRange;
 
 /// An ordered map from bytes to bytes. After a crash it contains a prefix of all writes.
 ///
-/// Every method may block on the disk, so don't call them on a thread that must not wait. All of
+/// Most methods may block on the disk, so don't call them on a thread that must not wait. All of
 /// them may be called from several threads at once.
 pub trait StateStore: Send + Sync + 'static {
     /// The value of a key.
@@ -58,6 +58,12 @@ pub trait StateStore: Send + Sync + 'static {
     /// Sees every batch whose [`write`](StateStore::write) has returned. While a batch is being
     /// written, it returns either the old or the new value. May read from disk.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
+    /// Whether the key's value is in memory, so that [`get`](StateStore::get) does not need the
+    /// disk. False if that is unknown. Never waits.
+    fn is_cached(&self, _key: &[u8]) -> bool {
+        false
+    }
 
     /// Applies a batch atomically: after an error or a crash, either all of it is applied or none.
     ///

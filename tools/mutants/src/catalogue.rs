@@ -574,6 +574,16 @@ catalogue! {
         caught_by: "the bytes that a node holds in memory are bounded",
         needs: "a node that applies more slowly than the others, for a minute, and large values",
     }
+    FullLeaderAccepts "full-leader-accepts" {
+        mistake: "A leader takes writes although more wait for its disks than it has room for.",
+        caught_by: "the bytes that a node holds in memory are bounded",
+        needs: "a shard whose replicas all apply slowly, and large values",
+    }
+    MessageBeyondBudget "message-beyond-budget" {
+        mistake: "A server reads a message although it has no memory left for messages.",
+        caught_by: "the memory of a router is bounded",
+        needs: "many large messages that are half sent",
+    }
     UnfitLeaderStays "unfit-leader-stays" {
         mistake: "A leader whose disk hangs or is full keeps its leadership.",
         caught_by: "a put succeeds within five seconds while a majority is healthy",
@@ -588,6 +598,21 @@ catalogue! {
         mistake: "A node whose state store has failed goes on without it.",
         caught_by: "a put succeeds within five seconds while a majority is healthy",
         needs: "errors of the state stores of two nodes, one after the other",
+    }
+    RestartNeedsZooKeeper "restart-needs-zookeeper" {
+        mistake: "A node that restarts after a storage failure waits for ZooKeeper before it serves.",
+        caught_by: "a put succeeds within five seconds while a majority is healthy",
+        needs: "errors of the state stores of two nodes during an outage of ZooKeeper",
+    }
+    ReadBlocksHeartbeats "read-blocks-heartbeats" {
+        mistake: "A thread that carries heartbeats reads items from disk.",
+        caught_by: "a leader whose reads are slow keeps its leadership",
+        needs: "real threads, and items that are not cached",
+    }
+    SnapshotWaitsForEver "snapshot-waits-for-ever" {
+        mistake: "A leader keeps its view of the store for as long as the follower accepts no chunk.",
+        caught_by: "the disk space of healthy nodes is bounded",
+        needs: "a follower whose disk hangs during a snapshot, and writes that replace items",
     }
     FullDiskLeads "full-disk-leads" {
         mistake: "A node takes no notice of how much room there is on its disk.",

@@ -7,8 +7,8 @@ use super::workers::Workers;
 use crate::applier::Applier;
 use crate::worker::ApplyJob;
 
-/// If more keys than this are to be read, the applier's own thread reads them. Each read may wait
-/// for the disk, and the submitting threads also carry heartbeats.
+/// If there are more reads than this, the applier's own thread answers them. The submitting threads
+/// have other work.
 const READS_AT_ONCE: usize = 32;
 
 /// See the [module](self).
@@ -40,20 +40,18 @@ impl Work<Vec<ApplyJob>> for Apply {
         None
     }
 
-    /// A few reads can run on the submitting thread, like eventual reads. Writes always go to the
-    /// applier's thread, because they may take long.
+    /// A few reads from memory can run on the submitting thread, like eventual reads. That thread
+    /// also carries heartbeats, so all work that may wait for the disk goes to the applier's thread.
     fn is_for_thread(&mut self, jobs: &[Vec<ApplyJob>]) -> bool {
-        let mut keys = 0;
-        for job in jobs.iter().flatten() {
-            let ApplyJob::Reads { reads, .. } = job else {
+        let mut count = 0;
+        jobs.iter().flatten().any(|job| {
+            let ApplyJob::Reads { shard, reads, .. } = job else {
                 return true;
             };
-            keys += reads
-                .iter()
-                .map(|(read, _)| read.key_count())
-                .sum::<usize>();
-        }
-        keys > READS_AT_ONCE || self.applier.reads_are_slow()
+            count += reads.len();
+            let keys = reads.iter().flat_map(|(read, _)| read.keys());
+            count > READS_AT_ONCE || self.applier.needs_disk(*shard, keys)
+        })
     }
 }
 
@@ -69,42 +67,52 @@ mod tests {
     use crate::operation::Reply;
     use crate::operation::tests::Collected;
     use crate::replica_readers::ReplicaReaders;
-    use crate::testing::{ManualClock, SlowStore};
+    use crate::testing::{CACHED, ManualClock, SlowStore};
     use crate::tuning::Tuning;
 
     #[test]
-    fn after_a_slow_read_consistent_reads_go_to_the_appliers_thread_for_ten_seconds() {
+    fn consistent_reads_that_need_the_disk_go_to_the_appliers_thread() {
         let store = Arc::new(SlowStore::default());
         let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
         let readers = ReplicaReaders::default();
         let mut apply = Apply {
             number: 0,
-            applier: Applier::new(store.clone(), readers, clock.clone(), Failed::default()),
+            applier: Applier::new(store.clone(), readers, clock, Failed::default()),
             workers: Workers::new(&Tuning::default()),
         };
-        let machine = StateMachine::create(store.clone(), shard, vec![NodeId(1)]).unwrap();
+        let machine = StateMachine::create(store, shard, vec![NodeId(1)]).unwrap();
         let machine = Box::new(machine);
         apply.turn(vec![vec![ApplyJob::Open { machine }]]);
-        let get = || {
-            let read = Read::Get {
-                key: Key::new("key".into()).unwrap(),
-                consistency: Consistency::Strong,
-            };
+        let key = |name: &'static str| Key::new(name.into()).unwrap();
+        let get = |name| Read::Get {
+            key: key(name),
+            consistency: Consistency::Strong,
+        };
+        let transact_get = |second| Read::TransactGet {
+            keys: vec![(key(CACHED), 0), (key(second), 0)],
+        };
+        for (read, needs_disk) in [
+            (get(CACHED), false),
+            (get("other"), true),
+            (transact_get(CACHED), false),
+            (transact_get("other"), true),
+        ] {
             let reply = Reply::new(Arc::new(Collected::default()), 0, false, None);
-            vec![vec![ApplyJob::Reads {
+            let job = ApplyJob::Reads {
                 shard,
                 reads: vec![(read, reply)],
                 leader: None,
-            }]]
-        };
-        for (millis, is_slow) in [(1, false), (2, true), (0, true)] {
-            store.next_get_takes(millis, &clock);
-            apply.turn(get());
-            assert_eq!(apply.is_for_thread(&get()), is_slow, "{millis} ms");
+            };
+            assert_eq!(apply.is_for_thread(&[vec![job]]), needs_disk);
         }
-        clock.advance(9_999);
-        assert!(apply.is_for_thread(&get()));
-        clock.advance(1);
-        assert!(!apply.is_for_thread(&get()));
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::ReadBlocksHeartbeats,
+            consistent_reads_that_need_the_disk_go_to_the_appliers_thread
+        ));
     }
 }

@@ -26,7 +26,8 @@ use api::{Error, convert};
 use environment::{Clock, Offload};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use model::{Consistency, NodeId, Operation, Read, ShardId, limits};
+use model::{Consistency, Key, NodeId, Operation, Read, ShardId, limits};
+use shard::ReadHandle;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
@@ -35,7 +36,7 @@ use super::Service;
 use super::cancelled::Cancelled;
 use crate::admission::{Admission, overloaded};
 use crate::operation::{Reply, ReplySink, Request, ShardResult};
-use crate::replica_readers::ReplicaReaders;
+use crate::replica_readers::{self, EventualRead, ReplicaReaders};
 use crate::runtime::Workers;
 use crate::worker::Input;
 
@@ -44,8 +45,8 @@ const FRAME_BYTES: usize = limits::MAX_MESSAGE_BYTES / 4;
 /// If this many bytes of answers wait to be fetched, the stream accepts no more operations.
 const BACKLOG_BYTES: usize = 2 * limits::MAX_MESSAGE_BYTES;
 
-/// After this many operations of a frame, the task yields to others. Eventual reads may wait for
-/// the disk, and the same threads carry heartbeats.
+/// After this many operations of a frame, the task yields to others. This also limits the reads
+/// from disk that run together, and so the size of their answers.
 const AT_ONCE: usize = 32;
 
 impl Service {
@@ -91,6 +92,14 @@ struct Intake {
     workers: Workers,
     sink: Arc<Sink>,
     backlog: Arc<Backlog>,
+}
+
+/// The admitted operations of a frame that are not answered yet.
+struct Admitted {
+    /// For each worker.
+    requests: Vec<Vec<Request>>,
+    /// Eventual reads that need the disk, with their correlation ids.
+    disk_reads: Vec<(u64, ReadHandle, Key)>,
 }
 
 /// The queue of answers. It is unbounded, because the threads that answer must not wait. Its size
@@ -201,63 +210,75 @@ impl Intake {
     async fn take(&self, batch: OperationBatch) -> bool {
         self.sink.cancelled.add(batch.cancelled);
         let now = self.clock.now().monotonic_millis;
-        let mut slots: Vec<Vec<Request>> = (0..self.workers.count()).map(|_| Vec::new()).collect();
+        let mut admitted = Admitted {
+            requests: (0..self.workers.count()).map(|_| Vec::new()).collect(),
+            disk_reads: Vec::new(),
+        };
         for (number, operation) in batch.operations.into_iter().enumerate() {
             if number % AT_ONCE == AT_ONCE - 1 {
+                if !admitted.disk_reads.is_empty() {
+                    self.hand_in(&mut admitted);
+                }
                 tokio::task::yield_now().await;
             }
             if self.backlog.is_full() {
-                self.hand_in(&mut slots);
+                self.hand_in(&mut admitted);
                 if !self.backlog.room().await {
                     return false;
                 }
             }
             let correlation = operation.correlation;
-            match self.admit(operation, now) {
-                Ok(Some(request)) => {
-                    if let Some(slot) = slots.get_mut(self.workers.slot_of(request.shard)) {
-                        slot.push(request);
-                    }
-                }
-                Ok(None) => {}
-                Err(error) => self.sink.answer(correlation, None, Err(error)),
+            if let Err(error) = self.admit(operation, now, &mut admitted) {
+                self.sink.answer(correlation, None, Err(error));
             }
         }
-        self.hand_in(&mut slots);
+        self.hand_in(&mut admitted);
         true
     }
 
-    /// Sends the gathered requests to the workers.
-    fn hand_in(&self, slots: &mut [Vec<Request>]) {
-        for (slot, requests) in slots.iter_mut().enumerate().filter(|(_, r)| !r.is_empty()) {
+    /// Sends the requests to the workers, and answers the reads that need the disk.
+    fn hand_in(&self, admitted: &mut Admitted) {
+        let slots = admitted.requests.iter_mut().enumerate();
+        for (slot, requests) in slots.filter(|(_, requests)| !requests.is_empty()) {
             let requests = std::mem::take(requests);
             self.workers.send_to(slot, Input::Requests(requests));
         }
+        if admitted.disk_reads.is_empty() {
+            return;
+        }
+        // Another thread takes over the heartbeats. That is not free, so do it once for all reads.
+        self.offload.in_place(|| {
+            for (correlation, reader, key) in admitted.disk_reads.drain(..) {
+                let answer = replica_readers::get(&reader, &key);
+                self.sink.answer(correlation, None, answer);
+            }
+        });
     }
 
-    /// Answers an eventual read at once. Converts any other operation to a request if the limits
-    /// admit it.
-    fn admit(&self, operation: internal::Operation, now: u64) -> Result<Option<Request>, Error> {
+    /// Answers an eventual read from memory at once. Adds any other operation to `admitted` if the
+    /// limits allow it.
+    fn admit(
+        &self,
+        operation: internal::Operation,
+        now: u64,
+        admitted: &mut Admitted,
+    ) -> Result<(), Error> {
         let shard = ShardId::new(operation.table, operation.shard);
-        let bytes = operation.content_bytes();
+        let (bytes, correlation) = (operation.content_bytes(), operation.correlation);
         let decoded = convert::operation(operation.kind)?;
         if let Operation::Read(Read::Get {
             key,
             consistency: consistency @ (Consistency::Eventual | Consistency::Any),
-        }) = &decoded
+        }) = decoded
         {
             let now = self.clock.now().monotonic_millis;
-            let read = || {
-                let read = || self.readers.read(shard, key, now, *consistency);
-                self.readers.timed(&*self.clock, read)
-            };
-            let answer = if self.readers.reads_are_slow(&*self.clock) {
-                self.offload.in_place(read)
-            } else {
-                read()
-            };
-            self.sink.answer(operation.correlation, None, answer);
-            return Ok(None);
+            match self.readers.read(shard, &key, now, consistency) {
+                EventualRead::Answered(answer) => self.sink.answer(correlation, None, answer),
+                EventualRead::NeedsDisk(reader) => {
+                    admitted.disk_reads.push((correlation, reader, key));
+                }
+            }
+            return Ok(());
         }
         let board = self.readers.board();
         let is_behind = || {
@@ -278,17 +299,20 @@ impl Intake {
         let permit = self.admission.admit(bytes + page_bytes)?;
         let reply = Reply::new(
             self.sink.clone(),
-            operation.correlation,
+            correlation,
             decoded.is_write(),
             Some(permit),
         );
-        Ok(Some(Request {
-            shard,
-            operation: decoded,
-            deadline_millis: now + timeout,
-            forwarded: operation.forwarded,
-            reply,
-        }))
+        if let Some(requests) = admitted.requests.get_mut(self.workers.slot_of(shard)) {
+            requests.push(Request {
+                shard,
+                operation: decoded,
+                deadline_millis: now + timeout,
+                forwarded: operation.forwarded,
+                reply,
+            });
+        }
+        Ok(())
     }
 }
 
@@ -438,14 +462,14 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn after_a_slow_read_other_tasks_run_while_an_eventual_read_waits_for_the_disk() {
+    async fn other_tasks_run_while_an_eventual_read_waits_for_the_disk() {
         let store = Arc::new(SlowStore::default());
         let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
         let machine = shard::StateMachine::create(store.clone(), shard, vec![NodeId(1)]).unwrap();
-        let (sender, _results) = mpsc::unbounded_channel();
+        let (sender, mut results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
         let intake = Intake {
-            clock: clock.clone(),
+            clock,
             offload: Offload::Threads,
             admission: Admission::new(10, 1000),
             readers: ReplicaReaders::default(),
@@ -466,9 +490,6 @@ mod tests {
             }],
             cancelled: Vec::new(),
         };
-        store.next_get_takes(10, &clock);
-        intake.take(frame.clone()).await;
-
         let (report, mut reported) = tokio::sync::oneshot::channel();
         store.during_next_get(move || {
             let (heartbeat, heard) = std::sync::mpsc::channel();
@@ -480,5 +501,6 @@ mod tests {
         let reading = tokio::spawn(async move { intake.take(frame).await });
         reading.await.unwrap();
         assert_eq!(reported.try_recv(), Ok(Ok(())));
+        assert!(results.try_recv().is_ok(), "the read is answered");
     }
 }

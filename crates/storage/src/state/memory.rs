@@ -227,6 +227,10 @@ impl StateStore for MemoryStore {
         Ok(inner.get(key, inner.written))
     }
 
+    fn is_cached(&self, _: &[u8]) -> bool {
+        true
+    }
+
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
         let mut inner = self.inner.write();
         inner.check()?;

@@ -427,7 +427,11 @@ impl Harness {
         name: &str,
     ) -> Result<Option<Bytes>, Reason> {
         let readers = &self.nodes[&node].readers;
-        match readers.read(SHARD, &key(name), self.millis, Consistency::Eventual) {
+        let read = readers.read(SHARD, &key(name), self.millis, Consistency::Eventual);
+        let crate::replica_readers::EventualRead::Answered(answer) = read else {
+            panic!("the store is in memory");
+        };
+        match answer {
             Ok(Response::Item(Some(item))) => Ok(Some(item.value)),
             Ok(Response::Refused(Refusal::Behind { .. })) => Ok(None),
             Ok(other) => panic!("{other:?}"),
