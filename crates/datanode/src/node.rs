@@ -33,8 +33,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::data_dir::DataDir;
-use self::plan::Wanted;
-use self::reconciler::Reconciler;
+use self::reconciler::{Known, LastKnown, Reconciler};
 use self::recovery::Obstacle;
 use self::replicas::{Hands, Replicas};
 use self::space::Limits;
@@ -142,6 +141,7 @@ impl Instance {
         options: Options,
         health: watch::Sender<Health>,
         admission: Admission,
+        last_known: LastKnown,
         patient: bool,
     ) -> Result<Self, StartError> {
         let new_id = NodeId(rand::random());
@@ -173,7 +173,7 @@ impl Instance {
         let address = listener
             .local_addr()
             .map_err(|source| StartError::Listen { address, source })?;
-        opened.start(listener, address, health, admission)
+        opened.start(listener, address, health, admission, last_known)
     }
 }
 
@@ -258,6 +258,7 @@ impl Opened {
         address: SocketAddr,
         health: watch::Sender<Health>,
         admission: Admission,
+        last_known: LastKnown,
     ) -> Result<Instance, StartError> {
         let Self {
             options,
@@ -380,9 +381,8 @@ impl Opened {
             stop: stopping.clone(),
         };
         let now = clock.now().wall_millis;
-        let reconciler = Reconciler {
-            coordination: options.coordination.clone(),
-            member: MemberRecord {
+        let known = last_known.take_for(&data_dir).unwrap_or_else(|| {
+            Known::new(MemberRecord {
                 id: node,
                 address: advertised.clone(),
                 zone: options.zone.clone(),
@@ -390,7 +390,12 @@ impl Opened {
                 void_to: None,
                 draining: false,
                 level: model::Level::CURRENT,
-            },
+            })
+        });
+        let reconciler = Reconciler {
+            coordination: options.coordination.clone(),
+            known,
+            last_known,
             live: LiveNodeRecord {
                 id: node,
                 address: advertised,
@@ -423,10 +428,7 @@ impl Opened {
             health,
             tasks: requests,
             stop: stopping.clone(),
-            wanted: Wanted::default(),
             tables,
-            members: std::collections::BTreeMap::new(),
-            epoch_begun: None,
         };
         let (fail, broken) = watch::channel(None);
         let lock = reconciler.data_dir.lock();

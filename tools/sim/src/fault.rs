@@ -167,4 +167,7 @@ kinds! {
     FirstNodeDay = "first node a day off",
     /// One shard of a global index has no majority until all faults end.
     IndexOutage = "index shard unavailable",
+    /// ZooKeeper has no majority for a minute. Meanwhile the state store of each node fails, one
+    /// after the other.
+    FailedStoresInOutage = "stores fail without coordination",
 }

@@ -63,6 +63,7 @@ enum Undo {
     Speed(HostId),
     Space(HostId),
     Kill(HostId),
+    FailStore(HostId),
     Rate(HostId),
     Coordination(HostId),
     Servers,
@@ -139,8 +140,11 @@ impl Nemesis {
     /// Ends all faults and starts all stopped processes.
     pub fn end(&mut self, cluster: &mut Cluster) {
         for (_, undo) in std::mem::take(&mut self.running) {
-            // Pauses and restarts that are still pending would start new faults.
-            if !matches!(undo, Undo::Pause(..) | Undo::Restart(_)) {
+            // These would start new faults.
+            if !matches!(
+                undo,
+                Undo::Pause(..) | Undo::Restart(_) | Undo::FailStore(_)
+            ) {
                 self.undo(cluster, undo);
             }
         }

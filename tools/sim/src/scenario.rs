@@ -109,6 +109,7 @@ pub fn all() -> Vec<Scenario> {
         disks::one_node(),
         disks::large_values(),
         disks::all_nodes(),
+        disks::no_zookeeper(),
         features::indexes(),
         features::expiry(),
         features::index_outage(),
@@ -192,6 +193,7 @@ fn everything() -> Scenario {
         | Kind::RouterHour
         | Kind::FirstNodeDay
         | Kind::IndexOutage
+        | Kind::FailedStoresInOutage
         | Kind::WrongTime
         // Only for nodes with leases.
         | Kind::SlightDrift
@@ -287,6 +289,7 @@ pub fn of_seed(seed: u64) -> Scenario {
         ("everything", 0, 1) => "one-node",
         ("everything", 0, 2) => "all-nodes",
         ("everything", 0, 3) => "large-values",
+        ("everything", 4, 3) => "no-zookeeper",
         ("everything", 16, 1 | 3) => "lost-snapshots",
         ("everything", 10, 1 | 3) => "items",
         ("old-caches", _, 1 | 3) => "moves",

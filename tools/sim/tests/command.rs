@@ -106,6 +106,7 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("missing-taken-for-cancelled", "decided-once", "lost-entries", "3"),
     ("unfit-leader-stays", "writes-throughout", "one-node", "1"),
     ("failed-store-stays", "writes-throughout", "one-node", "7"),
+    ("restart-needs-zookeeper", "writes-throughout", "no-zookeeper", "1"),
     ("floor-stays-in-future", "serves-again", "all-nodes", "5"),
     ("invocation-forgotten", "repeated-updates", "items", "1"),
     ("response-of-entry", "repeated-updates", "items", "4"),

@@ -3,7 +3,8 @@
 //!
 //! It is not part of the data path. If the coordination store is unavailable, the reconciler waits
 //! and the node keeps serving. If a session is lost, it starts another one and compares everything
-//! again.
+//! again. If the node restarts inside its process, the next reconciler continues with what this one
+//! [knew](Known).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -16,7 +17,8 @@ use coordination::registry;
 use coordination::tree::Node;
 use coordination::{Change, Connect, Coordination, SharedCoordination, Watch};
 use environment::Network;
-use model::{NodeId, Shard, ShardId, TableId, TableState};
+use model::{Level, NodeId, Shard, ShardId, TableId, TableState};
+use parking_lot::Mutex;
 use raft::ReplicaId;
 use storage::Fault;
 use tokio::sync::{mpsc, watch};
@@ -26,7 +28,7 @@ use super::claim::Claim;
 use super::data_dir::DataDir;
 use super::epoch::{self, Refusal};
 use super::original::other_process;
-use super::plan::{Wanted, plan};
+use super::plan::{Plan, Wanted, plan};
 use super::replicas::Replicas;
 use crate::device::DataDirError;
 use crate::forward::Forwarder;
@@ -56,12 +58,57 @@ const LONGEST_TENURE: Duration = Duration::from_hours(1);
 const CLAIMING: &str = "it is not registered yet: ZooKeeper does not answer, or another process \
                         is still registered as this node until its session ends";
 
+/// What a process has learned from the coordination store.
+#[derive(Clone)]
+pub(super) struct Known {
+    /// This node's record. It contains this process's epoch once that has begun.
+    member: MemberRecord,
+    /// When this process began its latest epoch; `None` before the first one. Once it is set, this
+    /// process was registered as alive in some session, and it is the node until the store says
+    /// otherwise.
+    epoch_begun: Option<Instant>,
+    /// The addresses of all nodes.
+    members: BTreeMap<NodeId, String>,
+    levels: BTreeMap<NodeId, Level>,
+    wanted: Wanted,
+    /// Whether all of this was read at least once.
+    is_complete: bool,
+}
+
+impl Known {
+    /// What a process knows at its start.
+    pub(super) fn new(member: MemberRecord) -> Self {
+        Self {
+            member,
+            epoch_begun: None,
+            members: BTreeMap::new(),
+            levels: BTreeMap::new(),
+            wanted: Wanted::default(),
+            is_complete: false,
+        }
+    }
+}
+
+/// Passes [`Known`] from one run of the node to the next one in the same process.
+#[derive(Clone, Default)]
+pub(super) struct LastKnown(Arc<Mutex<Option<Known>>>);
+
+impl LastKnown {
+    /// What the last run knew, unless the directory was replaced by another one or by an outdated
+    /// copy since. The directory must hold this process's epoch, as it must for the store.
+    pub(super) fn take_for(&self, data_dir: &DataDir) -> Option<Known> {
+        self.0.lock().take().filter(|known| {
+            known.member.epoch == data_dir.epochs().last && !mutant!(RestartNeedsZooKeeper)
+        })
+    }
+}
+
 /// See the [module](self).
 pub(super) struct Reconciler {
     pub(super) coordination: Arc<dyn Connect>,
     pub(super) data_dir: DataDir,
-    /// This node's record. It contains this process's epoch once that has begun.
-    pub(super) member: MemberRecord,
+    pub(super) known: Known,
+    pub(super) last_known: LastKnown,
     pub(super) live: LiveNodeRecord,
     pub(super) replicas: Replicas,
     pub(super) network: Arc<dyn Network>,
@@ -71,15 +118,15 @@ pub(super) struct Reconciler {
     pub(super) health: watch::Sender<Health>,
     pub(super) tasks: mpsc::Receiver<Task>,
     pub(super) stop: watch::Receiver<bool>,
-    pub(super) wanted: Wanted,
     /// The wanted tables, for the upkeep tasks.
     pub(super) tables: watch::Sender<Tables>,
-    /// The addresses of all nodes.
-    pub(super) members: BTreeMap<NodeId, String>,
-    /// When this process began its latest epoch; `None` before the first one. Once it is set, this
-    /// process was registered as alive in some session, and it is the node until the store says
-    /// otherwise.
-    pub(super) epoch_begun: Option<Instant>,
+}
+
+/// A reconciler that waits for the store may be aborted, so the end of `run` is not enough.
+impl Drop for Reconciler {
+    fn drop(&mut self) {
+        *self.last_known.0.lock() = self.known.is_complete.then(|| self.known.clone());
+    }
 }
 
 /// Why a session has ended.
@@ -127,6 +174,9 @@ impl From<DataDirError> for End {
 impl Reconciler {
     /// Runs until the node shuts down. An error says why the node can't continue.
     pub(super) async fn run(mut self) -> Result<(), String> {
+        if self.known.is_complete {
+            self.resume().await?;
+        }
         loop {
             let end = match self.connect().await {
                 Ok(session) => {
@@ -150,6 +200,22 @@ impl Reconciler {
                 return Ok(());
             }
         }
+    }
+
+    /// Serves again after a restart inside the process, without waiting for the store. Only starts
+    /// replicas: creating and destroying them needs current records.
+    async fn resume(&mut self) -> Result<(), String> {
+        self.publish_members();
+        self.publish_tables();
+        let plan = Plan {
+            start: self.plan().start,
+            ..Plan::default()
+        };
+        self.replicas
+            .carry_out(&plan, &self.known.wanted.tables)
+            .await?;
+        self.health.send_replace(Health::ready(""));
+        Ok(())
     }
 
     async fn connect(&mut self) -> Result<SharedCoordination, End> {
@@ -194,12 +260,14 @@ impl Reconciler {
             tables: store.watch(&Node::Tables.path()).await?,
             members: store.watch(&Node::Members.path()).await?,
             deleted: store.watch(&Node::Deleted.path()).await?,
-            ourselves: store.watch(&Node::Live(self.member.id).path()).await?,
+            ourselves: store
+                .watch(&Node::Live(self.known.member.id).path())
+                .await?,
         };
         let mut claim = Claim::begin(session.clone(), self.live.clone(), PATIENCE);
         // Detect a copy of the directory before it can replace the original's address or act in its
         // name. Waiting for an old session may take long, so the check is repeated after it.
-        if self.epoch_begun.is_some() {
+        if self.known.epoch_begun.is_some() {
             self.keep_place(store).await?;
         } else {
             self.look_for_original(store).await?;
@@ -208,11 +276,12 @@ impl Reconciler {
             self.free_address(store).await?;
             self.look_for_original(store).await?;
             self.begin_epoch(store).await?;
-            tracing::info!(node = %self.member.id, "registered");
+            tracing::info!(node = %self.known.member.id, "registered");
         }
         self.read_members(store).await?;
         self.read_tables(store, Change::Everything).await?;
         self.converge(store).await?;
+        self.known.is_complete = true;
         if claim.is_settled() {
             self.health.send_replace(Health::ready(""));
         }
@@ -246,7 +315,7 @@ impl Reconciler {
                 Some(task) = self.tasks.recv() => self.execute(store, task).await?,
                 claimed = patiently(&self.health, CLAIMING, claim.settled()), if !claim.is_settled() => {
                     claimed?;
-                    tracing::info!(node = %self.member.id, "registered in ZooKeeper");
+                    tracing::info!(node = %self.known.member.id, "registered in ZooKeeper");
                     self.health.send_replace(Health::ready(""));
                 }
                 // Use the state known from the watches, so that a stable cluster causes no reads.
@@ -257,7 +326,7 @@ impl Reconciler {
                     self.renew_epoch(store).await?;
                 }
                 _ = clean_up.tick() => {
-                    let cleaned = self.replicas.destroy_removed(&self.wanted.tables).await;
+                    let cleaned = self.replicas.destroy_removed(&self.known.wanted.tables).await;
                     cleaned.map_err(End::Lost)?;
                 }
             }
@@ -333,7 +402,7 @@ impl Reconciler {
 
     /// Checks whether this process may be the node; see [`epoch`]. An error says why not.
     async fn look_for_original(&self, store: &dyn Coordination) -> Result<u64, End> {
-        let recorded = registry::read_member(store, self.member.id).await?;
+        let recorded = registry::read_member(store, self.known.member.id).await?;
         // Check for a running process first, because that gives the better error message.
         if let Some(recorded) = &recorded
             && let Some(other) = other_process(&self.network, recorded, &self.live).await
@@ -345,7 +414,7 @@ impl Reconciler {
 
     /// Begins an epoch, which makes this process the node, and publishes its address.
     async fn begin_epoch(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let recorded = registry::read_member(store, self.member.id).await?;
+        let recorded = registry::read_member(store, self.known.member.id).await?;
         let epoch = Epoch {
             number: epoch::begin(self.data_dir.epochs(), recorded.as_ref())?,
             incarnation: self.live.incarnation,
@@ -354,7 +423,7 @@ impl Reconciler {
         let own = MemberRecord {
             epoch: Some(epoch),
             draining: recorded.as_ref().is_some_and(|found| found.draining),
-            ..self.member.clone()
+            ..self.known.member.clone()
         };
         let epochs = self.data_dir.epochs();
         let mut obstacle = None;
@@ -376,8 +445,8 @@ impl Reconciler {
             Some(None) => return Err(End::Lost("the record of this node has changed".to_owned())),
         }
         self.data_dir.hold_epoch(epoch)?;
-        self.member = own;
-        self.epoch_begun = Some(Instant::now());
+        self.known.member = own;
+        self.known.epoch_begun = Some(Instant::now());
         Ok(())
     }
 
@@ -385,19 +454,19 @@ impl Reconciler {
     /// copies of the directory detectable. For a copy of a whole disk, there is no other way to
     /// detect it.
     async fn renew_epoch(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let Some((begun, current)) = self.epoch_begun.zip(self.member.epoch) else {
+        let Some((begun, current)) = self.known.epoch_begun.zip(self.known.member.epoch) else {
             return Ok(());
         };
         if begun.elapsed() < LONGEST_TENURE {
             return Ok(());
         }
-        self.epoch_begun = Some(Instant::now());
+        self.known.epoch_begun = Some(Instant::now());
         // If another process has changed the record, the watch reports it and `keep_place` handles
         // it.
         let ours = |found: Option<&MemberRecord>| {
             found.is_some_and(|found| found.epoch == Some(current) && found.void_to.is_none())
         };
-        let found = registry::read_member(store, self.member.id).await?;
+        let found = registry::read_member(store, self.known.member.id).await?;
         if !ours(found.as_ref()) {
             return Ok(());
         }
@@ -409,7 +478,7 @@ impl Reconciler {
         let next = MemberRecord {
             epoch: Some(epoch),
             draining: found.is_some_and(|found| found.draining),
-            ..self.member.clone()
+            ..self.known.member.clone()
         };
         let mut renewed = false;
         let written = registry::change_member(store, next.id, |found| {
@@ -419,7 +488,7 @@ impl Reconciler {
         written.await?;
         if renewed {
             self.data_dir.hold_epoch(epoch)?;
-            self.member = next;
+            self.known.member = next;
         }
         Ok(())
     }
@@ -428,7 +497,7 @@ impl Reconciler {
     /// must be repaired or removed by an operator; the node then notices it here. Meanwhile the
     /// node keeps serving.
     async fn keep_place(&self, store: &dyn Coordination) -> Result<(), End> {
-        let own = &self.member;
+        let own = &self.known.member;
         let mut refused = None;
         let kept = registry::change_member(store, own.id, |found| {
             let next = epoch::go_on(own, found).unwrap_or_else(|refusal| {
@@ -460,21 +529,33 @@ impl Reconciler {
 
     async fn read_members(&mut self, store: &dyn Coordination) -> Result<(), End> {
         let listing = registry::read_members(store).await?;
-        let levels = listing
-            .entries
-            .iter()
-            .map(|(&id, member)| (id, member.value.level));
-        self.workers
-            .send_all(|| Input::Levels(levels.clone().collect()));
+        let Known {
+            members, levels, ..
+        } = &mut self.known;
+        let entries = listing.entries.iter();
+        *levels = entries
+            .map(|(&id, member)| (id, member.value.level))
+            .collect();
         // Keep the last known address of a node whose record is damaged.
-        self.members
-            .retain(|&id, _| listing.is_unreadable(&Node::Member(id)));
-        let members = listing.entries.into_iter();
-        self.members
-            .extend(members.map(|(id, member)| (id, member.value.address)));
-        self.peers.set_members(&self.members);
-        self.forwarder.set_members(&self.members);
+        members.retain(|&id, _| listing.is_unreadable(&Node::Member(id)));
+        let entries = listing.entries.into_iter();
+        members.extend(entries.map(|(id, member)| (id, member.value.address)));
+        self.publish_members();
         Ok(())
+    }
+
+    fn publish_members(&self) {
+        let Known {
+            members, levels, ..
+        } = &self.known;
+        self.workers.send_all(|| Input::Levels(levels.clone()));
+        self.peers.set_members(members);
+        self.forwarder.set_members(members);
+    }
+
+    fn publish_tables(&self) {
+        self.tables
+            .send_replace(Arc::new(self.known.wanted.tables.clone()));
     }
 
     async fn read_tables(&mut self, store: &dyn Coordination, change: Change) -> Result<(), End> {
@@ -488,20 +569,20 @@ impl Reconciler {
         for table in changed {
             match registry::read_table(store, table).await {
                 Ok(Some(record)) => {
-                    self.wanted.unreadable.remove(&table);
-                    self.wanted.tables.insert(table, record.value);
+                    self.known.wanted.unreadable.remove(&table);
+                    self.known.wanted.tables.insert(table, record.value);
                 }
                 Ok(None) => {
-                    self.wanted.unreadable.remove(&table);
-                    self.wanted.tables.remove(&table);
+                    self.known.wanted.unreadable.remove(&table);
+                    self.known.wanted.tables.remove(&table);
                 }
                 Err(registry::Error::Record(error)) => {
                     tracing::warn!(
                         %error,
                         "can't read a table's record; its replicas stay unchanged"
                     );
-                    self.wanted.tables.remove(&table);
-                    self.wanted.unreadable.insert(table);
+                    self.known.wanted.tables.remove(&table);
+                    self.known.wanted.unreadable.insert(table);
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -515,7 +596,7 @@ impl Reconciler {
             .entries
             .into_iter()
             .map(|(id, table)| (id, table.value));
-        self.wanted.tables = tables.collect();
+        self.known.wanted.tables = tables.collect();
         let unreadable =
             listing
                 .unreadable
@@ -524,7 +605,7 @@ impl Reconciler {
                     Ok(Node::Table(table)) => Some(table),
                     _ => None,
                 });
-        self.wanted.unreadable = unreadable.collect();
+        self.known.wanted.unreadable = unreadable.collect();
         Ok(())
     }
 
@@ -533,17 +614,16 @@ impl Reconciler {
         let found = registry::read_tombstones(store).await?;
         let ours = found
             .iter()
-            .filter(|(_, nodes)| nodes.contains(&self.member.id));
-        self.wanted.tombstones = ours.map(|(table, _)| *table).collect();
+            .filter(|(_, nodes)| nodes.contains(&self.known.member.id));
+        self.known.wanted.tombstones = ours.map(|(table, _)| *table).collect();
         // The watch may report the removal of these tables only after the tombstones are confirmed.
-        for table in &self.wanted.tombstones {
-            self.wanted.tables.remove(table);
+        for table in &self.known.wanted.tombstones {
+            self.known.wanted.tables.remove(table);
         }
-        self.tables
-            .send_replace(Arc::new(self.wanted.tables.clone()));
+        self.publish_tables();
         let confirm = self.compare().await?;
         for table in confirm {
-            registry::confirm_destroyed(store, table, self.member.id).await?;
+            registry::confirm_destroyed(store, table, self.known.member.id).await?;
         }
         // Removes what a node has left that crashed while it confirmed. That node has no tombstone
         // any more that would make it finish.
@@ -554,10 +634,21 @@ impl Reconciler {
     /// Compares what the node holds with the last known state of the store, and carries out the
     /// differences. Returns the tables to confirm as destroyed.
     async fn compare(&mut self) -> Result<BTreeSet<TableId>, End> {
-        let plan = plan(self.member.id, &self.wanted, &self.replicas.standings());
-        let done = self.replicas.carry_out(&plan, &self.wanted.tables).await;
+        let plan = self.plan();
+        let done = self
+            .replicas
+            .carry_out(&plan, &self.known.wanted.tables)
+            .await;
         done.map_err(End::Lost)?;
         Ok(plan.confirm)
+    }
+
+    fn plan(&self) -> Plan {
+        plan(
+            self.known.member.id,
+            &self.known.wanted,
+            &self.replicas.standings(),
+        )
     }
 
     /// Executes a request. The caller may be gone when it is answered.
@@ -590,7 +681,7 @@ impl Reconciler {
         };
         let table = record.value;
         let is_wanted = |placed: &Shard| {
-            (placed.holders().contains(&self.member.id) || mutant!(TargetAfterChange))
+            (placed.holders().contains(&self.known.member.id) || mutant!(TargetAfterChange))
                 && placed.version == version
         };
         let here = table.shard(shard.number).is_some_and(is_wanted);
@@ -599,7 +690,7 @@ impl Reconciler {
         }
         let expected = self.replicas.expect(shard, version, &table).await;
         // An older copy, without this node, would have the replica destroyed.
-        self.wanted.tables.insert(shard.table, table);
+        self.known.wanted.tables.insert(shard.table, table);
         expected.map_err(End::Lost)
     }
 
@@ -616,16 +707,16 @@ impl Reconciler {
                 // Store the record that was just read, because the known one may be older. A
                 // replica that was created later because of the old one might never get a
                 // tombstone.
-                self.wanted.unreadable.remove(&table);
-                self.wanted.tables.insert(table, record.value);
+                self.known.wanted.unreadable.remove(&table);
+                self.known.wanted.tables.insert(table, record.value);
             }
             Some(_) => return Ok(false),
             None => {
-                let ours = registry::tombstones_of(store, self.member.id).await?;
+                let ours = registry::tombstones_of(store, self.known.member.id).await?;
                 if !ours.contains(&table) {
                     return Ok(false);
                 }
-                self.wanted.tables.remove(&table);
+                self.known.wanted.tables.remove(&table);
             }
         }
         let rest = self.replicas.of_table(table);

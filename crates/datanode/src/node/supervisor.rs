@@ -2,7 +2,7 @@
 //!
 //! | what fails | the node |
 //! |---|---|
-//! | the state store or the log: an input/output error, no space, no file descriptors | stops everything and restarts from its directory |
+//! | the state store or the log: an input/output error, no space, no file descriptors | stops everything and restarts from its directory, even without the coordination store |
 //! | that restart, for lack of space or file descriptors | tries again for as long as necessary |
 //! | that restart, with an input/output error | tries again for [`PATIENCE`], then fails permanently |
 //! | that restart, because data is damaged | fails permanently |
@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::reconciler::LastKnown;
 use super::{Instance, StartError};
 use crate::admission::Admission;
 use crate::failure::{Failed, Failure, FailureKind};
@@ -36,7 +37,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const SOUND: Duration = Duration::from_mins(1);
 /// The pause before the second consecutive restart. It doubles with each further one.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// How long a failing node waits for its leaderships to be handed over.
 const HAND_OVER: Duration = Duration::from_secs(1);
 
@@ -72,9 +73,16 @@ async fn start_supervised(mut options: Options) -> Result<DataNodeService, Start
     }
     let (health, health_seen) = watch::channel(Health::waiting("starting"));
     let admission = Admission::new(options.tuning.max_operations, options.tuning.max_bytes);
+    let last_known = LastKnown::default();
     let start = |patient| {
         let (options, health) = (options.clone(), health.clone());
-        Instance::start(options, health, admission.clone(), patient)
+        Instance::start(
+            options,
+            health,
+            admission.clone(),
+            last_known.clone(),
+            patient,
+        )
     };
     let first = match start(true).await {
         // Leave out replicas whose data can't be read, so that the others can serve.
@@ -94,6 +102,7 @@ async fn start_supervised(mut options: Options) -> Result<DataNodeService, Start
         metrics,
         failed: failed.clone(),
         admission: admission.clone(),
+        last_known,
         stop: stopping,
         troubled_since: None,
         pause: Duration::ZERO,
@@ -170,6 +179,7 @@ struct Supervisor {
     /// Notified when the node fails permanently.
     failed: Failed,
     admission: Admission,
+    last_known: LastKnown,
     stop: watch::Receiver<bool>,
     /// The time of the first in a series of failures.
     troubled_since: Option<Instant>,
@@ -240,7 +250,8 @@ impl Supervisor {
                 .map_or(Duration::ZERO, |at| at.elapsed());
             let patient = troubled < PATIENCE;
             let (options, health) = (self.options.clone(), self.health.clone());
-            let started = Instance::start(options, health, self.admission.clone(), patient);
+            let (admission, last_known) = (self.admission.clone(), self.last_known.clone());
+            let started = Instance::start(options, health, admission, last_known, patient);
             let error = match started.await {
                 Ok(instance) => return Some(instance),
                 Err(error) => error,

@@ -183,6 +183,29 @@ async fn a_node_whose_store_fails_starts_itself_again_and_has_lost_nothing() {
     cluster.end(0).await;
 }
 
+/// An operator may replace a failed disk while the node tries to restart.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_finds_an_outdated_copy_when_it_starts_again_ends() {
+    let storage = Unreliable::default();
+    let cluster = Cluster::start(0).await;
+    let mut options = cluster.options(0);
+    options.storage = Arc::new(storage.clone());
+    let identity = options.data_dir.join("identity.json");
+    let first = datanode::start(options.clone()).await.unwrap();
+    first.ready().await.unwrap();
+    first.shutdown().await;
+    let outdated = std::fs::read(&identity).unwrap();
+    let node = datanode::start(options).await.unwrap();
+    node.ready().await.unwrap();
+
+    std::fs::write(&identity, outdated).unwrap();
+    storage.store.fail_next_persist("injected");
+    cluster.register_table("people", 1, &[node.node_id()]).await;
+    let reason = reason_of(&node).await;
+    assert!(reason.contains("outdated copy"), "{reason}");
+    node.shutdown().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_finds_damage_when_it_starts_again_ends() {
     let storage = Unreliable::default();

@@ -149,6 +149,13 @@ impl Nemesis {
                 self.until(cluster, 500, 8_000, Undo::Servers);
                 begun
             }
+            Kind::FailedStoresInOutage => {
+                for (&node, millis) in at.nodes.iter().zip((0..).step_by(18_000)) {
+                    self.until(cluster, millis, millis + 6_000, Undo::FailStore(node));
+                }
+                self.until(cluster, 60_000, 60_000, Undo::Servers);
+                changes(cluster, "outage", |cluster| cluster.ensemble.outage(true))
+            }
             Kind::FlakyCoordination => self.flaky_coordination(cluster),
             Kind::LateWrites => self.late_writes(cluster),
         }
@@ -364,7 +371,7 @@ impl Nemesis {
 
     /// Starts a disk fault, if a process runs on the node. The process may end because of such a
     /// fault.
-    fn disk(&mut self, cluster: &Cluster, kind: Kind, node: HostId) -> bool {
+    pub(super) fn disk(&mut self, cluster: &Cluster, kind: Kind, node: HostId) -> bool {
         let Some(disks) = cluster.disks(node).filter(|_| cluster.is_up(node)) else {
             return false;
         };

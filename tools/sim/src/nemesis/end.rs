@@ -5,6 +5,7 @@ use coordination::simulated::Faults;
 use super::{Nemesis, Undo};
 use crate::cluster::Cluster;
 use crate::disks::Death;
+use crate::fault::Kind;
 use crate::host::Speed;
 use crate::network::Quality;
 use crate::probe::Tampering;
@@ -52,6 +53,9 @@ impl Nemesis {
             Undo::Kill(host) => {
                 cluster.kill(host, Death::Power);
                 self.until(cluster, 100, 3_000, Undo::Start(vec![host]));
+            }
+            Undo::FailStore(node) => {
+                self.disk(cluster, Kind::StoreError, node);
             }
             Undo::Rate(host) => {
                 if let Some(host) = cluster.host(host) {

@@ -119,3 +119,14 @@ pub(super) fn all_nodes() -> Scenario {
         ..base("all-nodes", "the same fault on all nodes at once")
     }
 }
+
+pub(super) fn no_zookeeper() -> Scenario {
+    Scenario {
+        name: "no-zookeeper",
+        about: "one node after the other restarts its store while ZooKeeper is down, and all shards must serve",
+        faults: vec![(Kind::FailedStoresInOutage, 1)],
+        longer: 1,
+        seconds: 120,
+        ..one_node()
+    }
+}
