@@ -13,6 +13,10 @@
 //! from the thread's generator, which is seeded by the operating system. With these replaced, a
 //! process is deterministic.
 
+#[macro_use]
+#[path = "../../../tools/mutants/src/site.rs"]
+mod mutant;
+
 mod clock;
 mod http1;
 mod memory;

@@ -179,7 +179,12 @@ impl Sender {
         let (begun, chunk_bytes) = (Instant::now(), self.chunk_bytes);
         let (mut sent, mut looked, mut kind) = (0, 0, Kind::Start(start));
         loop {
-            match timeout(PATIENCE, frames.send(SnapshotFrame { kind: Some(kind) })).await {
+            let patience = if mutant!(SnapshotWaitsForEver) {
+                Duration::MAX
+            } else {
+                PATIENCE
+            };
+            match timeout(patience, frames.send(SnapshotFrame { kind: Some(kind) })).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Ok(sent),
                 Err(_) => return Err("the follower does not accept data".to_owned()),

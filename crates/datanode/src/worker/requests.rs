@@ -32,7 +32,10 @@ impl Worker {
                     request.reply.fail(group.leader(), group.no_room());
                 } else if group.is_leader() {
                     turn.touched.insert(request.shard);
-                    if self.disks.is_over() && adds_to_backlog(&request.operation) {
+                    if self.disks.is_over()
+                        && adds_to_backlog(&request.operation)
+                        && !mutant!(FullLeaderAccepts)
+                    {
                         let error = overloaded("the leader's disks can't keep up");
                         return request.reply.fail(group.leader(), error);
                     }

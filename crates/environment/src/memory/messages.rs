@@ -232,7 +232,7 @@ impl Arriving {
         mut delayed: Delayed,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        while !self.held.grow(delayed.bytes) {
+        while !self.held.grow(delayed.bytes) && !mutant!(MessageBeyondBudget) {
             if Instant::now() >= delayed.give_up {
                 return Poll::Ready(Some(Err((self.limits.refuse)(Refusal::NoRoom))));
             }

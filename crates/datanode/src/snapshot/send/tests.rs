@@ -140,3 +140,12 @@ async fn a_transfer_to_a_follower_that_never_accepts_the_connection_fails() {
     assert_eq!(sender.counters.failed.load(Ordering::Relaxed), 1);
     assert_eq!(sender.turns.available_permits(), CONCURRENT);
 }
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_mutant_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::SnapshotWaitsForEver,
+        a_transfer_to_a_follower_that_never_reads_releases_the_store_and_ends
+    ));
+}

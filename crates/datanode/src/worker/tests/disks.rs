@@ -57,7 +57,7 @@ fn a_follower_whose_log_hangs_holds_nothing_up_and_gets_no_more_than_it_takes() 
 }
 
 #[test]
-fn a_leader_without_room_refuses_writes_and_goes_on_with_what_ends_something() {
+pub(super) fn a_leader_without_room_refuses_writes_and_goes_on_with_what_ends_something() {
     let mut harness = Harness::new(1);
     let leader = harness.elect();
     harness.hold_applier(leader, true);

@@ -22,7 +22,19 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
-    let cases: &[(Mutant, fn())] = &[(Mutant::LevelUnchecked, members::a_leader_uses_only_what_all_members_know), (Mutant::VersionRefreshed, members::a_late_change_is_refused_after_a_withdrawal), (Mutant::LearnerOutrun, members::writers_wait_for_a_learner_that_the_log_has_outrun_twice),
+    let cases: &[(Mutant, fn())] = &[
+        (
+            Mutant::LevelUnchecked,
+            members::a_leader_uses_only_what_all_members_know,
+        ),
+        (
+            Mutant::VersionRefreshed,
+            members::a_late_change_is_refused_after_a_withdrawal,
+        ),
+        (
+            Mutant::LearnerOutrun,
+            members::writers_wait_for_a_learner_that_the_log_has_outrun_twice,
+        ),
         (
             Mutant::AnswersByIndex,
             a_leader_of_two_terms_does_not_mix_up_what_it_proposed_in_each,
@@ -66,6 +78,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
         (
             Mutant::FullFollowerAccepts,
             disks::a_follower_that_does_not_apply_stops_to_acknowledge_at_a_bound_and_catches_up_afterwards,
+        ),
+        (
+            Mutant::FullLeaderAccepts,
+            disks::a_leader_without_room_refuses_writes_and_goes_on_with_what_ends_something,
         ),
         (
             Mutant::UnfitLeaderStays,
