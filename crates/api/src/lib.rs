@@ -28,6 +28,8 @@ mod minidynamo {
     pub mod internal {
         pub mod v1 {
             include!("generated/minidynamo.internal.v1.rs");
+            // Data nodes report this enum, so it is part of both packages.
+            pub use crate::v1::ReplicaState;
         }
     }
 }

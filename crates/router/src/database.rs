@@ -1,8 +1,12 @@
-//! The router's core: the operations on items, on our own types. The gRPC services only translate.
-//! The operations on [tables](crate::tables) build on it.
+//! The router's core: the operations on items and tables, on our own types. The front ends,
+//! [`grpc`](crate::grpc) and [`dynamodb`](crate::dynamodb), only translate.
+//!
+//! The modules [`transaction`] and [`tables`] do the work of their operations. They get the parts
+//! that they need, and don't depend on the [`Database`].
 //!
 //! All of its state is in memory and can be rebuilt.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,22 +14,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use api::{Error, Reason};
 use environment::{Clock, Memory};
 use model::{
-    ChangePage, Command, Consistency, Features, HashRange, IndexSource, Key, KeyHash, Operation,
-    Page, Progress, Read, RequestId, Response, Scan, Table, TableId, TableState, VersionedValue,
-    Write, Written,
+    ChangePage, Command, Consistency, Features, HashRange, IndexSource, Key, KeyHash, Level,
+    NodeId, Operation, Page, Progress, Read, RequestId, Response, Scan, Table, TableId, TableName,
+    TableState, VersionedValue, Write, Written,
 };
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
+use crate::admin::Admin;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::data_nodes::{DataNodes, unexpected_response};
-use crate::directory::{Directory, being_deleted, not_found};
+use crate::directory::{Directory, TableEntry, being_deleted, not_found, unavailable};
 use crate::health::Health;
 use crate::metrics::{Kind, Metrics, Requests, failure, write_failure};
 use crate::options::Options;
 use crate::own_writes::OwnWrites;
 use crate::session::Sessions;
 use crate::table_ref::TableRef;
+use crate::tables::create::NewTable;
+use crate::tables::describe::TableReport;
+use crate::tables::list::TablePage;
+use crate::tables::{self, Wait};
 use crate::transaction::write::WriteFailure;
 use crate::transaction::{self, Transactions};
 
@@ -59,6 +68,7 @@ pub(crate) struct Database {
     pub(crate) data_nodes: Arc<DataNodes>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) transactions: Arc<Transactions>,
+    pub(crate) admin: Admin,
     own_writes: Arc<OwnWrites>,
     /// The memory limit for requests and responses.
     pub(crate) memory: Arc<Memory>,
@@ -86,6 +96,12 @@ impl Database {
                 Arc::clone(&own_writes),
                 &options,
             )),
+            admin: Admin {
+                options: options.clone(),
+                directory: Arc::clone(&directory),
+                data_nodes: Arc::clone(&data_nodes),
+                sessions: Arc::clone(&sessions),
+            },
             own_writes,
             directory,
             data_nodes,
@@ -515,7 +531,7 @@ impl Database {
 
     /// The wall-clock time in milliseconds since the Unix epoch.
     pub(crate) fn now_millis(&self) -> u64 {
-        self.options.environment.clock.now().wall_millis
+        self.admin.now_millis()
     }
 
     pub(crate) fn metrics(&self) -> Metrics {
@@ -564,14 +580,112 @@ impl Database {
         });
         notices.collect()
     }
+}
 
-    /// How long to wait for ZooKeeper if the router could also answer from its directory.
-    pub(crate) fn store_deadline(&self, deadline: Instant) -> Instant {
-        if self.directory.snapshot().complete {
-            deadline.min(Instant::now() + self.options.timing.describe_timeout)
-        } else {
-            deadline
+/// The operations on tables. The functions that they call have the details.
+impl Database {
+    pub(crate) async fn create_table(
+        &self,
+        table: &NewTable,
+        wait: Wait,
+        deadline: Instant,
+    ) -> Result<Table, Error> {
+        tables::create::create(&self.admin, table, wait, deadline).await
+    }
+
+    pub(crate) async fn delete_table(
+        &self,
+        name: &TableName,
+        wait: Wait,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        tables::delete::delete(&self.admin, name, wait, deadline).await
+    }
+
+    pub(crate) async fn list_tables(
+        &self,
+        after: &str,
+        limit: usize,
+        deadline: Instant,
+    ) -> Result<TablePage, Error> {
+        tables::list::list(&self.admin, after, limit, deadline).await
+    }
+
+    /// The table's record, and why it may be outdated.
+    pub(crate) async fn find_table(
+        &self,
+        name: &TableName,
+        deadline: Instant,
+    ) -> Result<(Arc<TableEntry>, String), Error> {
+        tables::describe::find(&self.admin, name, deadline).await
+    }
+
+    /// The state of the table's replicas. With `verify`, also compares their content.
+    pub(crate) async fn describe_table(
+        &self,
+        table: &Table,
+        verify: bool,
+        deadline: Instant,
+    ) -> TableReport {
+        let mut report = tables::describe::describe(&self.admin, table).await;
+        if verify {
+            tables::verify::verify(&self.admin, table, &mut report, deadline).await;
         }
+        report
+    }
+
+    /// The number of items and their size: of the table, and of each index by name.
+    pub(crate) async fn table_sizes(
+        &self,
+        table: &Table,
+        deadline: Instant,
+    ) -> ((u64, u64), BTreeMap<String, (u64, u64)>) {
+        let progress = |shard, deadline| self.progress(table, shard, Consistency::Strong, deadline);
+        let indexes = tables::describe::index_sizes(&self.admin, table, progress, deadline);
+        tokio::join!(tables::describe::size(&self.admin, table), indexes)
+    }
+
+    /// Records new settings or features. `None` if the table has changed since it was read.
+    pub(crate) async fn update_table(
+        &self,
+        table: &TableEntry,
+        next: Table,
+        deadline: Instant,
+    ) -> Result<Option<TableEntry>, Error> {
+        tables::settings::change(&self.admin, table, next, deadline).await
+    }
+
+    /// Waits a moment for the table's shards to get its features.
+    pub(crate) async fn await_features(&self, table: &TableEntry, deadline: Instant) {
+        tables::settings::await_features(&self.admin, table, deadline).await;
+    }
+
+    /// Fails unless all live processes know this level.
+    pub(crate) async fn check_level(&self, needed: Level, deadline: Instant) -> Result<(), Error> {
+        let checked = timeout_at(deadline, tables::settings::check_level(&self.admin, needed));
+        let late = |_| Err(unavailable("it did not answer in time"));
+        checked.await.unwrap_or_else(late)
+    }
+
+    pub(crate) async fn move_replica(
+        &self,
+        table: &TableName,
+        shard: u32,
+        (from, to): (NodeId, NodeId),
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        tables::shards::move_replica(&self.admin, table, shard, (from, to), deadline).await
+    }
+
+    /// Returns the new shard's number and its number of items.
+    pub(crate) async fn recover_shard(
+        &self,
+        table: &TableName,
+        shard: u32,
+        seed: NodeId,
+        deadline: Instant,
+    ) -> Result<(u32, u64), Error> {
+        tables::shards::recover(&self.admin, table, shard, seed, deadline).await
     }
 }
 

@@ -1,8 +1,8 @@
 //! Creates, deletes, lists and describes tables.
 //!
 //! These operations write and read the records in the coordination store. The
-//! [controller](crate::controller) does the rest. This module uses the
-//! [`Database`](crate::database::Database), which does not depend on it.
+//! [controller](crate::controller) does the rest. Other modules call them through the
+//! [`Database`](crate::database::Database).
 
 pub(crate) mod create;
 pub(crate) mod delete;
@@ -19,3 +19,13 @@ use std::time::Duration;
 /// How long DynamoDB's operations on tables wait for their end. Clients ask right after the
 /// response whether it is reached, and some ask again only after 20 s.
 const A_MOMENT: Duration = Duration::from_secs(2);
+
+/// How long a creation or deletion waits for the controller, once it is recorded.
+#[derive(Clone, Copy)]
+pub(crate) enum Wait {
+    No,
+    /// Up to [`A_MOMENT`]. The operation succeeds even if the controller takes longer.
+    AMoment,
+    /// Until the table is available or removed. The operation fails at the deadline.
+    UntilDone,
+}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Reason;
-use api::v1::ReplicaState;
+use api::internal::ReplicaState;
 use coordination::registry::{self, Election};
 use model::{Command, NodeId, ShardId, TableId, TableState};
 use tokio::sync::Semaphore;

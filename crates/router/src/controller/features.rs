@@ -31,8 +31,8 @@ use super::pace::Pace;
 use crate::database::Database;
 use crate::directory::{TableEntry, read, unavailable};
 use crate::session::Session;
-use crate::tables::create::{self, NewTable};
-use crate::tables::{delete, settings};
+use crate::tables::Wait;
+use crate::tables::create::NewTable;
 
 /// The first and the longest pause between two checks.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
@@ -63,8 +63,7 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
             if is_orphan || !is_whole || !table.is_configured() || doubted.contains(&table.id) {
                 work.push(async move {
                     let done = if is_orphan {
-                        let deleted = delete::begin(database, &table.name, soon());
-                        deleted.await.map(drop)
+                        database.delete_table(&table.name, Wait::No, soon()).await
                     } else {
                         configure(database, session, entry).await
                     };
@@ -125,7 +124,7 @@ async fn configure(
         }
     }
     if next != *table {
-        settings::change(database, entry, next, soon()).await?;
+        database.update_table(entry, next, soon()).await?;
         // The next check must know this, or it would take new index tables for orphans.
         database
             .directory
@@ -189,7 +188,8 @@ async fn create_index_table(
         settings: TableSettings::default(),
         features: Features::default(),
     };
-    create::begin(database, &new, soon()).await.map(|_| id)
+    database.create_table(&new, Wait::No, soon()).await?;
+    Ok(id)
 }
 
 /// Brings the features to a shard. Returns those that it has then, and its progress.

@@ -10,14 +10,13 @@ use ::dynamodb::tags::{self, TagResource, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, constant};
 use model::table::default_shape;
 use model::{Consistency, Features, Level, Table, TableName, TableState};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::error::translate;
 use super::{Service, patiently};
-use crate::directory::{TableEntry, unavailable};
-use crate::tables::create::{self, NewTable};
-use crate::tables::settings::{self, check_level};
-use crate::tables::{delete, describe, list};
+use crate::directory::TableEntry;
+use crate::tables::Wait;
+use crate::tables::create::NewTable;
 
 impl Service {
     pub(super) async fn administer(
@@ -136,8 +135,8 @@ impl Service {
             features,
             id: None,
         };
-        let created = create::begin_and_wait(&self.database, &new, deadline).await;
-        let created = created.map_err(|error| match translate(error) {
+        let created = self.database.create_table(&new, Wait::AMoment, deadline);
+        let created = created.await.map_err(|error| match translate(error) {
             error if error.exception == Exception::ResourceInUse => table::already_exists(&name),
             error => error,
         })?;
@@ -170,8 +169,8 @@ impl Service {
                 deadline,
             )
             .await;
-        let begun = delete::begin_and_wait(&self.database, &name, deadline).await;
-        begun.map_err(translate)?;
+        let begun = self.database.delete_table(&name, Wait::AMoment, deadline);
+        begun.await.map_err(translate)?;
         Ok(description)
     }
 
@@ -180,7 +179,7 @@ impl Service {
         name: &TableName,
         deadline: Instant,
     ) -> Result<Option<Arc<TableEntry>>, Error> {
-        match describe::find(&self.database, name, deadline).await {
+        match self.database.find_table(name, deadline).await {
             Ok((entry, _)) => Ok(Some(entry).filter(|entry| !entry.value.is_index())),
             Err(error) => match translate(error) {
                 error if error == Error::table_not_found() => Ok(None),
@@ -204,7 +203,9 @@ impl Service {
         };
         let (mut tables, mut after) = (Vec::new(), Some(after.to_owned()));
         while let Some(name) = after.filter(|_| tables.len() <= limit) {
-            let page = list::list(&self.database, &name, limit.saturating_add(1), deadline);
+            let page = self
+                .database
+                .list_tables(&name, limit.saturating_add(1), deadline);
             let page = page.await.map_err(translate)?;
             tables.extend(page.tables.into_iter().filter(is_visible));
             after = page.next.map(String::from);
@@ -224,16 +225,13 @@ impl Service {
     ) -> String {
         let mut sizes = Sizes::default();
         if table.value.state == TableState::Available {
-            let indexes = describe::index_sizes(&self.database, &table.value, deadline);
-            (sizes.table, sizes.indexes) =
-                tokio::join!(describe::size(&self.database, table), indexes);
+            (sizes.table, sizes.indexes) = self.database.table_sizes(&table.value, deadline).await;
         }
         response(operation, &table.value, before, &sizes)
     }
 
     async fn check_level(&self, deadline: Instant) -> Result<(), Error> {
-        let checked = timeout_at(deadline, check_level(&self.database, Level::FEATURES)).await;
-        let checked = checked.unwrap_or_else(|_| Err(unavailable("it did not answer in time")));
+        let checked = self.database.check_level(Level::FEATURES, deadline).await;
         checked.map_err(translate)
     }
 
@@ -280,11 +278,11 @@ impl Service {
                 self.check_level(deadline).await?;
                 self.check_not_lost(&entry.value, deadline).await?;
             }
-            let changed = settings::change(&self.database, &entry, next, deadline);
+            let changed = self.database.update_table(&entry, next, deadline);
             // `None`: another request has changed the table meanwhile.
             if let Some(changed) = changed.await.map_err(translate)? {
                 if has_new_features {
-                    settings::await_features(&self.database, &changed, deadline).await;
+                    self.database.await_features(&changed, deadline).await;
                 }
                 return Ok((entry, Arc::new(changed)));
             }

@@ -5,13 +5,13 @@ use api::{Error, convert};
 use items::limits::MAX_KEY_NAME_BYTES;
 use items::{KeyAttribute, KeySchema, Kind};
 use model::{Features, Level, TableSettings};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
+use super::describe_table::description;
 use super::plain;
 use crate::database::Database;
-use crate::tables::create::{NewTable, create};
-use crate::tables::describe::describe;
-use crate::tables::settings::check_level;
+use crate::tables::Wait;
+use crate::tables::create::NewTable;
 
 pub(crate) async fn create_table(
     database: &Database,
@@ -39,9 +39,10 @@ pub(crate) async fn create_table(
     }
     // In the middle of an upgrade, the table gets no expiry.
     let may_expire = settings.schema == KeySchema::plain()
-        && timeout_at(deadline, check_level(database, Level::FEATURES))
+        && database
+            .check_level(Level::FEATURES, deadline)
             .await
-            .is_ok_and(|it| it.is_ok());
+            .is_ok();
     let table = NewTable {
         id: None,
         features: Features {
@@ -53,8 +54,11 @@ pub(crate) async fn create_table(
         replicas: request.replicas,
         settings,
     };
-    let entry = create(database, table, deadline).await?;
-    Ok(describe(database, &entry).await)
+    let table = database
+        .create_table(&table, Wait::UntilDone, deadline)
+        .await?;
+    let report = database.describe_table(&table, false, deadline).await;
+    Ok(description(&table, report, String::new()))
 }
 
 fn attribute(field: &str, attribute: v1::KeyAttribute) -> Result<KeyAttribute, Error> {

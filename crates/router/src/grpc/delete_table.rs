@@ -5,7 +5,7 @@ use api::{Error, convert};
 use tokio::time::Instant;
 
 use crate::database::Database;
-use crate::tables::delete::delete;
+use crate::tables::Wait;
 
 pub(crate) async fn delete_table(
     database: &Database,
@@ -13,6 +13,8 @@ pub(crate) async fn delete_table(
     deadline: Instant,
 ) -> Result<DeleteTableResponse, Error> {
     let name = convert::table_name("name", &request.name)?;
-    delete(database, &name, deadline).await?;
+    database
+        .delete_table(&name, Wait::UntilDone, deadline)
+        .await?;
     Ok(DeleteTableResponse {})
 }

@@ -1,12 +1,16 @@
 //! `Tables.DescribeTable`.
 
-use api::v1::{DescribeTableRequest, TableDescription};
+use api::v1::{
+    self, DescribeTableRequest, ReplicaDescription, ReplicaState, ShardDescription,
+    TableDescription,
+};
 use api::{Error, convert};
+use model::{NodeId, Shard, Table};
 use tokio::time::Instant;
 
+use super::list_tables::summary;
 use crate::database::Database;
-use crate::tables::describe::{describe, find};
-use crate::tables::verify::verify;
+use crate::tables::describe::{ReplicaReport, ShardReport, TableReport};
 
 pub(crate) async fn describe_table(
     database: &Database,
@@ -14,11 +18,75 @@ pub(crate) async fn describe_table(
     deadline: Instant,
 ) -> Result<TableDescription, Error> {
     let name = convert::table_name("name", &request.name)?;
-    let (entry, outdated) = find(database, &name, deadline).await?;
-    let mut description = describe(database, &entry).await;
-    description.outdated = outdated;
-    if request.verify {
-        verify(database, &entry, &mut description, deadline).await;
+    let (entry, outdated) = database.find_table(&name, deadline).await?;
+    let report = database.describe_table(&entry.value, request.verify, deadline);
+    Ok(description(&entry.value, report.await, outdated))
+}
+
+pub(super) fn description(
+    table: &Table,
+    report: TableReport,
+    outdated: String,
+) -> TableDescription {
+    let ids = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
+    TableDescription {
+        summary: Some(summary(table)),
+        shards: table.shards.iter().zip(report.shards).map(shard).collect(),
+        progress: report.progress.map(|progress| v1::Progress {
+            led_shards: progress.led_shards,
+            sealed_shards: progress.sealed_shards,
+            unconfirmed: ids(&progress.unconfirmed),
+            waits_for: ids(&progress.waits_for),
+        }),
+        under_replicated_shards: report.under_replicated_shards,
+        outdated,
     }
-    Ok(description)
+}
+
+fn shard((shard, report): (&Shard, ShardReport)) -> ShardDescription {
+    let leader = report.leader.map(|(node, term)| (node.to_string(), term));
+    let (leader, term) = leader.unwrap_or_default();
+    ShardDescription {
+        index: shard.number,
+        first_hash: shard.range.first,
+        last_hash: shard.range.last,
+        replicas: report.replicas.into_iter().map(replica).collect(),
+        leader,
+        term,
+        verification: report.verification.map(|it| v1::Verification {
+            index: it.index,
+            equal: it.equal,
+        }),
+    }
+}
+
+fn replica(report: ReplicaReport) -> ReplicaDescription {
+    let state = match &report.status {
+        // A leader that is behind has lost its followers. Their state shows that already.
+        Some(it) if it.behind && it.state() != ReplicaState::Leader => ReplicaState::Behind.into(),
+        Some(it) => it.state,
+        None if report.is_reachable => ReplicaState::Absent.into(),
+        None => ReplicaState::Unreachable.into(),
+    };
+    let status = report.status.unwrap_or_default();
+    ReplicaDescription {
+        node: report.node.to_string(),
+        address: report.address,
+        state,
+        applied_index: status.applied_index,
+        last_index: status.last_index,
+        items: status.items,
+        bytes: status.bytes,
+        content_hash: hexadecimal(&report.content_hash),
+        detail: report.detail,
+    }
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    use std::fmt::Write as _;
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        // Writing to a string can't fail.
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
 }

@@ -1,11 +1,11 @@
 //! `Tables.ListTables`.
 
 use api::Error;
-use api::v1::{ListTablesRequest, ListTablesResponse};
+use api::v1::{self, ListTablesRequest, ListTablesResponse, TableSummary};
+use model::Table;
 use tokio::time::Instant;
 
 use crate::database::Database;
-use crate::tables::list::{list, summary};
 
 pub(crate) async fn list_tables(
     database: &Database,
@@ -16,7 +16,9 @@ pub(crate) async fn list_tables(
         0 => usize::MAX,
         limit => limit,
     };
-    let page = list(database, &request.after, limit, deadline).await?;
+    let page = database
+        .list_tables(&request.after, limit, deadline)
+        .await?;
     Ok(ListTablesResponse {
         tables: page
             .tables
@@ -26,4 +28,15 @@ pub(crate) async fn list_tables(
         next: page.next.map(String::from).unwrap_or_default(),
         outdated: page.outdated,
     })
+}
+
+pub(super) fn summary(table: &Table) -> TableSummary {
+    TableSummary {
+        name: table.name.to_string(),
+        id: table.id.to_string(),
+        state: v1::TableState::from(table.state).into(),
+        shards: table.shards.len() as u32,
+        replicas: table.replicas,
+        created_at_millis: table.created_millis,
+    }
 }

@@ -6,7 +6,6 @@ use tokio::time::Instant;
 
 use super::ids;
 use crate::database::Database;
-use crate::tables::shards;
 
 pub(crate) async fn move_replica(
     database: &Database,
@@ -16,7 +15,9 @@ pub(crate) async fn move_replica(
     let table = convert::table_name("table", &request.table)?;
     let from = ids::node("from_node", &request.from_node)?;
     let to = ids::node("to_node", &request.to_node)?;
-    shards::move_replica(database, &table, request.shard, (from, to), deadline).await?;
+    database
+        .move_replica(&table, request.shard, (from, to), deadline)
+        .await?;
     Ok(MoveReplicaResponse {})
 }
 
@@ -27,6 +28,8 @@ pub(crate) async fn recover_shard(
 ) -> Result<RecoverShardResponse, Error> {
     let table = convert::table_name("table", &request.table)?;
     let seed = ids::node("from_node", &request.from_node)?;
-    let (shard, items) = shards::recover(database, &table, request.shard, seed, deadline).await?;
+    let (shard, items) = database
+        .recover_shard(&table, request.shard, seed, deadline)
+        .await?;
     Ok(RecoverShardResponse { shard, items })
 }

@@ -231,7 +231,12 @@ impl From<&Snapshot> for Processes {
 
 async fn processes(database: &Database, deadline: Instant) -> Result<Processes, Error> {
     let session = database.sessions.connected()?;
-    match timeout_at(database.store_deadline(deadline), read_cluster(&session)).await {
+    match timeout_at(
+        database.admin.store_deadline(deadline),
+        read_cluster(&session),
+    )
+    .await
+    {
         Ok(read) => read.map_err(unavailable),
         Err(_) => Err(unavailable("it did not answer in time")),
     }

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaStatus};
-use api::v1::ReplicaState;
+use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus};
 use model::{Level, NodeId, Shard, ShardId, Table, TableState};
 
 use crate::data_nodes::describe::Answers;

@@ -14,8 +14,8 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::A_MOMENT;
-use crate::database::Database;
+use super::{A_MOMENT, Wait};
+use crate::admin::Admin;
 use crate::directory::{TableEntry, nodes_of, read, unavailable};
 use crate::placement::{self, Candidate};
 use crate::session::Session;
@@ -35,37 +35,33 @@ pub(crate) struct NewTable {
     pub(crate) features: Features,
 }
 
-/// Returns once the table is available.
+/// Returns the table as it was recorded, or as it is available after [`Wait::UntilDone`].
 pub(crate) async fn create(
-    database: &Database,
-    table: NewTable,
-    deadline: Instant,
-) -> Result<Arc<TableEntry>, Error> {
-    let record = begin(database, &table, deadline).await?;
-    available(database, &table.name, record.id, deadline).await
-}
-
-/// Records a new table, and waits a moment for it to become available.
-pub(crate) async fn begin_and_wait(
-    database: &Database,
+    admin: &Admin,
     table: &NewTable,
+    wait: Wait,
     deadline: Instant,
 ) -> Result<Table, Error> {
-    let record = begin(database, table, deadline).await?;
-    let soon = deadline.min(Instant::now() + A_MOMENT);
-    let _ = available(database, &table.name, record.id, soon).await;
-    Ok(record)
+    let record = begin(admin, table, deadline).await?;
+    match wait {
+        Wait::No => Ok(record),
+        Wait::AMoment => {
+            let soon = deadline.min(Instant::now() + A_MOMENT);
+            let _ = available(admin, &table.name, record.id, soon).await;
+            Ok(record)
+        }
+        Wait::UntilDone => {
+            let entry = available(admin, &table.name, record.id, deadline).await?;
+            Ok(entry.value.clone())
+        }
+    }
 }
 
 /// Returns the table once it is recorded. The controller then makes it available.
-pub(crate) async fn begin(
-    database: &Database,
-    table: &NewTable,
-    deadline: Instant,
-) -> Result<Table, Error> {
-    check_replicas(table.replicas, database.options.allow_single_replica)?;
-    let session = database.sessions.connected()?;
-    let record = record(database, &session, table);
+async fn begin(admin: &Admin, table: &NewTable, deadline: Instant) -> Result<Table, Error> {
+    check_replicas(table.replicas, admin.options.allow_single_replica)?;
+    let session = admin.sessions.connected()?;
+    let record = record(admin, &session, table);
     timeout_at(deadline, record).await.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm table {} in time",
@@ -87,7 +83,7 @@ fn check_replicas(replicas: u32, allow_single: bool) -> Result<(), Error> {
 }
 
 /// Chooses the placement and writes the table's record.
-async fn record(database: &Database, session: &Session, table: &NewTable) -> Result<Table, Error> {
+async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Table, Error> {
     let store = &*session.store;
     let name = &table.name;
     read::sync(store).await.map_err(unavailable)?;
@@ -116,7 +112,7 @@ async fn record(database: &Database, session: &Session, table: &NewTable) -> Res
         let record = Table {
             settings: table.settings.clone(),
             features: table.features.clone(),
-            created_millis: database.now_millis(),
+            created_millis: admin.now_millis(),
             ..Table::new(id, name.clone(), nodes)
         };
         match registry::create_table(store, &record, cluster.version).await {
@@ -183,22 +179,22 @@ pub(crate) async fn candidates(session: &Session) -> Result<Vec<Candidate>, Erro
 
 /// Waits until the table is available.
 async fn available(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     id: TableId,
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
-    let mut changes = database.directory.changes();
+    let mut changes = admin.directory.changes();
     // The look-up adds the table to the directory. If the store can't be reached now, a watch will
     // do that later.
-    let mut known = database
+    let mut known = admin
         .directory
         .look_up(name.clone(), deadline)
         .await
         .is_ok();
     loop {
         changes.borrow_and_update();
-        let entry = database.directory.snapshot().by_id(id).cloned();
+        let entry = admin.directory.snapshot().by_id(id).cloned();
         match entry.map(|entry| (entry.value.state, entry)) {
             Some((TableState::Available, entry)) => return Ok(entry),
             Some((TableState::Creating, _)) => known = true,
@@ -207,13 +203,13 @@ async fn available(
             None => {}
         }
         if timeout_at(deadline, changes.changed()).await.is_err() {
-            return Err(takes_long(database, name, id));
+            return Err(takes_long(admin, name, id));
         }
     }
 }
 
-fn takes_long(database: &Database, name: &TableName, id: TableId) -> Error {
-    let snapshot = database.directory.snapshot();
+fn takes_long(admin: &Admin, name: &TableName, id: TableId) -> Error {
+    let snapshot = admin.directory.snapshot();
     let nodes = snapshot.by_id(id).map(|entry| nodes_of(&entry.value));
     let missing = &nodes.unwrap_or_default() - &snapshot.live;
     let missing: Vec<_> = missing.iter().map(ToString::to_string).collect();

@@ -9,11 +9,11 @@ use std::time::Duration;
 use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
 use futures::future::join_all;
-use model::{TableId, TableName, TableState};
+use model::{NodeId, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{A_MOMENT, describe, progress};
-use crate::database::Database;
+use super::{A_MOMENT, Wait, describe, progress};
+use crate::admin::Admin;
 use crate::directory::{TableEntry, nodes_of, not_found, read, unavailable};
 use crate::session::Session;
 
@@ -22,41 +22,32 @@ const LOOK_FOR: Duration = Duration::from_secs(1);
 /// Interval between checks of a table that is missing in the directory, but not in the store.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
-/// Deletes a table and returns once it is removed. If the table is already being deleted, waits for
-/// that deletion.
+/// Deletes a table. If the table is already being deleted, waits for that deletion.
 pub(crate) async fn delete(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
+    wait: Wait,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let id = begin(database, name, deadline).await?;
-    if !mutant!(DeleteAnsweredEarly) {
-        gone(database, name, id, deadline).await?;
+    let id = begin(admin, name, deadline).await?;
+    match wait {
+        Wait::No => {}
+        // `gone` asks all data nodes for the reason shortly before its own deadline. That is not
+        // needed here.
+        Wait::AMoment => drop(timeout(A_MOMENT, gone(admin, name, id, deadline)).await),
+        Wait::UntilDone => {
+            if !mutant!(DeleteAnsweredEarly) {
+                gone(admin, name, id, deadline).await?;
+            }
+        }
     }
     Ok(())
 }
 
-/// Starts the deletion of a table, and waits a moment for its end. It can't be undone.
-pub(crate) async fn begin_and_wait(
-    database: &Database,
-    name: &TableName,
-    deadline: Instant,
-) -> Result<(), Error> {
-    let id = begin(database, name, deadline).await?;
-    // `gone` asks all data nodes for the reason shortly before its own deadline. That is not needed
-    // here.
-    let _ = timeout(A_MOMENT, gone(database, name, id, deadline)).await;
-    Ok(())
-}
-
 /// Returns once the deletion is certain. The controller then removes the table.
-pub(crate) async fn begin(
-    database: &Database,
-    name: &TableName,
-    deadline: Instant,
-) -> Result<TableId, Error> {
-    let session = database.sessions.connected()?;
-    let condemned = timeout_at(deadline, condemn(database, &session, name)).await;
+async fn begin(admin: &Admin, name: &TableName, deadline: Instant) -> Result<TableId, Error> {
+    let session = admin.sessions.connected()?;
+    let condemned = timeout_at(deadline, condemn(admin, &session, name)).await;
     condemned.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm the deletion of table {name} in time"
@@ -64,11 +55,7 @@ pub(crate) async fn begin(
     })
 }
 
-async fn condemn(
-    database: &Database,
-    session: &Session,
-    name: &TableName,
-) -> Result<TableId, Error> {
+async fn condemn(admin: &Admin, session: &Session, name: &TableName) -> Result<TableId, Error> {
     let store = &*session.store;
     read::sync(store).await.map_err(unavailable)?;
     loop {
@@ -86,8 +73,8 @@ async fn condemn(
             );
             return Err(Error::invalid("name", message).with("table", name));
         }
-        let begun = if is_unused(database, &table).await {
-            remove(database, session, &table).await
+        let begun = if is_unused(admin, &table).await {
+            remove(admin, session, &table).await
         } else {
             registry::set_table_state(store, &table, TableState::Deleting)
                 .await
@@ -106,12 +93,12 @@ async fn condemn(
 
 /// Whether a table is being created and has no items. With items it is in use, and ZooKeeper was
 /// restored from an old backup.
-async fn is_unused(database: &Database, table: &TableEntry) -> bool {
+async fn is_unused(admin: &Admin, table: &TableEntry) -> bool {
     if table.value.state != TableState::Creating {
         return false;
     }
-    let live = database.directory.snapshot().live.clone();
-    let answers = database
+    let live = admin.directory.snapshot().live.clone();
+    let answers = admin
         .data_nodes
         .describe_all(live, Some(table.value.id))
         .await;
@@ -119,30 +106,26 @@ async fn is_unused(database: &Database, table: &TableEntry) -> bool {
 }
 
 /// Replaces a table's record by tombstones, and waits for the live nodes to destroy their replicas.
-async fn remove(
-    database: &Database,
-    session: &Session,
-    table: &TableEntry,
-) -> Result<(), RegistryError> {
-    let live = database.directory.snapshot().live.clone();
+async fn remove(admin: &Admin, session: &Session, table: &TableEntry) -> Result<(), RegistryError> {
+    let live = admin.directory.snapshot().live.clone();
     let nodes = &nodes_of(&table.value) | &live;
     registry::remove_table(&*session.store, table, &nodes, &BTreeSet::new()).await?;
-    let destroy = |node| database.data_nodes.destroy(node, table.value.id);
+    let destroy = |node| admin.data_nodes.destroy(node, table.value.id);
     join_all(live.into_iter().map(destroy)).await;
     Ok(())
 }
 
 /// Waits until the table is removed.
 async fn gone(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     id: TableId,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let mut changes = database.directory.changes();
+    let mut changes = admin.directory.changes();
     // The directory may not know a new table yet. After the look-up, a missing table is removed or
     // unreadable.
-    let found = database.directory.look_up(name.clone(), deadline).await;
+    let found = admin.directory.look_up(name.clone(), deadline).await;
     let mut known = found
         .err()
         .is_none_or(|error| error.reason == Reason::Corruption);
@@ -152,11 +135,11 @@ async fn gone(
     let mut waits_for = String::new();
     loop {
         changes.borrow_and_update();
-        let absent = database.directory.snapshot().by_id(id).is_none();
+        let absent = admin.directory.snapshot().by_id(id).is_none();
         known |= !absent;
         // The directory omits unreadable records, so the store decides.
         let gone = absent && known;
-        if gone && is_removed(database, name, id, deadline).await? {
+        if gone && is_removed(admin, name, id, deadline).await? {
             return Ok(());
         }
         let looked = Instant::now() >= look_at;
@@ -181,27 +164,27 @@ async fn gone(
         }
         // Stop early enough for the caller to receive the answer before its deadline.
         let end = deadline - (deadline - look_at) / 4;
-        if let Ok(found) = timeout_at(end, obstacle(database, id, end)).await {
+        if let Ok(found) = timeout_at(end, obstacle(admin, id, end)).await {
             waits_for = found;
         }
     }
 }
 
 /// Describes what a deletion waits for, as the end of an error message. Empty if unknown.
-async fn obstacle(database: &Database, id: TableId, end: Instant) -> String {
-    let Some(entry) = database.directory.snapshot().by_id(id).cloned() else {
+async fn obstacle(admin: &Admin, id: TableId, end: Instant) -> String {
+    let Some(entry) = admin.directory.snapshot().by_id(id).cloned() else {
         return String::new();
     };
     let table = &entry.value;
     let nodes = nodes_of(table);
-    let lost = describe::lost(database, nodes.clone()).await;
+    let lost = describe::lost(admin, nodes.clone()).await;
     let patience = end.saturating_duration_since(Instant::now()) * 3 / 4;
-    let answers = database
+    let answers = admin
         .data_nodes
         .describe_all_within(nodes, Some(id), patience)
         .await;
     let statuses = describe::by_replica(&answers, id);
-    let live = database.directory.snapshot().live.clone();
+    let live = admin.directory.snapshot().live.clone();
     let Some(progress) = progress::progress(table, &answers, &statuses, &live, &lost) else {
         return String::new();
     };
@@ -210,15 +193,20 @@ async fn obstacle(database: &Database, id: TableId, end: Instant) -> String {
         ([], []) => String::new(),
         ([], nodes) => format!(
             ": data node {} has still to destroy its replicas",
-            nodes.join(", ")
+            listed(nodes)
         ),
         (nodes, _) => format!(
             ": {} of its {shards} shards could still be served by data node {}, which does not answer or can't be reached. Start \
              it, and the deletion ends by itself; if it will never return, forget it with forget-node",
             shards - progress.sealed_shards,
-            nodes.join(", ")
+            listed(nodes)
         ),
     }
+}
+
+fn listed(nodes: &[NodeId]) -> String {
+    let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+    nodes.join(", ")
 }
 
 fn takes_long(name: &TableName, waits_for: &str) -> Error {
@@ -230,12 +218,12 @@ fn takes_long(name: &TableName, waits_for: &str) -> Error {
 /// Whether the table's record is removed. Returns false if the store can't tell. An unreadable
 /// record is an error: the deletion can't continue until the record is repaired.
 async fn is_removed(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     id: TableId,
     deadline: Instant,
 ) -> Result<bool, Error> {
-    let Ok(session) = database.sessions.connected() else {
+    let Ok(session) = admin.sessions.connected() else {
         return Ok(false);
     };
     let store = &*session.store;

@@ -2,10 +2,9 @@
 //! data nodes.
 
 use api::Error;
-use api::internal::ReplicaStatus;
-use api::v1::{ReplicaDescription, ReplicaState, ShardDescription, TableDescription};
+use api::internal::{ReplicaState, ReplicaStatus};
 use futures::future::join_all;
-use model::{Consistency, NodeId, Shard, ShardId, Table, TableId, TableName};
+use model::{Features, NodeId, Progress, Shard, Table, TableId, TableName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
@@ -13,22 +12,58 @@ use tokio::time::{Instant, timeout};
 use coordination::registry;
 use coordination::tree::Node;
 
-use super::progress::{self, Statuses};
+use super::progress::{self, Statuses, TableProgress, is_whole};
+use crate::admin::Admin;
 use crate::data_nodes::describe::Answers;
-use crate::database::Database;
 use crate::directory::{Found, TableEntry, nodes_of, not_found};
+
+/// What the data nodes report about a table.
+pub(crate) struct TableReport {
+    /// In the order of the table's shards.
+    pub(crate) shards: Vec<ShardReport>,
+    /// `None` for an available table.
+    pub(crate) progress: Option<TableProgress>,
+    pub(crate) under_replicated_shards: u32,
+}
+
+pub(crate) struct ShardReport {
+    pub(crate) replicas: Vec<ReplicaReport>,
+    /// The leader and its term.
+    pub(crate) leader: Option<(NodeId, u64)>,
+    /// `None` until the table is [verified](super::verify).
+    pub(crate) verification: Option<Verification>,
+}
+
+pub(crate) struct ReplicaReport {
+    pub(crate) node: NodeId,
+    pub(crate) address: String,
+    pub(crate) is_reachable: bool,
+    /// `None` if the node does not answer, or does not have the replica.
+    pub(crate) status: Option<ReplicaStatus>,
+    /// What is wrong with the replica, or empty.
+    pub(crate) detail: String,
+    /// Empty until the replica is verified.
+    pub(crate) content_hash: Vec<u8>,
+}
+
+#[derive(Default)]
+pub(crate) struct Verification {
+    /// The log index at which the replicas were compared. 0 if they were not.
+    pub(crate) index: u64,
+    pub(crate) equal: bool,
+}
 
 /// The table's record. If ZooKeeper can't be reached, the one in the directory, with the reason why
 /// it may be outdated.
 pub(crate) async fn find(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     deadline: Instant,
 ) -> Result<(Arc<TableEntry>, String), Error> {
-    match look_up(database, name, deadline).await {
+    match look_up(admin, name, deadline).await {
         Ok(entry) => Ok((entry.ok_or_else(|| not_found(name))?, String::new())),
         Err(error) => {
-            let (snapshot, reason) = database.directory.remembered(error.clone())?;
+            let (snapshot, reason) = admin.directory.remembered(error.clone())?;
             // A table that is not in the directory may be new, so the router can't say that it does
             // not exist.
             let entry = snapshot.by_name(name.as_str()).ok_or(error)?;
@@ -37,63 +72,70 @@ pub(crate) async fn find(
     }
 }
 
-async fn look_up(database: &Database, name: &TableName, deadline: Instant) -> Found {
-    database.sessions.connected()?;
-    let deadline = database.store_deadline(deadline);
-    database.directory.look_up(name.clone(), deadline).await
+async fn look_up(admin: &Admin, name: &TableName, deadline: Instant) -> Found {
+    admin.sessions.connected()?;
+    let deadline = admin.store_deadline(deadline);
+    admin.directory.look_up(name.clone(), deadline).await
 }
 
-/// The table with the current state of its replicas.
-pub(crate) async fn describe(database: &Database, entry: &TableEntry) -> TableDescription {
-    let table = &entry.value;
-    let answers = database
+pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
+    let answers = admin
         .data_nodes
         .describe_all(nodes_of(table), Some(table.id))
         .await;
     let statuses = by_replica(&answers, table.id);
-    let lost = lost(database, nodes_of(table)).await;
-    let snapshot = database.directory.snapshot();
+    let lost = lost(admin, nodes_of(table)).await;
+    let snapshot = admin.directory.snapshot();
     let shards = table.shard_ids().map(|(id, shard)| {
         let replicas = shard.nodes.iter().map(|&node| {
-            let address = snapshot.members.get(&node);
-            let address = address.map(|member| member.address.clone());
+            let member = snapshot.members.get(&node);
             let status = statuses.get(&(node, id.number)).copied();
-            let mut replica = replica(
+            let answer = answers.get(&node);
+            let detail = match (status, answer) {
+                _ if lost.contains(&node) => "its data node was forgotten",
+                (Some(status), _) => &status.detail,
+                (None, Some(Err(reason))) => reason,
+                (None, _) => "",
+            };
+            ReplicaReport {
                 node,
-                address.unwrap_or_default(),
-                answers.get(&node),
-                status,
-            );
-            if lost.contains(&node) {
-                "its data node was forgotten".clone_into(&mut replica.detail);
+                address: member.map(|it| it.address.clone()).unwrap_or_default(),
+                is_reachable: answer.is_some_and(Result::is_ok),
+                status: status.cloned(),
+                detail: detail.to_owned(),
+                content_hash: Vec::new(),
             }
-            replica
         });
-        describe_shard(id, shard, replicas.collect(), &statuses)
+        let replicas: Vec<_> = replicas.collect();
+        ShardReport {
+            leader: leader(&replicas),
+            replicas,
+            verification: None,
+        }
     });
-    let shards: Vec<ShardDescription> = shards.collect();
+    let shards: Vec<_> = shards.collect();
+    let works = |replica: &ReplicaReport| {
+        let status = replica.status.as_ref();
+        status.is_some_and(|status| status.behind || is_whole(status.state()))
+    };
     let under_replicated = shards
         .iter()
         // A shard without a leader has a worse problem, which is reported instead.
-        .filter(|shard| !shard.leader.is_empty())
+        .filter(|shard| shard.leader.is_some())
         .filter(|shard| {
-            shard.replicas.len() < table.replicas as usize
-                || progress::is_under_replicated(&shard.replicas)
+            shard.replicas.len() < table.replicas as usize || !shard.replicas.iter().all(works)
         });
-    TableDescription {
-        summary: Some(super::list::summary(table)),
+    TableReport {
         progress: progress::progress(table, &answers, &statuses, &snapshot.live, &lost),
         under_replicated_shards: under_replicated.count() as u32,
         shards,
-        outdated: String::new(),
     }
 }
 
 /// The number of items and their size, by the replica of each shard that has applied most.
-pub(crate) async fn size(database: &Database, entry: &TableEntry) -> (u64, u64) {
-    let table = &entry.value;
+pub(crate) async fn size(admin: &Admin, table: &Table) -> (u64, u64) {
     let nodes = nodes_of(table);
-    let answers = database.data_nodes.describe_all(nodes, Some(table.id));
+    let answers = admin.data_nodes.describe_all(nodes, Some(table.id));
     let answers = answers.await;
     let mut shards: BTreeMap<u32, &ReplicaStatus> = BTreeMap::new();
     for ((_, shard), replica) in by_replica(&answers, table.id) {
@@ -109,23 +151,24 @@ pub(crate) async fn size(database: &Database, entry: &TableEntry) -> (u64, u64) 
 }
 
 /// The same for each of a table's indexes, by name. Shards that don't answer soon don't count.
-pub(crate) async fn index_sizes(
-    database: &Database,
+/// `progress` reads the progress of a shard by a deadline.
+pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), Error>>>(
+    admin: &Admin,
     table: &Table,
+    progress: impl Fn(u32, Instant) -> F,
     deadline: Instant,
 ) -> BTreeMap<String, (u64, u64)> {
-    let snapshot = Arc::clone(&database.directory.snapshot());
+    let snapshot = Arc::clone(&admin.directory.snapshot());
     let global = table.features.global.iter().filter_map(|global| {
         let entry = snapshot.by_id(global.serving?)?;
-        Some(async { (global.index.name.clone(), size(database, entry).await) })
+        Some(async { (global.index.name.clone(), size(admin, &entry.value).await) })
     });
     let mut sizes: BTreeMap<_, _> = join_all(global).await.into_iter().collect();
     if table.features.local.is_empty() {
         return sizes;
     }
-    let deadline = deadline.min(Instant::now() + database.options.timing.describe_timeout);
-    let progress =
-        |shard: &Shard| database.progress(table, shard.number, Consistency::Strong, deadline);
+    let deadline = deadline.min(Instant::now() + admin.options.timing.describe_timeout);
+    let progress = |shard: &Shard| progress(shard.number, deadline);
     for (_, progress) in join_all(table.shards.iter().map(progress))
         .await
         .into_iter()
@@ -141,18 +184,18 @@ pub(crate) async fn index_sizes(
 
 /// The nodes that are no longer members. The directory may be stale, so the store decides. If it
 /// can't be reached, no node counts as lost.
-pub(super) async fn lost(database: &Database, mut nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+pub(super) async fn lost(admin: &Admin, mut nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     {
-        let snapshot = database.directory.snapshot();
+        let snapshot = admin.directory.snapshot();
         nodes.retain(|node| !snapshot.members.contains_key(node));
     }
     if nodes.is_empty() {
         return nodes;
     }
-    let Ok(session) = database.sessions.connected() else {
+    let Ok(session) = admin.sessions.connected() else {
         return BTreeSet::new();
     };
-    let patience = database.options.timing.describe_timeout;
+    let patience = admin.options.timing.describe_timeout;
     match timeout(patience, registry::read_members(&*session.store)).await {
         // A node with an unreadable record is still a member.
         Ok(Ok(members)) => {
@@ -178,66 +221,12 @@ pub(super) fn by_replica(answers: &Answers, table: TableId) -> Statuses<'_> {
         .collect()
 }
 
-fn replica(
-    node: NodeId,
-    address: String,
-    answer: Option<&Result<api::internal::DescribeResponse, String>>,
-    status: Option<&ReplicaStatus>,
-) -> ReplicaDescription {
-    let mut description = ReplicaDescription {
-        node: node.to_string(),
-        address,
-        ..ReplicaDescription::default()
-    };
-    match (answer, status) {
-        (_, Some(status)) => {
-            description.state = status.state;
-            // A leader that is behind has lost its followers. Their state shows that already.
-            if status.behind && status.state() != ReplicaState::Leader {
-                description.set_state(ReplicaState::Behind);
-            }
-            description.applied_index = status.applied_index;
-            description.last_index = status.last_index;
-            description.items = status.items;
-            description.bytes = status.bytes;
-            description.detail.clone_from(&status.detail);
-        }
-        (Some(Ok(_)), None) => description.set_state(ReplicaState::Absent),
-        (Some(Err(reason)), None) => {
-            description.set_state(ReplicaState::Unreachable);
-            description.detail.clone_from(reason);
-        }
-        (None, None) => description.set_state(ReplicaState::Unreachable),
-    }
-    description
-}
-
-fn describe_shard(
-    id: ShardId,
-    shard: &Shard,
-    replicas: Vec<ReplicaDescription>,
-    statuses: &Statuses<'_>,
-) -> ShardDescription {
-    let leader = leader(shard.nodes.iter().filter_map(|&node| {
-        let status = statuses.get(&(node, id.number))?;
-        Some((node, *status))
-    }));
-    ShardDescription {
-        index: id.number,
-        first_hash: shard.range.first,
-        last_hash: shard.range.last,
-        replicas,
-        leader: leader.map(|(node, _)| node.to_string()).unwrap_or_default(),
-        term: leader.map(|(_, term)| term).unwrap_or_default(),
-        verification: None,
-    }
-}
-
 /// The leader and its term. The highest term wins, because an old leader may not know yet that it
 /// was replaced.
-fn leader<'a>(
-    statuses: impl Iterator<Item = (NodeId, &'a ReplicaStatus)>,
-) -> Option<(NodeId, u64)> {
+fn leader(replicas: &[ReplicaReport]) -> Option<(NodeId, u64)> {
+    let statuses = replicas
+        .iter()
+        .filter_map(|replica| Some((replica.node, replica.status.as_ref()?)));
     let known = statuses.filter_map(|(node, status)| match status.state() {
         ReplicaState::Leader => Some((status.term, true, node)),
         _ if status.leader != 0 => Some((status.term, false, NodeId(status.leader))),

@@ -4,12 +4,11 @@
 use std::sync::Arc;
 
 use api::Error;
-use api::v1::{self, TableSummary};
+use model::TableName;
 use model::limits::MAX_LIST_PAGE;
-use model::{Table, TableName};
 use tokio::time::{Instant, timeout_at};
 
-use crate::database::Database;
+use crate::admin::Admin;
 use crate::directory::{Snapshot, TableEntry, read, unavailable};
 use crate::session::Session;
 
@@ -24,30 +23,30 @@ pub(crate) struct TablePage {
 
 /// Lists up to `limit` tables, and at most [`MAX_LIST_PAGE`], whose names follow `after`.
 pub(crate) async fn list(
-    database: &Database,
+    admin: &Admin,
     after: &str,
     limit: usize,
     deadline: Instant,
 ) -> Result<TablePage, Error> {
     let limit = limit.min(MAX_LIST_PAGE);
-    match page(database, after, limit, deadline).await {
+    match page(admin, after, limit, deadline).await {
         Ok(page) => Ok(page),
         Err(error) => {
-            let (snapshot, reason) = database.directory.remembered(error)?;
+            let (snapshot, reason) = admin.directory.remembered(error)?;
             Ok(remembered_page(&snapshot, after, limit, reason))
         }
     }
 }
 
 async fn page(
-    database: &Database,
+    admin: &Admin,
     after: &str,
     limit: usize,
     deadline: Instant,
 ) -> Result<TablePage, Error> {
-    let session = database.sessions.connected()?;
-    let read = read_page(database, &session, after, limit);
-    match timeout_at(database.store_deadline(deadline), read).await {
+    let session = admin.sessions.connected()?;
+    let read = read_page(admin, &session, after, limit);
+    match timeout_at(admin.store_deadline(deadline), read).await {
         Ok(page) => page.map_err(unavailable),
         Err(_) => Err(unavailable("it did not answer in time")),
     }
@@ -70,7 +69,7 @@ fn remembered_page(snapshot: &Snapshot, after: &str, limit: usize, outdated: Str
 }
 
 async fn read_page(
-    database: &Database,
+    admin: &Admin,
     session: &Session,
     after: &str,
     limit: usize,
@@ -85,22 +84,11 @@ async fn read_page(
     let more = names.len() > limit;
     let page: Vec<TableName> = names.into_iter().take(limit).collect();
     let next = page.last().filter(|_| more).cloned();
-    let known = database.directory.snapshot();
+    let known = admin.directory.snapshot();
     let tables = read::tables_of(store, page, &known).await?;
     Ok(TablePage {
         tables,
         next,
         outdated: String::new(),
     })
-}
-
-pub(crate) fn summary(table: &Table) -> TableSummary {
-    TableSummary {
-        name: table.name.to_string(),
-        id: table.id.to_string(),
-        state: v1::TableState::from(table.state).into(),
-        shards: table.shards.len() as u32,
-        replicas: table.replicas,
-        created_at_millis: table.created_millis,
-    }
 }

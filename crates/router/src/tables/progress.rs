@@ -3,14 +3,24 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use api::internal::ReplicaStatus;
-use api::v1::{Progress, ReplicaDescription, ReplicaState};
+use api::internal::{ReplicaState, ReplicaStatus};
 use model::{NodeId, Table, TableState};
 
 use crate::data_nodes::describe::Answers;
 
 /// The status of each replica.
 pub(crate) type Statuses<'a> = HashMap<(NodeId, u32), &'a ReplicaStatus>;
+
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct TableProgress {
+    pub(crate) led_shards: u32,
+    /// Number of shards that can no longer serve requests.
+    pub(crate) sealed_shards: u32,
+    /// Live nodes that have still to destroy their replicas.
+    pub(crate) unconfirmed: Vec<NodeId>,
+    /// Silent nodes that could still serve a shard.
+    pub(crate) waits_for: Vec<NodeId>,
+}
 
 /// `None` for an available table. `live` are the nodes that are alive, `lost` those that were
 /// forgotten.
@@ -20,20 +30,20 @@ pub(crate) fn progress(
     statuses: &Statuses<'_>,
     live: &BTreeSet<NodeId>,
     lost: &BTreeSet<NodeId>,
-) -> Option<Progress> {
+) -> Option<TableProgress> {
     match table.state {
         TableState::Available => None,
-        TableState::Creating => Some(Progress {
+        TableState::Creating => Some(TableProgress {
             led_shards: led(table, statuses),
-            ..Progress::default()
+            ..TableProgress::default()
         }),
         TableState::Deleting => {
             let unfinished = unfinished(table, answers, statuses, lost);
-            Some(Progress {
+            Some(TableProgress {
                 led_shards: led(table, statuses),
                 sealed_shards: table.shards.len() as u32 - unfinished.shards,
                 unconfirmed: unconfirmed(table, answers, live),
-                waits_for: unfinished.nodes.iter().map(ToString::to_string).collect(),
+                waits_for: unfinished.nodes.into_iter().collect(),
             })
         }
     }
@@ -87,14 +97,14 @@ fn unfinished(
     unfinished
 }
 
-fn unconfirmed(table: &Table, answers: &Answers, live: &BTreeSet<NodeId>) -> Vec<String> {
+fn unconfirmed(table: &Table, answers: &Answers, live: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let has = |node: &NodeId| match answers.get(node) {
         Some(Ok(answer)) => answer.replicas.iter().any(|r| r.table == table.id.0),
         Some(Err(_)) | None => true,
     };
     let nodes = crate::directory::nodes_of(table);
     let waited_for = nodes.iter().filter(|node| live.contains(node) && has(node));
-    waited_for.map(ToString::to_string).collect()
+    waited_for.copied().collect()
 }
 
 /// Whether the replica works.
@@ -109,11 +119,6 @@ pub(crate) fn is_whole(state: ReplicaState) -> bool {
         | ReplicaState::Absent
         | ReplicaState::Stopped => false,
     }
-}
-
-/// Whether a replica of the shard is missing.
-pub(crate) fn is_under_replicated(replicas: &[ReplicaDescription]) -> bool {
-    !replicas.iter().all(|replica| is_whole(replica.state()))
 }
 
 #[cfg(test)]
@@ -157,7 +162,7 @@ mod tests {
         (NodeId(node), Ok(answer))
     }
 
-    fn told(state: TableState, answers: &Answers) -> Option<Progress> {
+    fn told(state: TableState, answers: &Answers) -> Option<TableProgress> {
         let live = (1..=3).map(NodeId).collect();
         let statuses = super::super::describe::by_replica(answers, TableId(7));
         progress(&table(state), answers, &statuses, &live, &BTreeSet::new())
@@ -174,7 +179,7 @@ mod tests {
         assert_eq!(told(TableState::Available, &answers), None);
         let progress = told(TableState::Creating, &answers).unwrap();
         assert_eq!(progress.led_shards, 1);
-        assert_eq!(progress.unconfirmed, [""; 0]);
+        assert_eq!(progress.unconfirmed, []);
     }
 
     #[test]
@@ -187,7 +192,7 @@ mod tests {
         .into();
         let progress = told(TableState::Deleting, &answers).unwrap();
         assert_eq!((progress.sealed_shards, progress.unconfirmed.len()), (1, 3));
-        assert_eq!(progress.waits_for, [""; 0], "all of them answer");
+        assert_eq!(progress.waits_for, [], "all of them answer");
         let answers: Answers = [
             holds(1, vec![]),
             holds(2, vec![]),
@@ -196,8 +201,8 @@ mod tests {
         .into();
         let progress = told(TableState::Deleting, &answers).unwrap();
         assert_eq!(progress.sealed_shards, 2);
-        assert_eq!(progress.unconfirmed, [NodeId(3).to_string()]);
-        assert_eq!(progress.waits_for, [""; 0]);
+        assert_eq!(progress.unconfirmed, [NodeId(3)]);
+        assert_eq!(progress.waits_for, []);
     }
 
     #[test]
@@ -206,7 +211,7 @@ mod tests {
         let answers: Answers = [holds(1, vec![]), down(2), down(3)].into();
         let progress = told(TableState::Deleting, &answers).unwrap();
         assert_eq!(progress.sealed_shards, 0);
-        let both = [2, 3].map(|node| NodeId(node).to_string());
+        let both = [2, 3].map(NodeId);
         assert_eq!(progress.waits_for, both);
         let statuses = HashMap::new();
         let judge = |table: &Table, lost| {

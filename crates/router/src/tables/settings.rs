@@ -8,18 +8,18 @@ use model::{Level, Table};
 use tokio::time::{Instant, timeout_at};
 
 use super::A_MOMENT;
-use crate::database::Database;
+use crate::admin::Admin;
 use crate::directory::{TableEntry, unavailable};
 
 /// Returns the table with its new settings. `None` if the table has changed since the caller has
 /// read it.
 pub(crate) async fn change(
-    database: &Database,
+    admin: &Admin,
     table: &TableEntry,
     next: Table,
     deadline: Instant,
 ) -> Result<Option<TableEntry>, Error> {
-    let session = database.sessions.connected()?;
+    let session = admin.sessions.connected()?;
     let changed = registry::set_table_settings(&*session.store, table, next);
     match timeout_at(deadline, changed).await {
         Ok(Ok(table)) => Ok(Some(table)),
@@ -33,21 +33,21 @@ pub(crate) async fn change(
 }
 
 /// Waits a moment for the table's shards to get its features.
-pub(crate) async fn await_features(database: &Database, table: &TableEntry, deadline: Instant) {
+pub(crate) async fn await_features(admin: &Admin, table: &TableEntry, deadline: Instant) {
     let deadline = deadline.min(Instant::now() + A_MOMENT);
-    let mut changes = database.directory.changes();
+    let mut changes = admin.directory.changes();
     let (id, version) = (table.value.id, table.version);
     let is_done = |now: &Arc<TableEntry>| now.version >= version && now.value.is_configured();
-    let done = changes.wait_for(|_| database.directory.snapshot().by_id(id).is_none_or(is_done));
+    let done = changes.wait_for(|_| admin.directory.snapshot().by_id(id).is_none_or(is_done));
     drop(timeout_at(deadline, done).await);
 }
 
 /// Refuses what needs a level, unless all live processes know it. Older versions would ignore or
 /// refuse the records.
-pub(crate) async fn check_level(database: &Database, needed: Level) -> Result<(), Error> {
-    let routers = registry::read_routers(&*database.sessions.connected()?.store).await;
+pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Error> {
+    let routers = registry::read_routers(&*admin.sessions.connected()?.store).await;
     let routers = routers.map_err(unavailable)?.entries.into_values();
-    let snapshot = database.directory.snapshot();
+    let snapshot = admin.directory.snapshot();
     let members = snapshot
         .live
         .iter()

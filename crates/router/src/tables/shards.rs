@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::ReplicaState;
+use api::internal::ReplicaState;
 use api::{Error, Reason};
 use coordination::registry;
 use model::{Level, NodeId, Shard, ShardId, Table, TableName, TableState};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::database::Database;
+use crate::admin::Admin;
 use crate::directory::{TableEntry, not_found, unavailable};
 use crate::placement::Cluster;
 
@@ -19,17 +19,17 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Records that a replica moves to another node.
 pub(crate) async fn move_replica(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     number: u32,
     (from, to): (NodeId, NodeId),
     deadline: Instant,
 ) -> Result<(), Error> {
     loop {
-        let entry = available(database, name, deadline).await?;
+        let entry = available(admin, name, deadline).await?;
         let (id, shard) = find(&entry.value, number)?;
-        let snapshot = Arc::clone(&database.directory.snapshot());
-        let answers = database
+        let snapshot = Arc::clone(&admin.directory.snapshot());
+        let answers = admin
             .data_nodes
             .describe_all(snapshot.live.clone(), Some(id.table))
             .await;
@@ -39,7 +39,7 @@ pub(crate) async fn move_replica(
             leaving: Some(from),
             ..shard.clone()
         };
-        if record(database, &entry, moving, deadline).await? {
+        if record(admin, &entry, moving, deadline).await? {
             return Ok(());
         }
     }
@@ -80,48 +80,45 @@ fn check_move(
 /// Replaces a shard that has lost its majority by a new one with the data of the replica on `seed`.
 /// Returns the new shard's number and its number of items, once it serves.
 pub(crate) async fn recover(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     number: u32,
     seed: NodeId,
     deadline: Instant,
 ) -> Result<(u32, u64), Error> {
     loop {
-        let entry = available(database, name, deadline).await?;
+        let entry = available(admin, name, deadline).await?;
         if let Some((id, shard)) = entry.value.successor(number)
             && id.number != number
             && shard.nodes.contains(&seed)
         {
-            return Ok((id.number, serving(database, id, seed, deadline).await?));
+            return Ok((id.number, serving(admin, id, seed, deadline).await?));
         }
         let (id, shard) = find(&entry.value, number)?;
-        check_recovery(database, id, shard, seed).await?;
+        check_recovery(admin, id, shard, seed).await?;
         let new = shard.recovered(seed, rand::random());
         if entry.value.successor(new.number).is_none()
-            && record(database, &entry, new.clone(), deadline).await?
+            && record(admin, &entry, new.clone(), deadline).await?
         {
             let id = ShardId {
                 number: new.number,
                 ..id
             };
-            return Ok((id.number, serving(database, id, seed, deadline).await?));
+            return Ok((id.number, serving(admin, id, seed, deadline).await?));
         }
     }
 }
 
 async fn check_recovery(
-    database: &Database,
+    admin: &Admin,
     id: ShardId,
     shard: &Shard,
     seed: NodeId,
 ) -> Result<(), Error> {
-    let snapshot = Arc::clone(&database.directory.snapshot());
+    let snapshot = Arc::clone(&admin.directory.snapshot());
     // Nodes without a session in ZooKeeper may still serve.
     let members = snapshot.members.keys().copied().collect();
-    let answers = database
-        .data_nodes
-        .describe_all(members, Some(id.table))
-        .await;
+    let answers = admin.data_nodes.describe_all(members, Some(id.table)).await;
     let cluster = Cluster::new(&snapshot, &answers);
     if cluster.may_have_majority(id, shard) {
         return Err(refused(
@@ -135,7 +132,7 @@ async fn check_recovery(
         )));
     }
     for &number in [id.number].iter().chain(shard.given_up.iter().rev()) {
-        let stored = database
+        let stored = admin
             .data_nodes
             .stored(seed, ShardId { number, ..id })
             .await;
@@ -161,7 +158,7 @@ async fn check_recovery(
 
 /// Waits until a recovered shard has a leader, and returns its number of items.
 async fn serving(
-    database: &Database,
+    admin: &Admin,
     id: ShardId,
     seed: NodeId,
     deadline: Instant,
@@ -169,10 +166,7 @@ async fn serving(
     let number = id.number;
     let served = async {
         loop {
-            let answer = database
-                .data_nodes
-                .describe(seed, Some(id.table), false)
-                .await;
+            let answer = admin.data_nodes.describe(seed, Some(id.table), false).await;
             let mut replicas = answer.iter().flat_map(|answer| &answer.replicas);
             match replicas.find(|replica| replica.shard == number) {
                 Some(replica) if replica.state() == ReplicaState::Stopped => {
@@ -195,15 +189,15 @@ async fn serving(
 }
 
 async fn available(
-    database: &Database,
+    admin: &Admin,
     name: &TableName,
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
-    let entry = database.directory.look_up(name.clone(), deadline).await?;
+    let entry = admin.directory.look_up(name.clone(), deadline).await?;
     let entry = entry.ok_or_else(|| not_found(name))?;
     timeout_at(
         deadline,
-        super::settings::check_level(database, Level::GROWING_GROUPS),
+        super::settings::check_level(admin, Level::GROWING_GROUPS),
     )
     .await
     .map_err(unavailable)??;
@@ -233,12 +227,12 @@ fn find(table: &Table, number: u32) -> Result<(ShardId, &Shard), Error> {
 
 /// Returns false if the table's record has changed since it was read.
 async fn record(
-    database: &Database,
+    admin: &Admin,
     entry: &TableEntry,
     shard: Shard,
     deadline: Instant,
 ) -> Result<bool, Error> {
-    let session = database.sessions.connected()?;
+    let session = admin.sessions.connected()?;
     let mut next = entry.value.clone();
     next.place(shard);
     match timeout_at(

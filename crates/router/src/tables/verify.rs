@@ -6,15 +6,14 @@
 use std::time::Duration;
 
 use api::internal::{VerifyRequest, VerifyResponse};
-use api::v1::{ReplicaDescription, TableDescription, Verification};
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
-use model::{Command, NodeId, Response, Shard, ShardId};
+use model::{Command, NodeId, Response, Shard, ShardId, Table};
 use tokio::time::{Instant, sleep};
 
+use super::describe::{ReplicaReport, TableReport, Verification};
+use crate::admin::Admin;
 use crate::data_nodes::run::{End, Request, Reread};
-use crate::database::Database;
-use crate::directory::TableEntry;
 
 /// Limit on shards that are verified concurrently.
 const CONCURRENT_SHARDS: usize = 16;
@@ -25,19 +24,19 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 /// Number of failed calls after which a replica counts as unreachable.
 const MAX_FAILURES: u32 = 3;
 
-/// Adds verification results and content hashes to a table's description.
+/// Adds verification results and content hashes to a table's report.
 pub(crate) async fn verify(
-    database: &Database,
-    entry: &TableEntry,
-    description: &mut TableDescription,
+    admin: &Admin,
+    table: &Table,
+    report: &mut TableReport,
     deadline: Instant,
 ) {
-    let mut verifications = Vec::with_capacity(description.shards.len());
-    for ((id, shard), description) in entry.value.shard_ids().zip(&mut description.shards) {
-        let replicas = &mut description.replicas;
-        let verified = verify_shard(database, id, shard, replicas, deadline);
+    let mut verifications = Vec::with_capacity(report.shards.len());
+    for ((id, shard), report) in table.shard_ids().zip(&mut report.shards) {
+        let replicas = &mut report.replicas;
+        let verified = verify_shard(admin, id, shard, replicas, deadline);
         verifications.push(async {
-            description.verification = Some(verified.await);
+            report.verification = Some(verified.await);
         });
     }
     stream::iter(verifications)
@@ -47,15 +46,15 @@ pub(crate) async fn verify(
 }
 
 async fn verify_shard(
-    database: &Database,
+    admin: &Admin,
     id: ShardId,
     shard: &Shard,
-    replicas: &mut [ReplicaDescription],
+    replicas: &mut [ReplicaReport],
     deadline: Instant,
 ) -> Verification {
     // 0 is reserved for the regular comparison.
     let verify_id = rand::random::<u64>().max(1);
-    let index = match checkpoint(database, id, shard, verify_id, deadline).await {
+    let index = match checkpoint(admin, id, shard, verify_id, deadline).await {
         Ok(index) => index,
         Err(reason) => {
             for replica in replicas {
@@ -72,7 +71,7 @@ async fn verify_shard(
     let questions = shard
         .nodes
         .iter()
-        .map(|&node| hash_of(database, node, request, deadline));
+        .map(|&node| hash_of(admin, node, request, deadline));
     let answers = join_all(questions).await;
     let first = answers.first().and_then(|answer| answer.as_ref().ok());
     let equal = first.is_some_and(|first| {
@@ -81,7 +80,7 @@ async fn verify_shard(
     });
     for (replica, answer) in replicas.iter_mut().zip(answers) {
         match answer {
-            Ok(answer) => replica.content_hash = hexadecimal(&answer.hash),
+            Ok(answer) => replica.content_hash = answer.hash.to_vec(),
             Err(reason) => replica.detail = format!("not verified: {reason}"),
         }
     }
@@ -89,7 +88,7 @@ async fn verify_shard(
 }
 
 async fn checkpoint(
-    database: &Database,
+    admin: &Admin,
     shard: ShardId,
     placed: &Shard,
     verify_id: u64,
@@ -101,11 +100,7 @@ async fn checkpoint(
         operation: Command::Checkpoint { verify_id }.into(),
         deadline: deadline.min(Instant::now() + CHECKPOINT_TIMEOUT),
     };
-    match database
-        .data_nodes
-        .run(request, async || Reread::Same)
-        .await
-    {
+    match admin.data_nodes.run(request, async || Reread::Same).await {
         End::Answer(Ok(Response::Applied { version })) => Ok(version),
         End::Answer(Ok(_)) => Err(crate::data_nodes::unexpected_response("checkpoint").to_string()),
         End::Answer(Err(error)) => Err(error.to_string()),
@@ -115,7 +110,7 @@ async fn checkpoint(
 
 /// Polls a replica until it has reached the checkpoint.
 async fn hash_of(
-    database: &Database,
+    admin: &Admin,
     node: NodeId,
     request: VerifyRequest,
     deadline: Instant,
@@ -125,7 +120,7 @@ async fn hash_of(
     while Instant::now() < deadline {
         let left = deadline.saturating_duration_since(Instant::now());
         let ask = async |mut client: rpc::Client| client.verify(request).await;
-        match database.data_nodes.pool.call(node, left, ask).await {
+        match admin.data_nodes.pool.call(node, left, ask).await {
             Ok(answer) if answer.index > 0 => return Ok(answer),
             Ok(_) => {}
             Err(status) => {
@@ -139,13 +134,4 @@ async fn hash_of(
         sleep(ASK_EVERY).await;
     }
     Err(last)
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        // Writing to a string can't fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaStatus};
-use api::v1::ReplicaState;
+use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus};
 use coordination::records::MemberRecord;
 use model::{Level, NodeId, Table, TableId, TableState};
 
