@@ -1,8 +1,8 @@
-//! The router's core: the operations on items and tables, on our own types. The front ends,
-//! [`grpc`](crate::grpc) and [`dynamodb`](crate::dynamodb), only translate.
+//! The router's core: the operations on items, tables and data nodes, on our own types. The front
+//! ends, [`grpc`](crate::grpc) and [`dynamodb`](crate::dynamodb), only translate.
 //!
-//! The modules [`transaction`] and [`tables`] do the work of their operations. They get the parts
-//! that they need, and don't depend on the [`Database`].
+//! The modules [`transaction`], [`tables`] and [`cluster`] do the work of their operations. They
+//! get the parts that they need, and don't depend on the [`Database`].
 //!
 //! All of its state is in memory and can be rebuilt.
 
@@ -22,6 +22,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::admin::Admin;
+use crate::cluster;
+use crate::cluster::forget_node::ForgottenNode;
+use crate::cluster::list_nodes::ListedNode;
+use crate::cluster::status::Status;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::data_nodes::{DataNodes, unexpected_response};
 use crate::directory::{Directory, TableEntry, being_deleted, not_found, unavailable};
@@ -68,7 +72,7 @@ pub(crate) struct Database {
     pub(crate) data_nodes: Arc<DataNodes>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) transactions: Arc<Transactions>,
-    pub(crate) admin: Admin,
+    admin: Admin,
     own_writes: Arc<OwnWrites>,
     /// The memory limit for requests and responses.
     pub(crate) memory: Arc<Memory>,
@@ -570,7 +574,7 @@ impl Database {
     }
 
     /// What this router does not do, and why.
-    pub(crate) fn notices(&self) -> Vec<String> {
+    fn notices(&self) -> Vec<String> {
         let taken = self.no_dynamodb.iter();
         let notices = taken.map(|address| {
             format!(
@@ -582,7 +586,7 @@ impl Database {
     }
 }
 
-/// The operations on tables. The functions that they call have the details.
+/// The operations on tables and data nodes. The functions that they call have the details.
 impl Database {
     pub(crate) async fn create_table(
         &self,
@@ -686,6 +690,33 @@ impl Database {
         deadline: Instant,
     ) -> Result<(u32, u64), Error> {
         tables::shards::recover(&self.admin, table, shard, seed, deadline).await
+    }
+
+    pub(crate) async fn status(&self, deadline: Instant) -> Result<Status, Error> {
+        let counters = &self.transactions.counters;
+        cluster::status::status(&self.admin, counters, self.notices(), deadline).await
+    }
+
+    pub(crate) async fn list_nodes(&self, deadline: Instant) -> Result<Vec<ListedNode>, Error> {
+        cluster::list_nodes::list_nodes(&self.admin, deadline).await
+    }
+
+    /// Returns the number of replicas on the node.
+    pub(crate) async fn drain_node(
+        &self,
+        node: NodeId,
+        undo: bool,
+        deadline: Instant,
+    ) -> Result<u32, Error> {
+        cluster::drain_node::drain_node(&self.admin, node, undo, deadline).await
+    }
+
+    pub(crate) async fn forget_node(
+        &self,
+        node: NodeId,
+        deadline: Instant,
+    ) -> Result<ForgottenNode, Error> {
+        cluster::forget_node::forget_node(&self.admin, node, deadline).await
     }
 }
 

@@ -1,4 +1,5 @@
-//! The gRPC services: one file per call. [`call`] contains what all calls share.
+//! The gRPC services. They translate between protobuf messages and the [`Database`]: one file per
+//! call, or per group of small calls. [`call`] contains what all calls share.
 
 pub(crate) mod batch_get;
 pub(crate) mod batch_put;
@@ -7,13 +8,11 @@ pub(crate) mod create_table;
 pub(crate) mod delete;
 pub(crate) mod delete_table;
 pub(crate) mod describe_table;
-pub(crate) mod drain_node;
 mod dynamodb;
-pub(crate) mod forget_node;
 pub(crate) mod get;
 mod ids;
-pub(crate) mod list_nodes;
 pub(crate) mod list_tables;
+mod nodes;
 mod operate;
 mod plain;
 pub(crate) mod put;
@@ -213,7 +212,7 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::ListNodesRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
         call::admin(request, |message, deadline| {
-            list_nodes::list_nodes(&self.database, message, deadline)
+            nodes::list_nodes(&self.database, message, deadline)
         })
         .await
     }
@@ -223,7 +222,7 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::ForgetNodeRequest>,
     ) -> Result<Response<v1::ForgetNodeResponse>, Status> {
         call::admin(request, |message, deadline| {
-            forget_node::forget_node(&self.database, message, deadline)
+            nodes::forget_node(&self.database, message, deadline)
         })
         .await
     }
@@ -233,7 +232,7 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
         call::admin(request, |message, deadline| {
-            drain_node::drain_node(&self.database, message, deadline)
+            nodes::drain_node(&self.database, message, deadline)
         })
         .await
     }

@@ -8,14 +8,15 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | [`grpc`] | translates the gRPC calls, one file per call |
+//! | [`grpc`] | translates the gRPC calls; no other module uses their messages |
 //! | [`dynamodb`] | the same for DynamoDB's protocol |
-//! | [`database`] | the core: the operations on items and tables, on our own types |
+//! | [`database`] | the core: the operations on items, tables and nodes, on our own types |
 //! | [`directory`] | keeps a copy of the tables, members and live nodes up to date |
 //! | [`data_nodes`] | chooses the replica for an operation and determines the operation's outcome |
 //! | [`own_writes`] | lets clients read their own writes |
 //! | [`transaction`] | coordinates transactions, and recovers those of failed routers |
 //! | [`tables`] | creates, deletes, lists and describes tables, for the core |
+//! | [`cluster`] | reports the status, and lists, drains and forgets data nodes, for the core |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
 //! | [`registration`] | keeps a [`session`] with the coordination store, and runs the tasks that need one |
@@ -44,6 +45,7 @@ mod mutant;
 mod admin;
 #[doc(hidden)]
 pub mod bench_support;
+mod cluster;
 mod controller;
 mod data_nodes;
 mod database;

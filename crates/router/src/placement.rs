@@ -26,7 +26,7 @@
 
 mod cluster;
 
-pub(crate) use self::cluster::Cluster;
+pub(crate) use self::cluster::{Cluster, too_many_away};
 
 use std::collections::BTreeMap;
 

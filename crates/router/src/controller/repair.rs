@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use self::planner::Planner;
-pub(crate) use self::planner::too_many_away;
 use super::pace::Pace;
 use crate::database::Database;
 use crate::directory::TableEntry;

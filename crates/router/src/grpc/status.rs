@@ -1,456 +1,61 @@
-//! `Cluster.Status`: the processes of the cluster, and the shards that can't serve.
+//! `Cluster.Status`.
 
-use std::collections::BTreeSet;
+use api::Error;
+use api::v1::{RouterStatus, ShardProblem, StatusRequest, StatusResponse, TransactionCounters};
+use model::TableState;
+use tokio::time::Instant;
 
-use api::internal::{DescribeResponse, ReplicaStatus};
-use api::v1::{
-    NodeStatus, ReplicaState, RouterStatus, ShardProblem, StatusRequest, StatusResponse,
-    TransactionCounters,
-};
-use api::{Error, Reason};
-use coordination::records::{EntryState, MemberRecord};
-use coordination::registry;
-use coordination::tree::Node;
-use model::{Level, NodeId, RouterId, ShardId, Table, TableState};
-use std::collections::HashMap;
-use tokio::time::{Instant, timeout_at};
-
-use crate::controller::repair::too_many_away;
-use crate::data_nodes::describe::Answers;
+use super::nodes::node_status;
 use crate::database::Database;
-use crate::directory::{Snapshot, nodes_of, read, unavailable};
-use crate::placement::Cluster;
-use crate::session::Session;
-use crate::tables::progress::is_whole;
-use crate::tables::quarantined::{by_table, table_of};
 
 pub(crate) async fn status(
     database: &Database,
     _request: StatusRequest,
     deadline: Instant,
 ) -> Result<StatusResponse, Error> {
-    let (cluster, outdated) = match processes(database, deadline).await {
-        Ok(cluster) => (cluster, String::new()),
-        Err(error) => {
-            let (snapshot, reason) = database.directory.remembered(error)?;
-            (Processes::from(&*snapshot), reason)
-        }
-    };
-    let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
-    let answers = database.data_nodes.describe_all(members, None).await;
-    let nodes = cluster.members.iter().map(|member| {
-        let answer = answers
-            .get(&member.id)
-            .and_then(|answer| answer.as_ref().ok());
-        node_status(member, cluster.live.contains(&member.id), answer)
+    let status = database.status(deadline).await?;
+    let routers = status.routers.into_iter().map(|(id, router)| RouterStatus {
+        id: id.to_string(),
+        address: router.address,
+        dynamodb_address: router.dynamodb.unwrap_or_default(),
+        controller: status.controller == Some(id),
     });
-    let nodes: Vec<NodeStatus> = nodes.collect();
-    let snapshot = database.directory.snapshot();
-    let mut tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
-    tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-    let shards = judge(&tables, &answers);
-    let in_state = |state| tables.iter().filter(|table| table.state == state).count() as u32;
+    let problems = status.shards.problems.into_iter().map(|it| ShardProblem {
+        table: it.table.to_string(),
+        shard: it.shard,
+        reason: it.reason.as_str().to_owned(),
+        detail: it.detail,
+    });
+    let tables = || status.snapshot.tables().map(|entry| &entry.value);
+    let in_state = |state| tables().filter(|table| table.state == state).count() as u32;
+    let nodes: Vec<_> = status.nodes.iter().map(node_status).collect();
     let down = nodes.iter().filter(|node| !node.live || !node.reachable);
-    let replicas = answers
-        .values()
-        .flatten()
-        .flat_map(|answer| &answer.replicas);
-    let cluster_id = database.sessions.cluster();
-    let mut notices = notices(database, &tables, &cluster);
-    let placed = Cluster::new(&snapshot, &answers);
-    notices.extend(repairs(&placed));
-    notices.extend(draining(&placed));
-    notices.extend(without_room(&placed));
-    notices.extend(unlisted(&snapshot, &answers));
+    let answers = status.nodes.iter().filter_map(|node| node.answer.as_ref());
+    let replicas = answers.flat_map(|answer| &answer.replicas);
+    let cancelled = status.transactions.cancelled.into_iter();
     Ok(StatusResponse {
-        cluster_id: cluster_id.map(ToString::to_string).unwrap_or_default(),
-        routers: cluster.routers,
-        tables: tables.len() as u32,
-        shards: tables.iter().map(|table| table.shards.len() as u32).sum(),
-        problems: shards.problems,
+        cluster_id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        routers: routers.collect(),
+        tables: tables().count() as u32,
+        shards: tables().map(|table| table.shards.len() as u32).sum(),
+        problems: problems.collect(),
         creating_tables: in_state(TableState::Creating),
         available_tables: in_state(TableState::Available),
         deleting_tables: in_state(TableState::Deleting),
-        under_replicated_shards: shards.under_replicated,
+        under_replicated_shards: status.shards.under_replicated,
         quarantined_replicas: nodes.iter().map(|node| node.quarantined).sum(),
         down_nodes: down.count() as u32,
         transactions: Some(TransactionCounters {
-            in_doubt: cluster.in_doubt.len() as u32,
-            oldest_in_doubt_millis: cluster
-                .in_doubt
-                .iter()
-                .map(|started| database.now_millis().saturating_sub(*started))
-                .max()
-                .unwrap_or_default(),
-            ..database.transactions.counters.show()
+            started: status.transactions.started,
+            committed: status.transactions.committed,
+            cancelled: cancelled.map(|(why, n)| (why.to_owned(), n)).collect(),
+            recovered: status.transactions.recovered,
+            in_doubt: status.in_doubt_millis.len() as u32,
+            oldest_in_doubt_millis: status.in_doubt_millis.into_iter().max().unwrap_or_default(),
         }),
         nodes,
         behind_replicas: replicas.filter(|replica| replica.behind).count() as u32,
-        notices,
-        outdated,
+        notices: status.notices,
+        outdated: status.outdated,
     })
-}
-
-/// What operators should know, apart from problems.
-fn notices(database: &Database, tables: &[&Table], cluster: &Processes) -> Vec<String> {
-    let placed: BTreeSet<NodeId> = tables.iter().flat_map(|table| nodes_of(table)).collect();
-    let members = cluster.members.iter().map(|member| member.id);
-    let away = members.filter(|node| placed.contains(node) && !cluster.live.contains(node));
-    let held_back = too_many_away(away.count(), cluster.members.len());
-    let notices = database.notices().into_iter();
-    notices.chain(held_back).chain(upgrade(cluster)).collect()
-}
-
-/// Names the processes that an upgrade has not reached yet.
-fn upgrade(cluster: &Processes) -> Option<String> {
-    let nodes = cluster
-        .members
-        .iter()
-        .map(|node| (node.address.clone(), node.level));
-    let all = nodes.chain(cluster.levels.iter().cloned());
-    let newest = all.clone().map(|(_, level)| level).max()?;
-    let older: Vec<_> = all
-        .filter(|(_, level)| *level < newest)
-        .map(|(address, _)| address)
-        .collect();
-    (!older.is_empty()).then(|| {
-        format!(
-            "These processes run an older version: {}.",
-            older.join(", ")
-        )
-    })
-}
-
-/// The progress of repairs and moves.
-fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
-    let Snapshot { members, live, .. } = cluster.snapshot;
-    let stays = |node: &&NodeId| {
-        live.contains(node) && members.get(node).is_some_and(|member| !member.draining)
-    };
-    let (mut moving, mut waiting, mut stuck) = (0, 0, 0);
-    for table in cluster.tables() {
-        for (id, shard) in table.shard_ids() {
-            let Some((_, group)) = cluster.group(id) else {
-                continue;
-            };
-            if shard.incoming.is_some() || group.learner.is_some() {
-                moving += 1;
-            } else if shard.nodes.iter().filter(stays).count() < table.replicas as usize {
-                match cluster.takers(id, shard).next() {
-                    Some(_) => waiting += 1,
-                    None => stuck += 1,
-                }
-            }
-        }
-    }
-    let say = |(count, what)| match count {
-        0 => None,
-        1 => Some(format!("1 shard is {what}.")),
-        many => Some(format!("{many} shards are {what}.")),
-    };
-    let all = [
-        (moving, "getting a new replica"),
-        (waiting, "waiting for a new replica, or for a node's return"),
-        (
-            stuck,
-            "without a data node that has room for a new replica: add a node",
-        ),
-    ];
-    all.into_iter().filter_map(say).collect()
-}
-
-/// Names the nodes that are being drained, and says when they are empty.
-fn draining(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
-    let members = cluster.snapshot.members.values();
-    members.filter(|node| node.draining).map(|node| {
-        let MemberRecord { id, address, .. } = node;
-        if cluster.tables().any(|table| nodes_of(table).contains(id)) {
-            format!("Data node {address} is being drained.")
-        } else {
-            format!("Data node {address} is empty: stop it, then run forget-node {id}.")
-        }
-    })
-}
-
-/// Names the nodes that have far fewer replicas than others, and no room for more.
-fn without_room(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
-    let members = cluster
-        .snapshot
-        .members
-        .values()
-        .filter(|node| !node.draining);
-    let most = members.clone().map(|node| cluster.load(node.id)).max();
-    members
-        .filter(move |node| cluster.is_full(node.id) && Some(2 * cluster.load(node.id)) < most)
-        .map(|node| {
-            format!(
-                "Data node {} has too little free disk space to get replicas: free some, or lower its \
-                 --min-free-space.",
-                node.address
-            )
-        })
-}
-
-/// Says why tables with quarantined replicas are not listed again.
-fn unlisted(snapshot: &Snapshot, answers: &Answers) -> impl Iterator<Item = String> {
-    let tables = by_table(answers).into_iter();
-    let lost = tables.filter(|(id, _)| snapshot.by_id(*id).is_none());
-    lost.filter_map(|(id, replicas)| {
-        let obstacle = table_of(id, &replicas, &snapshot.live).err()?;
-        let name = &replicas.first()?.1.table_name;
-        Some(format!(
-            "Table {name} ({id}) is missing in ZooKeeper and stays in quarantine: {obstacle}."
-        ))
-    })
-}
-
-/// The cluster's processes according to the coordination store.
-struct Processes {
-    routers: Vec<RouterStatus>,
-    /// The routers' addresses and levels.
-    levels: Vec<(String, Level)>,
-    members: Vec<MemberRecord>,
-    live: BTreeSet<NodeId>,
-    /// The start times of the pending transactions in the ledger.
-    in_doubt: Vec<u64>,
-}
-
-impl From<&Snapshot> for Processes {
-    /// Uses only the directory. It does not contain other routers or the ledger, because the router
-    /// does not need them to serve.
-    fn from(snapshot: &Snapshot) -> Self {
-        Self {
-            routers: Vec::new(),
-            levels: Vec::new(),
-            members: snapshot.members.values().cloned().collect(),
-            live: snapshot.live.clone(),
-            in_doubt: Vec::new(),
-        }
-    }
-}
-
-async fn processes(database: &Database, deadline: Instant) -> Result<Processes, Error> {
-    let session = database.sessions.connected()?;
-    match timeout_at(
-        database.admin.store_deadline(deadline),
-        read_cluster(&session),
-    )
-    .await
-    {
-        Ok(read) => read.map_err(unavailable),
-        Err(_) => Err(unavailable("it did not answer in time")),
-    }
-}
-
-async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
-    let store = &*session.store;
-    read::sync(store).await?;
-    let routers = registry::read_routers(store).await?.entries;
-    let levels = routers
-        .values()
-        .map(|router| (router.value.address.clone(), router.value.level))
-        .collect();
-    let controller = controller(session).await?;
-    let routers = routers.into_iter().map(|(router, record)| RouterStatus {
-        id: router.to_string(),
-        address: record.value.address,
-        dynamodb_address: record.value.dynamodb.unwrap_or_default(),
-        controller: controller == Some(router),
-    });
-    let members = registry::read_members(store).await?.entries.into_values();
-    let live = registry::read_live_nodes(store).await?.entries.into_keys();
-    Ok(Processes {
-        routers: routers.collect(),
-        levels,
-        members: members.map(|member| member.value).collect(),
-        live: live.collect(),
-        in_doubt: in_doubt(session).await?,
-    })
-}
-
-async fn in_doubt(session: &Session) -> Result<Vec<u64>, registry::Error> {
-    let store = &*session.store;
-    let ids = registry::list_transactions(store).await?;
-    let entries = registry::read_transactions(store, ids).await?;
-    let pending = entries
-        .into_iter()
-        .filter(|(_, entry)| entry.value.state == EntryState::Pending);
-    Ok(pending
-        .map(|(_, entry)| entry.value.started_millis)
-        .collect())
-}
-
-/// The controller is the router with the lowest candidate znode.
-async fn controller(session: &Session) -> Result<Option<RouterId>, registry::Error> {
-    let parent = Node::Controller.path();
-    let names = session.store.children(&parent).await?.unwrap_or_default();
-    let candidates =
-        names
-            .iter()
-            .filter_map(|name| match Node::parse(&format!("{parent}/{name}")) {
-                Ok(Node::Candidate(candidate)) => Some(candidate),
-                Ok(_) | Err(_) => None,
-            });
-    Ok(candidates.min().map(|candidate| candidate.router))
-}
-
-/// Combines a node's registration with its own answer, if there is one.
-pub(crate) fn node_status(
-    member: &MemberRecord,
-    live: bool,
-    answer: Option<&DescribeResponse>,
-) -> NodeStatus {
-    let status = NodeStatus {
-        id: member.id.to_string(),
-        address: member.address.clone(),
-        zone: member.zone.clone().unwrap_or_default(),
-        live,
-        reachable: answer.is_some(),
-        ..NodeStatus::default()
-    };
-    let Some(answer) = answer else {
-        return status;
-    };
-    NodeStatus {
-        replicas: answer.replica_count,
-        leaders: answer.leader_count,
-        items: answer.items,
-        bytes: answer.bytes,
-        quarantined: answer.quarantined,
-        trouble: answer.trouble.clone(),
-        ..status
-    }
-}
-
-/// The shards of available tables that have a problem.
-#[derive(Default)]
-struct Shards {
-    /// Shards that can't serve writes and consistent reads.
-    problems: Vec<ShardProblem>,
-    /// Number of shards that serve, but lack a replica.
-    under_replicated: u32,
-}
-
-fn judge(tables: &[&Table], answers: &Answers) -> Shards {
-    let statuses: HashMap<(NodeId, u64, u32), &ReplicaStatus> = answers
-        .iter()
-        .filter_map(|(&node, answer)| Some((node, answer.as_ref().ok()?)))
-        .flat_map(|(node, answer)| {
-            let replicas = answer.replicas.iter();
-            replicas.map(move |replica| ((node, replica.table, replica.shard), replica))
-        })
-        .collect();
-    let mut shards = Shards::default();
-    for table in tables {
-        if table.state != TableState::Available {
-            continue;
-        }
-        for (id, shard) in table.shard_ids() {
-            let key = |node: &NodeId| (*node, id.table.0, id.number);
-            let replicas: Vec<Option<&ReplicaStatus>> = shard
-                .nodes
-                .iter()
-                .map(|node| statuses.get(&key(node)).copied())
-                .collect();
-            if let Some((reason, detail)) = problem(&replicas) {
-                let problem = shard_problem(table, id, reason, detail);
-                shards.problems.push(problem);
-            } else if replicas.len() < table.replicas as usize
-                || !replicas
-                    .iter()
-                    .all(|replica| replica.is_some_and(|replica| is_whole(replica.state())))
-            {
-                shards.under_replicated += 1;
-            }
-        }
-    }
-    shards
-}
-
-fn shard_problem(table: &Table, id: ShardId, reason: Reason, detail: String) -> ShardProblem {
-    ShardProblem {
-        table: table.name.to_string(),
-        shard: id.number,
-        reason: reason.as_str().to_owned(),
-        detail,
-    }
-}
-
-/// The problem of a shard, derived from the status of its replicas. `None` in `replicas` stands for
-/// a replica that does not answer.
-fn problem(replicas: &[Option<&ReplicaStatus>]) -> Option<(Reason, String)> {
-    let answering: Vec<&ReplicaStatus> = replicas.iter().copied().flatten().collect();
-    let serves =
-        |replica: &&&ReplicaStatus| replica.state() == ReplicaState::Leader && !replica.no_quorum;
-    if answering.iter().any(|replica| serves(&replica)) {
-        return None;
-    }
-    let stopped = answering
-        .iter()
-        .filter(|replica| replica.state() == ReplicaState::Stopped);
-    let stopped: Vec<&str> = stopped.map(|replica| replica.detail.as_str()).collect();
-    let working = answering.len() - stopped.len();
-    let majority = replicas.len() / 2 + 1;
-    let counted = format!("{working} of {} replicas work and answer", replicas.len());
-    if let Some(detail) = stopped.first()
-        && working < majority
-    {
-        return Some((Reason::Corruption, format!("{counted}: {detail}")));
-    }
-    let no_quorum = answering.iter().any(|replica| replica.no_quorum);
-    if working < majority || no_quorum {
-        return Some((Reason::NoQuorum, counted));
-    }
-    Some((Reason::NoLeader, counted))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn replica(state: ReplicaState, no_quorum: bool) -> ReplicaStatus {
-        ReplicaStatus {
-            state: state.into(),
-            no_quorum,
-            detail: if state == ReplicaState::Stopped {
-                "hash differs".to_owned()
-            } else {
-                String::new()
-            },
-            ..ReplicaStatus::default()
-        }
-    }
-
-    #[test]
-    fn a_shard_is_judged_by_what_its_replicas_say() {
-        use ReplicaState::{Candidate, Follower, Leader, Stopped};
-        let leader = replica(Leader, false);
-        let lonely = replica(Leader, true);
-        let follower = replica(Follower, false);
-        let candidate = replica(Candidate, false);
-        let stopped = replica(Stopped, false);
-        let cases = [
-            ([Some(&leader), Some(&follower), Some(&follower)], None),
-            ([Some(&leader), Some(&follower), None], None),
-            (
-                [Some(&lonely), Some(&follower), Some(&follower)],
-                Some(Reason::NoQuorum),
-            ),
-            (
-                [Some(&follower), Some(&candidate), Some(&follower)],
-                Some(Reason::NoLeader),
-            ),
-            ([Some(&follower), None, None], Some(Reason::NoQuorum)),
-            ([None, None, None], Some(Reason::NoQuorum)),
-            (
-                [Some(&stopped), Some(&stopped), Some(&follower)],
-                Some(Reason::Corruption),
-            ),
-            ([Some(&stopped), Some(&leader), Some(&follower)], None),
-        ];
-        for (replicas, expected) in cases {
-            let found = problem(&replicas).map(|(reason, _)| reason);
-            assert_eq!(found, expected, "{replicas:?}");
-        }
-    }
 }

@@ -221,3 +221,15 @@ impl<'a> Cluster<'a> {
         }
     }
 }
+
+/// Tells operators that nothing is replaced, if so many nodes with replicas are away that a network
+/// or a power supply has probably failed.
+pub(crate) fn too_many_away(away: usize, members: usize) -> Option<String> {
+    let are_too_many = away > 1 && 4 * away > members;
+    are_too_many.then(|| {
+        format!(
+            "{away} of {members} data nodes are away at the same time, so their replicas are not replaced: start \
+             them, or use forget-node for those that will never return."
+        )
+    })
+}

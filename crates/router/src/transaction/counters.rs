@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use api::v1::TransactionCounters;
 use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
@@ -35,18 +34,21 @@ impl Counters {
         self.recovered.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The current counts. The caller adds the numbers from the ledger.
-    pub(crate) fn show(&self) -> TransactionCounters {
-        let cancelled = self.cancelled.lock().clone();
-        let cancelled = cancelled.into_iter();
-        TransactionCounters {
+    pub(crate) fn show(&self) -> Counts {
+        Counts {
             started: self.started.load(Ordering::Relaxed),
             committed: self.committed.load(Ordering::Relaxed),
-            cancelled: cancelled
-                .map(|(reason, count)| (reason.to_owned(), count))
-                .collect(),
+            cancelled: self.cancelled.lock().clone(),
             recovered: self.recovered.load(Ordering::Relaxed),
-            ..TransactionCounters::default()
         }
     }
+}
+
+/// The values of the [`Counters`] at one time.
+pub(crate) struct Counts {
+    pub(crate) started: u64,
+    pub(crate) committed: u64,
+    /// By reason.
+    pub(crate) cancelled: BTreeMap<&'static str, u64>,
+    pub(crate) recovered: u64,
 }

@@ -31,7 +31,7 @@ use crate::data_nodes::describe::placed;
 use crate::data_nodes::replicas::{Change, PlannedChange};
 use crate::directory::{Snapshot, nodes_of};
 use crate::options::Timing;
-use crate::placement::Cluster;
+use crate::placement::{Cluster, too_many_away};
 
 /// The number of new replicas that a node gets at a time.
 const ARRIVING: usize = 2;
@@ -357,18 +357,6 @@ fn may_have_replaced(cluster: &Cluster<'_>, table: &Table, node: NodeId) -> bool
     };
     let mut quarantined = answer.quarantined_replicas.iter();
     quarantined.any(|replica| replica.table == table.id.0) || table.shard_ids().any(is_left)
-}
-
-/// Tells operators that nothing is replaced, if so many nodes with replicas are away that a network
-/// or a power supply has probably failed.
-pub(crate) fn too_many_away(away: usize, members: usize) -> Option<String> {
-    let are_too_many = away > 1 && 4 * away > members;
-    are_too_many.then(|| {
-        format!(
-            "{away} of {members} data nodes are away at the same time, so their replicas are not replaced: start \
-             them, or use forget-node for those that will never return."
-        )
-    })
 }
 
 /// Notes the time for those of `present` that are new, and forgets all others.

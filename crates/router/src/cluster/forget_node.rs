@@ -1,25 +1,31 @@
-//! `Cluster.ForgetNode`: removes a data node that will never return.
+//! Removes a data node that will never return.
 
-use api::v1::{ForgetNodeRequest, ForgetNodeResponse};
 use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
 use model::NodeId;
 use tokio::time::{Instant, timeout_at};
 
-use super::ids;
 use super::list_nodes::placed_on;
-use crate::database::Database;
+use crate::admin::Admin;
 use crate::directory::{read, unavailable};
 use crate::session::Session;
 
+pub(crate) struct ForgottenNode {
+    /// Number of replicas that tables have on the node.
+    pub(crate) lost_replicas: u32,
+    /// Number of deleted tables whose replicas the node destroys if it returns.
+    pub(crate) tombstones: u32,
+    /// Whether the node was forgotten before.
+    pub(crate) already: bool,
+}
+
 /// Forgets a node that is not alive. Safe to repeat.
 pub(crate) async fn forget_node(
-    database: &Database,
-    request: ForgetNodeRequest,
+    admin: &Admin,
+    node: NodeId,
     deadline: Instant,
-) -> Result<ForgetNodeResponse, Error> {
-    let node = ids::node("node", &request.node)?;
-    let session = database.sessions.connected()?;
+) -> Result<ForgottenNode, Error> {
+    let session = admin.sessions.connected()?;
     match timeout_at(deadline, forget(&session, node)).await {
         Ok(done) => done,
         Err(_) => Err(Error::outcome_unknown(format_args!(
@@ -28,7 +34,7 @@ pub(crate) async fn forget_node(
     }
 }
 
-async fn forget(session: &Session, node: NodeId) -> Result<ForgetNodeResponse, Error> {
+async fn forget(session: &Session, node: NodeId) -> Result<ForgottenNode, Error> {
     let store = &*session.store;
     read::sync(store).await.map_err(unavailable)?;
     // Read this before the change: a failure afterwards would have to be reported as an unknown
@@ -46,7 +52,7 @@ async fn forget(session: &Session, node: NodeId) -> Result<ForgetNodeResponse, E
         );
         return Err(Error::invalid("node", message));
     }
-    Ok(ForgetNodeResponse {
+    Ok(ForgottenNode {
         lost_replicas,
         tombstones: forgotten.tombstones.len() as u32,
         already,

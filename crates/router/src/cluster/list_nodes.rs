@@ -1,26 +1,40 @@
-//! `Cluster.ListNodes`: all known data nodes, including those that are down.
+//! Lists all known data nodes, including those that are down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::Error;
-use api::v1::{ListNodesRequest, ListNodesResponse, NodeDescription};
+use api::internal::DescribeResponse;
 use coordination::records::{LiveNodeRecord, MemberRecord};
 use coordination::registry;
 use futures::future::join_all;
 use model::{NodeId, Shard, Table, TableId};
 use tokio::time::{Instant, timeout_at};
 
-use super::status::node_status;
-use crate::database::Database;
+use crate::admin::Admin;
 use crate::directory::{read, unavailable};
 use crate::session::Session;
 
-pub(crate) async fn list_nodes(
-    database: &Database,
-    _request: ListNodesRequest,
-    deadline: Instant,
-) -> Result<ListNodesResponse, Error> {
-    let session = database.sessions.connected()?;
+/// A data node's registration, and its own answer if there is one.
+pub(crate) struct NodeReport {
+    pub(crate) member: MemberRecord,
+    pub(crate) is_live: bool,
+    pub(crate) answer: Option<DescribeResponse>,
+}
+
+pub(crate) struct ListedNode {
+    pub(crate) report: NodeReport,
+    /// If false, the node has no member record, and the report has a substitute.
+    pub(crate) is_member: bool,
+    /// 0 if the node is not alive.
+    pub(crate) live_since_millis: u64,
+    /// Number of replicas that tables have on the node.
+    pub(crate) placed: u32,
+    /// Number of deleted tables whose replicas the node has still to destroy.
+    pub(crate) tombstones: u32,
+}
+
+pub(crate) async fn list_nodes(admin: &Admin, deadline: Instant) -> Result<Vec<ListedNode>, Error> {
+    let session = admin.sessions.connected()?;
     let known = match timeout_at(deadline, Known::read(&session)).await {
         Ok(known) => known.map_err(unavailable)?,
         Err(_) => return Err(unavailable("it did not answer in time")),
@@ -30,15 +44,13 @@ pub(crate) async fn list_nodes(
         async move {
             // Only members have a known address.
             let answer = match known.members.get(&node) {
-                Some(_) => database.data_nodes.describe(node, None, true).await.ok(),
+                Some(_) => admin.data_nodes.describe(node, None, true).await.ok(),
                 None => None,
             };
-            known.describe(node, answer.as_ref())
+            known.describe(node, answer)
         }
     });
-    Ok(ListNodesResponse {
-        nodes: join_all(nodes).await,
-    })
+    Ok(join_all(nodes).await)
 }
 
 /// The data nodes according to the coordination store.
@@ -81,15 +93,10 @@ impl Known {
         members.chain(others).copied().collect()
     }
 
-    fn describe(
-        &self,
-        node: NodeId,
-        answer: Option<&api::internal::DescribeResponse>,
-    ) -> NodeDescription {
+    fn describe(&self, node: NodeId, answer: Option<DescribeResponse>) -> ListedNode {
         let live = self.live.get(&node);
         let member = self.members.get(&node).cloned();
         let is_member = member.is_some();
-        let draining = member.as_ref().is_some_and(|member| member.draining);
         let member = member.unwrap_or_else(|| MemberRecord {
             id: node,
             address: live.map(|live| live.address.clone()).unwrap_or_default(),
@@ -100,10 +107,13 @@ impl Known {
             level: model::Level::CURRENT,
         });
         let tombstones = self.tombstones.values();
-        NodeDescription {
-            status: Some(node_status(&member, live.is_some(), answer)),
-            member: is_member,
-            draining,
+        ListedNode {
+            report: NodeReport {
+                member,
+                is_live: live.is_some(),
+                answer,
+            },
+            is_member,
             live_since_millis: live.map(|live| live.started_millis).unwrap_or_default(),
             placed: self.placed.get(&node).copied().unwrap_or_default(),
             tombstones: tombstones.filter(|nodes| nodes.contains(&node)).count() as u32,
@@ -112,7 +122,7 @@ impl Known {
 }
 
 /// How many replicas of a table are placed on each node.
-pub(crate) fn placed_on(table: &Table) -> BTreeMap<NodeId, u32> {
+pub(super) fn placed_on(table: &Table) -> BTreeMap<NodeId, u32> {
     let mut placed = BTreeMap::new();
     for node in table.shards.iter().flat_map(Shard::holders) {
         *placed.entry(node).or_default() += 1;

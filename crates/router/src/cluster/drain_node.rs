@@ -1,26 +1,24 @@
-//! `Cluster.DrainNode`: moves a data node's replicas to other nodes, so that it can be removed.
+//! Moves a data node's replicas to other nodes, so that it can be removed.
 
-use api::v1::{DrainNodeRequest, DrainNodeResponse};
 use api::{Error, Reason};
 use coordination::registry;
 use model::NodeId;
 use tokio::time::{Instant, timeout_at};
 
-use super::ids;
 use super::list_nodes::placed_on;
-use crate::database::Database;
+use crate::admin::Admin;
 use crate::directory::unavailable;
 use crate::tables::create::candidates;
 
 /// Starts or ends draining a node. The controller moves the replicas. Refused if there are not
-/// enough other nodes for them.
+/// enough other nodes for them. Returns the number of replicas on the node.
 pub(crate) async fn drain_node(
-    database: &Database,
-    request: DrainNodeRequest,
+    admin: &Admin,
+    node: NodeId,
+    undo: bool,
     deadline: Instant,
-) -> Result<DrainNodeResponse, Error> {
-    let node = ids::node("node", &request.node)?;
-    let session = database.sessions.connected()?;
+) -> Result<u32, Error> {
+    let session = admin.sessions.connected()?;
     let store = &*session.store;
     let drained = async {
         let tables = registry::read_tables(store).await.map_err(unavailable)?;
@@ -31,7 +29,7 @@ pub(crate) async fn drain_node(
         let placed: Vec<(u32, u32)> = placed.collect();
         let needed = placed.iter().map(|(_, replicas)| *replicas).max();
         let check_others = async || {
-            let Some(needed) = needed.filter(|_| !request.undo) else {
+            let Some(needed) = needed.filter(|_| !undo) else {
                 return Ok(None);
             };
             let others = candidates(&session).await?;
@@ -41,7 +39,7 @@ pub(crate) async fn drain_node(
         if let Some(refusal) = check_others().await? {
             return Err(refusal);
         }
-        let is_member = registry::drain_node(store, node, !request.undo).await;
+        let is_member = registry::drain_node(store, node, !undo).await;
         if !is_member.map_err(unavailable)? {
             let message = format!("there is no data node {node}: see list-nodes");
             return Err(Error::invalid("node", message));
@@ -52,8 +50,7 @@ pub(crate) async fn drain_node(
             undone.map_err(unavailable)?;
             return Err(refusal);
         }
-        let replicas = placed.iter().map(|(count, _)| count).sum();
-        Ok(DrainNodeResponse { replicas })
+        Ok(placed.iter().map(|(count, _)| count).sum())
     };
     let drained = timeout_at(deadline, drained).await;
     drained.unwrap_or_else(|_| Err(unavailable("it did not answer in time; safe to repeat")))

@@ -1,0 +1,409 @@
+//! Reports the processes of the cluster, and the shards that can't serve.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use api::internal::{ReplicaState, ReplicaStatus};
+use api::{Error, Reason};
+use coordination::records::{EntryState, MemberRecord, RouterRecord};
+use coordination::registry;
+use coordination::tree::Node;
+use model::{ClusterId, NodeId, RouterId, Table, TableName, TableState};
+use tokio::time::{Instant, timeout_at};
+
+use super::list_nodes::NodeReport;
+use crate::admin::Admin;
+use crate::data_nodes::describe::Answers;
+use crate::directory::{Snapshot, nodes_of, read, unavailable};
+use crate::placement::{Cluster, too_many_away};
+use crate::session::Session;
+use crate::tables::progress::is_whole;
+use crate::tables::quarantined::{by_table, table_of};
+use crate::transaction::counters::{Counters, Counts};
+
+pub(crate) struct Status {
+    pub(crate) cluster: Option<ClusterId>,
+    pub(crate) routers: BTreeMap<RouterId, RouterRecord>,
+    pub(crate) controller: Option<RouterId>,
+    pub(crate) nodes: Vec<NodeReport>,
+    /// Has the tables.
+    pub(crate) snapshot: Arc<Snapshot>,
+    pub(crate) shards: Shards,
+    /// This router's transactions.
+    pub(crate) transactions: Counts,
+    /// The ages of all routers' pending transactions.
+    pub(crate) in_doubt_millis: Vec<u64>,
+    /// What operators should know, apart from problems.
+    pub(crate) notices: Vec<String>,
+    /// Why the status may be outdated, or empty.
+    pub(crate) outdated: String,
+}
+
+/// `counters` and `notices` are those of this router.
+pub(crate) async fn status(
+    admin: &Admin,
+    counters: &Counters,
+    mut notices: Vec<String>,
+    deadline: Instant,
+) -> Result<Status, Error> {
+    let (cluster, outdated) = match processes(admin, deadline).await {
+        Ok(cluster) => (cluster, String::new()),
+        Err(error) => {
+            let (snapshot, reason) = admin.directory.remembered(error)?;
+            (Processes::from(&*snapshot), reason)
+        }
+    };
+    let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
+    let mut answers = admin.data_nodes.describe_all(members, None).await;
+    let snapshot = Arc::clone(&admin.directory.snapshot());
+    let mut tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
+    tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    let shards = judge(&tables, &answers);
+    let placed = Cluster::new(&snapshot, &answers);
+    notices.extend(held_back(&tables, &cluster));
+    notices.extend(upgrade(&cluster));
+    notices.extend(repairs(&placed));
+    notices.extend(draining(&placed));
+    notices.extend(without_room(&placed));
+    notices.extend(unlisted(&snapshot, &answers));
+    let nodes = cluster.members.into_iter().map(|member| NodeReport {
+        is_live: cluster.live.contains(&member.id),
+        answer: answers.remove(&member.id).and_then(Result::ok),
+        member,
+    });
+    let age = |started| admin.now_millis().saturating_sub(started);
+    Ok(Status {
+        cluster: admin.sessions.cluster().copied(),
+        routers: cluster.routers,
+        controller: cluster.controller,
+        nodes: nodes.collect(),
+        snapshot,
+        shards,
+        transactions: counters.show(),
+        in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
+        notices,
+        outdated,
+    })
+}
+
+/// Says so if the controller replaces no replicas, because too many nodes are away.
+fn held_back(tables: &[&Table], cluster: &Processes) -> Option<String> {
+    let placed: BTreeSet<NodeId> = tables.iter().flat_map(|table| nodes_of(table)).collect();
+    let members = cluster.members.iter().map(|member| member.id);
+    let away = members.filter(|node| placed.contains(node) && !cluster.live.contains(node));
+    too_many_away(away.count(), cluster.members.len())
+}
+
+/// Names the processes that an upgrade has not reached yet.
+fn upgrade(cluster: &Processes) -> Option<String> {
+    let nodes = cluster
+        .members
+        .iter()
+        .map(|node| (node.address.clone(), node.level));
+    let routers = cluster.routers.values();
+    let all = nodes.chain(routers.map(|router| (router.address.clone(), router.level)));
+    let newest = all.clone().map(|(_, level)| level).max()?;
+    let older: Vec<_> = all
+        .filter(|(_, level)| *level < newest)
+        .map(|(address, _)| address)
+        .collect();
+    (!older.is_empty()).then(|| {
+        format!(
+            "These processes run an older version: {}.",
+            older.join(", ")
+        )
+    })
+}
+
+/// The progress of repairs and moves.
+fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
+    let Snapshot { members, live, .. } = cluster.snapshot;
+    let stays = |node: &&NodeId| {
+        live.contains(node) && members.get(node).is_some_and(|member| !member.draining)
+    };
+    let (mut moving, mut waiting, mut stuck) = (0, 0, 0);
+    for table in cluster.tables() {
+        for (id, shard) in table.shard_ids() {
+            let Some((_, group)) = cluster.group(id) else {
+                continue;
+            };
+            if shard.incoming.is_some() || group.learner.is_some() {
+                moving += 1;
+            } else if shard.nodes.iter().filter(stays).count() < table.replicas as usize {
+                match cluster.takers(id, shard).next() {
+                    Some(_) => waiting += 1,
+                    None => stuck += 1,
+                }
+            }
+        }
+    }
+    let say = |(count, what)| match count {
+        0 => None,
+        1 => Some(format!("1 shard is {what}.")),
+        many => Some(format!("{many} shards are {what}.")),
+    };
+    let all = [
+        (moving, "getting a new replica"),
+        (waiting, "waiting for a new replica, or for a node's return"),
+        (
+            stuck,
+            "without a data node that has room for a new replica: add a node",
+        ),
+    ];
+    all.into_iter().filter_map(say).collect()
+}
+
+/// Names the nodes that are being drained, and says when they are empty.
+fn draining(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
+    let members = cluster.snapshot.members.values();
+    members.filter(|node| node.draining).map(|node| {
+        let MemberRecord { id, address, .. } = node;
+        if cluster.tables().any(|table| nodes_of(table).contains(id)) {
+            format!("Data node {address} is being drained.")
+        } else {
+            format!("Data node {address} is empty: stop it, then run forget-node {id}.")
+        }
+    })
+}
+
+/// Names the nodes that have far fewer replicas than others, and no room for more.
+fn without_room(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
+    let members = cluster
+        .snapshot
+        .members
+        .values()
+        .filter(|node| !node.draining);
+    let most = members.clone().map(|node| cluster.load(node.id)).max();
+    members
+        .filter(move |node| cluster.is_full(node.id) && Some(2 * cluster.load(node.id)) < most)
+        .map(|node| {
+            format!(
+                "Data node {} has too little free disk space to get replicas: free some, or lower its \
+                 --min-free-space.",
+                node.address
+            )
+        })
+}
+
+/// Says why tables with quarantined replicas are not listed again.
+fn unlisted(snapshot: &Snapshot, answers: &Answers) -> impl Iterator<Item = String> {
+    let tables = by_table(answers).into_iter();
+    let lost = tables.filter(|(id, _)| snapshot.by_id(*id).is_none());
+    lost.filter_map(|(id, replicas)| {
+        let obstacle = table_of(id, &replicas, &snapshot.live).err()?;
+        let name = &replicas.first()?.1.table_name;
+        Some(format!(
+            "Table {name} ({id}) is missing in ZooKeeper and stays in quarantine: {obstacle}."
+        ))
+    })
+}
+
+/// The cluster's processes according to the coordination store.
+struct Processes {
+    routers: BTreeMap<RouterId, RouterRecord>,
+    controller: Option<RouterId>,
+    members: Vec<MemberRecord>,
+    live: BTreeSet<NodeId>,
+    /// The start times of the pending transactions in the ledger.
+    in_doubt: Vec<u64>,
+}
+
+impl From<&Snapshot> for Processes {
+    /// Uses only the directory. It does not contain other routers or the ledger, because the router
+    /// does not need them to serve.
+    fn from(snapshot: &Snapshot) -> Self {
+        Self {
+            routers: BTreeMap::new(),
+            controller: None,
+            members: snapshot.members.values().cloned().collect(),
+            live: snapshot.live.clone(),
+            in_doubt: Vec::new(),
+        }
+    }
+}
+
+async fn processes(admin: &Admin, deadline: Instant) -> Result<Processes, Error> {
+    let session = admin.sessions.connected()?;
+    match timeout_at(admin.store_deadline(deadline), read_cluster(&session)).await {
+        Ok(read) => read.map_err(unavailable),
+        Err(_) => Err(unavailable("it did not answer in time")),
+    }
+}
+
+async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
+    let store = &*session.store;
+    read::sync(store).await?;
+    let routers = registry::read_routers(store).await?.entries;
+    let routers = routers.into_iter().map(|(id, record)| (id, record.value));
+    let controller = controller(session).await?;
+    let members = registry::read_members(store).await?.entries.into_values();
+    let live = registry::read_live_nodes(store).await?.entries.into_keys();
+    Ok(Processes {
+        routers: routers.collect(),
+        controller,
+        members: members.map(|member| member.value).collect(),
+        live: live.collect(),
+        in_doubt: in_doubt(session).await?,
+    })
+}
+
+async fn in_doubt(session: &Session) -> Result<Vec<u64>, registry::Error> {
+    let store = &*session.store;
+    let ids = registry::list_transactions(store).await?;
+    let entries = registry::read_transactions(store, ids).await?;
+    let pending = entries
+        .into_iter()
+        .filter(|(_, entry)| entry.value.state == EntryState::Pending);
+    Ok(pending
+        .map(|(_, entry)| entry.value.started_millis)
+        .collect())
+}
+
+/// The controller is the router with the lowest candidate znode.
+async fn controller(session: &Session) -> Result<Option<RouterId>, registry::Error> {
+    let parent = Node::Controller.path();
+    let names = session.store.children(&parent).await?.unwrap_or_default();
+    let candidates =
+        names
+            .iter()
+            .filter_map(|name| match Node::parse(&format!("{parent}/{name}")) {
+                Ok(Node::Candidate(candidate)) => Some(candidate),
+                Ok(_) | Err(_) => None,
+            });
+    Ok(candidates.min().map(|candidate| candidate.router))
+}
+
+/// The shards of available tables that have a problem.
+#[derive(Default)]
+pub(crate) struct Shards {
+    /// Shards that can't serve writes and consistent reads.
+    pub(crate) problems: Vec<ShardProblem>,
+    /// Number of shards that serve, but lack a replica.
+    pub(crate) under_replicated: u32,
+}
+
+pub(crate) struct ShardProblem {
+    pub(crate) table: TableName,
+    pub(crate) shard: u32,
+    pub(crate) reason: Reason,
+    pub(crate) detail: String,
+}
+
+fn judge(tables: &[&Table], answers: &Answers) -> Shards {
+    let statuses: HashMap<(NodeId, u64, u32), &ReplicaStatus> = answers
+        .iter()
+        .filter_map(|(&node, answer)| Some((node, answer.as_ref().ok()?)))
+        .flat_map(|(node, answer)| {
+            let replicas = answer.replicas.iter();
+            replicas.map(move |replica| ((node, replica.table, replica.shard), replica))
+        })
+        .collect();
+    let mut shards = Shards::default();
+    for table in tables {
+        if table.state != TableState::Available {
+            continue;
+        }
+        for (id, shard) in table.shard_ids() {
+            let key = |node: &NodeId| (*node, id.table.0, id.number);
+            let replicas: Vec<Option<&ReplicaStatus>> = shard
+                .nodes
+                .iter()
+                .map(|node| statuses.get(&key(node)).copied())
+                .collect();
+            if let Some((reason, detail)) = problem(&replicas) {
+                shards.problems.push(ShardProblem {
+                    table: table.name.clone(),
+                    shard: id.number,
+                    reason,
+                    detail,
+                });
+            } else if replicas.len() < table.replicas as usize
+                || !replicas
+                    .iter()
+                    .all(|replica| replica.is_some_and(|replica| is_whole(replica.state())))
+            {
+                shards.under_replicated += 1;
+            }
+        }
+    }
+    shards
+}
+
+/// The problem of a shard, derived from the status of its replicas. `None` in `replicas` stands for
+/// a replica that does not answer.
+fn problem(replicas: &[Option<&ReplicaStatus>]) -> Option<(Reason, String)> {
+    let answering: Vec<&ReplicaStatus> = replicas.iter().copied().flatten().collect();
+    let serves =
+        |replica: &&&ReplicaStatus| replica.state() == ReplicaState::Leader && !replica.no_quorum;
+    if answering.iter().any(|replica| serves(&replica)) {
+        return None;
+    }
+    let stopped = answering
+        .iter()
+        .filter(|replica| replica.state() == ReplicaState::Stopped);
+    let stopped: Vec<&str> = stopped.map(|replica| replica.detail.as_str()).collect();
+    let working = answering.len() - stopped.len();
+    let majority = replicas.len() / 2 + 1;
+    let counted = format!("{working} of {} replicas work and answer", replicas.len());
+    if let Some(detail) = stopped.first()
+        && working < majority
+    {
+        return Some((Reason::Corruption, format!("{counted}: {detail}")));
+    }
+    let no_quorum = answering.iter().any(|replica| replica.no_quorum);
+    if working < majority || no_quorum {
+        return Some((Reason::NoQuorum, counted));
+    }
+    Some((Reason::NoLeader, counted))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn replica(state: ReplicaState, no_quorum: bool) -> ReplicaStatus {
+        ReplicaStatus {
+            state: state.into(),
+            no_quorum,
+            detail: if state == ReplicaState::Stopped {
+                "hash differs".to_owned()
+            } else {
+                String::new()
+            },
+            ..ReplicaStatus::default()
+        }
+    }
+
+    #[test]
+    fn a_shard_is_judged_by_what_its_replicas_say() {
+        use ReplicaState::{Candidate, Follower, Leader, Stopped};
+        let leader = replica(Leader, false);
+        let lonely = replica(Leader, true);
+        let follower = replica(Follower, false);
+        let candidate = replica(Candidate, false);
+        let stopped = replica(Stopped, false);
+        let cases = [
+            ([Some(&leader), Some(&follower), Some(&follower)], None),
+            ([Some(&leader), Some(&follower), None], None),
+            (
+                [Some(&lonely), Some(&follower), Some(&follower)],
+                Some(Reason::NoQuorum),
+            ),
+            (
+                [Some(&follower), Some(&candidate), Some(&follower)],
+                Some(Reason::NoLeader),
+            ),
+            ([Some(&follower), None, None], Some(Reason::NoQuorum)),
+            ([None, None, None], Some(Reason::NoQuorum)),
+            (
+                [Some(&stopped), Some(&stopped), Some(&follower)],
+                Some(Reason::Corruption),
+            ),
+            ([Some(&stopped), Some(&leader), Some(&follower)], None),
+        ];
+        for (replicas, expected) in cases {
+            let found = problem(&replicas).map(|(reason, _)| reason);
+            assert_eq!(found, expected, "{replicas:?}");
+        }
+    }
+}
