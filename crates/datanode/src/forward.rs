@@ -117,7 +117,8 @@ mod tests {
     use api::Reason;
     use environment::{Incoming, Socket};
     use futures::future::BoxFuture;
-    use model::{Command, ShardId, TableId};
+    use model::{Command, Response, ShardId, TableId};
+    use prost::Message as _;
     use tokio::sync::{Notify, mpsc};
 
     use super::*;
@@ -139,13 +140,15 @@ mod tests {
         }
     }
 
-    /// A network that delivers nothing.
+    /// A network that hands the far end of each connection to the test.
     #[derive(Debug)]
-    struct Nowhere;
+    struct Wire(mpsc::UnboundedSender<tokio::io::DuplexStream>);
 
-    impl Network for Nowhere {
+    impl Network for Wire {
         fn connect(&self, _: &str) -> BoxFuture<'static, std::io::Result<Socket>> {
-            Box::pin(std::future::pending())
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let _ = self.0.send(far);
+            Box::pin(async { Ok(Socket::new(near)) })
         }
 
         fn listen(&self, _: SocketAddr) -> BoxFuture<'static, std::io::Result<Incoming>> {
@@ -153,13 +156,13 @@ mod tests {
         }
     }
 
-    /// The multiplexer to the leader then sends the cancellation, too.
     #[tokio::test]
-    async fn what_was_handed_on_is_given_up_at_once_when_its_caller_has_gone() {
+    async fn the_leader_hears_that_the_caller_of_a_forwarded_write_has_gone() {
         let clock = Arc::new(environment::SystemClock::default());
-        let forwarder = Forwarder::new(clock.clone(), Arc::new(Nowhere));
+        let (wire, mut connections) = mpsc::unbounded_channel();
+        let forwarder = Forwarder::new(clock.clone(), Arc::new(Wire(wire)));
         let leader = NodeId(1);
-        forwarder.set_members(&BTreeMap::from([(leader, "nowhere:1".to_owned())]));
+        forwarder.set_members(&BTreeMap::from([(leader, "leader:1".to_owned())]));
         let (answers, mut answered) = mpsc::unbounded_channel();
         let gone = Notify::new();
         let caller = Arc::new(Caller { gone, answers });
@@ -174,11 +177,40 @@ mod tests {
             reply: Reply::new(caller.clone(), 1, true, None),
         };
         forwarder.forward(&Handle::current(), leader, request);
+
+        // The leader reads the stream and never answers.
+        let socket = connections.recv().await.unwrap();
+        let mut connection = h2::server::handshake(socket).await.unwrap();
+        let (call, _response) = connection.accept().await.unwrap().unwrap();
+        tokio::spawn(async move { while connection.accept().await.is_some() {} });
+        let mut stream = call.into_body();
+        let mut next_frame = async || {
+            let data = tokio::time::timeout(Duration::from_secs(10), stream.data()).await;
+            // gRPC puts five bytes before each message.
+            let message = data.unwrap().unwrap().unwrap().slice(5..);
+            internal::OperationBatch::decode(message).unwrap()
+        };
+        let sent = next_frame().await.operations[0].correlation;
         caller.gone.notify_one();
+        assert_eq!(next_frame().await.cancelled, [sent]);
         let answer = answered.recv().await;
         assert!(
             matches!(&answer, Some(Err(error)) if error.reason == Reason::OutcomeUnknown),
             "it may be applied there: {answer:?}"
         );
+    }
+
+    #[test]
+    fn the_caller_gets_the_answer_and_the_leader_that_the_other_node_named() {
+        let leader = Some(NodeId(2));
+        let refused = Error::new(Reason::NoQuorum, "alone").with("term", 5);
+        for result in [Ok(Response::Applied { version: 4 }), Err(refused)] {
+            let given = rpc::Answer {
+                leader,
+                result: result.clone(),
+            };
+            let returned = answer(NodeId(1), true, Outcome::Answer(given));
+            assert_eq!(returned, (leader, result));
+        }
     }
 }

@@ -88,6 +88,7 @@ fn mistakes_in_the_command_line_have_exit_code_2() {
         &["get", "people"],
         &["get", "people", "ada", "--output", "xml"],
         &["get", "people", "ada", "--router", "ftp://x:1"],
+        &["create-table", "people", "many", "3"],
         &["put", "people", "", "v"],
         &["put", "people", "ada", "v", "--if-absent", "--if-present"],
         &["delete", "people", "ada", "--if-version", "new"],

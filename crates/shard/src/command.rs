@@ -105,6 +105,19 @@ mod tests {
     }
 
     #[test]
+    fn decoded_values_are_slices_of_the_payload() {
+        let payload = CommandBatch::encode(1, &[put("value").into()]);
+        let decoded = CommandBatch::decode(&payload).unwrap();
+        let [Command::Write { write, .. }] = &decoded.commands[..] else {
+            unreachable!("it was one write");
+        };
+        let Action::Put(value) = &write.action else {
+            unreachable!("it was a put");
+        };
+        assert!(payload.as_ptr_range().contains(&value.as_ptr()));
+    }
+
+    #[test]
     fn an_entry_of_another_version_is_named() {
         let decode = |bytes: &'static [u8]| CommandBatch::decode(&bytes.into());
         assert_eq!(decode(&[]), Err(CommandDecodeError::Empty));

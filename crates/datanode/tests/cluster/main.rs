@@ -38,27 +38,6 @@ async fn a_put_handed_to_each_replica_is_read_back_from_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_put_gets_the_version_of_the_first_time() {
-    let cluster = Cluster::start(3).await;
-    let table = cluster.create_table("people", 1, 3).await;
-    let node = cluster.nodes()[0];
-    let operation = put("a", "first");
-    let first = cluster
-        .operate(node, table.shard_of("a"), operation.clone())
-        .await;
-    cluster
-        .operate(node, table.shard_of("a"), put("a", "second"))
-        .await
-        .unwrap();
-    let again = cluster.operate(node, table.shard_of("a"), operation).await;
-    assert_eq!(first, again);
-    let read = cluster
-        .operate(node, table.shard_of("a"), get("a", Consistency::Strong))
-        .await;
-    assert!(is_found(&read, "second"), "{read:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_shard_that_a_node_does_not_hold_is_refused() {
     let cluster = Cluster::start(3).await;
     let table = cluster.create_table("people", 1, 3).await;

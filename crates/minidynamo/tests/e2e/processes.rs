@@ -167,42 +167,6 @@ async fn a_port_in_use_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn usage_that_makes_no_sense_is_exit_code_2() {
-    let all = ["router", "--zookeeper=127.0.0.1:1", "--listen=0.0.0.0:0"];
-    did_not_start(&Output::of(BINARY, &all).await, 2, &["advertise"]);
-    for arguments in [
-        &["no-such-command"][..],
-        &["router"],
-        &["datanode", "--zookeeper=127.0.0.1:1"],
-        &["get", "people"],
-        &["create-table", "people", "many", "3"],
-        &["--router", "not an address", "get", "people", "k"],
-    ] {
-        let output = Output::of(BINARY, arguments).await;
-        assert_eq!(
-            (output.code, &*output.stdout),
-            (2, ""),
-            "{arguments:?}: {output:?}"
-        );
-        assert!(!output.stderr.is_empty(), "{arguments:?}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_client_without_a_router_says_so_at_once() {
-    let nobody = format!("http://127.0.0.1:{}", free_port());
-    for arguments in [
-        &["get", "people", "k"][..],
-        &["put", "people", "k", "v"],
-        &["status"],
-    ] {
-        let mut all = vec!["--router", &nobody];
-        all.extend(arguments);
-        Output::of(BINARY, &all).await.assert_failed(5, &nobody);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn health_tells_live_from_ready() {
     let mut cluster = ClusterOptions::new(1, 1).prepare().await;
     cluster.zookeeper.kill();

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::Reason;
-
-use crate::support::{ClusterOptions, Scale, Shards, eventually};
+use crate::support::{ClusterOptions, Shards, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_are_spread_evenly_over_different_nodes() {
@@ -28,51 +26,6 @@ async fn replicas_are_spread_evenly_over_different_nodes() {
         kv.put("people", format!("key{n}"), "value").await.unwrap();
     }
     cluster.assert_verified("people").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn creates_of_one_name_at_once_make_one_table() {
-    let cluster = ClusterOptions::new(3, 3).start().await;
-    for round in 0..Scale::from_environment().count(5, 100) {
-        let name = format!("people{round}");
-        let create = |router: usize| {
-            let tables = cluster.tables(router);
-            let name = name.clone();
-            async move { tables.create(&name, 2, 3).await }
-        };
-        let (a, b, c) = tokio::join!(create(0), create(1), create(2));
-        let mut made = 0;
-        for answer in [a, b, c] {
-            match answer {
-                Ok(_) => made += 1,
-                Err(failure) => {
-                    assert_eq!(
-                        failure.reason(),
-                        Some(Reason::TableAlreadyExists),
-                        "{failure}"
-                    );
-                }
-            }
-        }
-        assert_eq!(made, 1, "round {round}");
-        for router in 0..3 {
-            cluster.kv(router).put(&name, "key", "value").await.unwrap();
-        }
-        cluster.tables(round % 3).delete(&name).await.unwrap();
-        for router in 0..3 {
-            let read = cluster.kv(router).get_eventual(&name, "key").await;
-            let reason = read
-                .as_ref()
-                .err()
-                .and_then(crate::support::Failure::reason);
-            assert_eq!(
-                reason,
-                Some(Reason::TableNotFound),
-                "router {router}: {read:?}"
-            );
-        }
-    }
-    assert_eq!(cluster.tables(0).list().await.unwrap(), [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -129,6 +129,24 @@ fn what_breaks_a_limit_is_refused_before_it_is_logged() {
 }
 
 #[test]
+fn transactions_without_a_prepare_have_the_same_limit_on_items() {
+    let many = limits::MAX_BATCH_ITEMS;
+    for count in [0, 1, many, many + 1] {
+        let refused = (count == 0 || count > many).then_some(InvalidOperation::ItemCount(count));
+        let write = Command::TransactWrite {
+            transaction: TRANSACTION,
+            issued_millis: 4,
+            writes: vec![put(key("a", ""), 1); count],
+            token: None,
+        };
+        assert_eq!(check(write).err(), refused);
+        let keys = vec![(key("a", ""), 0); count];
+        let read = Read::TransactGet { keys };
+        assert_eq!(Read::decode(&read.encode()).err(), refused);
+    }
+}
+
+#[test]
 fn other_bytes_are_refused_and_cause_no_panic() {
     for bytes in [&b""[..], b"\xff", b"\x00\x01", b"\x06\x00"] {
         let bytes = Bytes::copy_from_slice(bytes);

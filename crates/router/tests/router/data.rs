@@ -135,6 +135,36 @@ async fn a_dead_leader_is_passed_over_and_the_next_one_remembered() {
     .await;
 }
 
+/// Followers forward writes, so the number of attempts does not show which node the router asks.
+#[tokio::test]
+async fn writes_go_to_the_leader_unless_it_is_silent() {
+    // The leadership must not move away from the silent node.
+    let cluster = Cluster::tuned(3, |tuning| tuning.preferred_leader_ticks = 100_000).await;
+    let (client, relay) = (cluster.router().await, &cluster.relay);
+    client.create("people", 1).await.unwrap();
+    eventually("20 puts go to the leader", async || {
+        let mut asked = BTreeSet::new();
+        for _ in 0..20 {
+            client.put("people", "k", "1").await.unwrap();
+            asked.insert(relay.last_asked());
+        }
+        let described = client.describe("people", false).await.unwrap();
+        let shard = &described.shards[0];
+        let leader = shard.replicas.iter().filter(|r| r.node == shard.leader);
+        asked.iter().eq(leader.map(|replica| &replica.address))
+    })
+    .await;
+    relay.silence(&relay.last_asked());
+    eventually("20 puts need one attempt each", async || {
+        let before = relay.operations();
+        for _ in 0..20 {
+            client.put("people", "k", "2").await.unwrap();
+        }
+        relay.operations() == before + 20
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn without_a_majority_no_quorum_is_said_promptly_and_eventual_gets_see_old_data() {
     let cluster = Cluster::start(3).await;

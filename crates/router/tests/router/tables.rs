@@ -90,6 +90,8 @@ async fn what_one_router_does_holds_for_the_others_at_once() {
         two.put(&name, "k", "v").await.unwrap();
         assert_eq!(one.get(&name, "k").await.unwrap(), Some("v".to_owned()));
         two.drop_table(&name).await.unwrap();
+        let eventual = one.get_eventual(&name, "k").await;
+        assert_eq!(reason(eventual), Reason::TableNotFound);
         assert_eq!(reason(one.get(&name, "k").await), Reason::TableNotFound);
         assert_eq!(
             reason(one.put(&name, "k", "v").await),

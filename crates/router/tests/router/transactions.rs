@@ -9,7 +9,7 @@ use coordination::registry::list_transactions;
 use coordination::tree::Node;
 use environment::{Clock, Now, SystemClock};
 use model::limits::{MAX_BATCH_BYTES, MAX_VALUE_BYTES};
-use model::{Command, HashRange, Key, Operation, ShardId, TableId};
+use model::{Command, HashRange, Key, Operation, Read, ShardId, TableId};
 use router::{Options, TransactionTiming};
 use tonic::Status;
 
@@ -344,6 +344,70 @@ async fn what_is_locked_is_refused_to_transactions_and_waited_for_by_puts() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_without_a_majority_is_named_and_nothing_is_left_behind() {
+    let stage = stage().await;
+    stage.cluster.peers.cut(true);
+    eventually("both shards refuse", async || {
+        let refuses = async |shard| {
+            let got = stage.client.get("people", &key(shard)).await;
+            got.is_err_and(|status| error(&status).reason == Reason::NoQuorum)
+        };
+        refuses(0).await && refuses(1).await
+    })
+    .await;
+    let refused = transact(&stage.client, vec![item(0, "x"), item(1, "x")]).await;
+    assert_eq!(reason(refused), Reason::NoQuorum);
+    stage.at_rest().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_transaction_does_not_wait_for_a_silent_shard() {
+    let cluster = Cluster::start(3).await;
+    // With the default intervals, no recovery cancels the transaction meanwhile.
+    let client = cluster.router().await;
+    client.create("people", SHARDS).await.unwrap();
+    client.put("people", &key(0), "there").await.unwrap();
+    cluster.relay.rule(|shard, _| match shard.number {
+        1 => Fate::Hold,
+        _ => Fate::Pass,
+    });
+    let items = vec![only_if_absent(item(0, "x")), item(1, "x"), item(2, "x")];
+    let begin = std::time::Instant::now();
+    let refused = transact(&client, items).await;
+    assert_eq!(reasons(refused), "CONDITION_FAILED,NONE,NONE");
+    client.put("people", &key(2), "free").await.unwrap();
+    // Waiting for the silent shard would take until the deadline.
+    assert!(begin.elapsed() < DEADLINE / 2, "{:?}", begin.elapsed());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_between_the_reads_of_two_shards_is_seen_whole() {
+    let stage = stage().await;
+    let (client, relay) = (&stage.client, &stage.cluster.relay);
+    let both = |value| vec![item(0, value), item(1, value)];
+    transact(client, both("old")).await.unwrap();
+    // Only the second round of reads names the version that it has seen.
+    relay.rule(|shard, operation| match operation {
+        Operation::Read(Read::TransactGet { keys }) if shard.number == 1 && keys[0].1 > 0 => {
+            Fate::Hold
+        }
+        _ => Fate::Pass,
+    });
+    let before = relay.operations();
+    let (values, ()) = tokio::join!(read(client, &[0, 1]), async {
+        eventually("the second round is sent", async || {
+            relay.operations() >= before + 4
+        })
+        .await;
+        // This read of shard 0 comes after the transaction's read.
+        stage.applied(0, "old").await;
+        transact(client, both("new")).await.unwrap();
+        stage.release();
+    });
+    assert_eq!(values.unwrap(), vec![Some("new".to_owned()); 2]);
+}
+
 /// A clock that is a few seconds ahead.
 #[derive(Debug)]
 struct Ahead(SystemClock);
@@ -522,6 +586,32 @@ async fn what_a_fallen_router_has_prepared_is_cancelled_by_another() {
     eventually("the recovery is counted", async || {
         let counters = other.status().await.unwrap().transactions.unwrap();
         counters.recovered >= 1
+    })
+    .await;
+}
+
+/// The router dies after its decision, before a shard has heard of it.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_fallen_router_has_committed_is_applied_by_another() {
+    let stage = stage().await;
+    let other = stage.another().await;
+    stage.hold(stage.table, 1, decides);
+    let items = vec![item(0, "x"), item(1, "x")];
+    let unknown = transact_with(&stage.client, items, "", millis(2000)).await;
+    assert_eq!(
+        error(&unknown.unwrap_err()).metadata["transaction"],
+        "committed"
+    );
+    drop(stage.client.router);
+    stage.way.expire().await;
+    eventually("one router is left", async || {
+        other.status().await.unwrap().routers.len() == 1
+    })
+    .await;
+    stage.cluster.relay.pass_all();
+    eventually("the other has applied it", async || {
+        let values = read(&other, &[0, 1]).await;
+        values.is_ok_and(|values| values == vec![Some("x".to_owned()); 2])
     })
     .await;
 }

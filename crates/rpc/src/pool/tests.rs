@@ -218,7 +218,7 @@ async fn a_node_is_found_where_it_has_moved_to_and_gets_nothing_once_it_is_no_me
     let waiting = submit(&nodes).unwrap();
     until(async || node.asked.load(Ordering::SeqCst) > before).await;
     nodes.set_members(std::iter::empty());
-    assert_eq!(waiting.await, Outcome::Lost);
+    assert_eq!(timeout(SECONDS, waiting).await, Ok(Outcome::Lost));
     assert_eq!(submit(&nodes).map(drop), Err(NotSent::Unreachable));
 }
 

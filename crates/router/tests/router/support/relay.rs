@@ -74,6 +74,10 @@ struct Shared {
     rule: watch::Sender<Rule>,
     operations: AtomicU64,
     cancelled: AtomicU64,
+    /// The address of the node that got the last operation.
+    last_asked: watch::Sender<String>,
+    /// The address of a node whose operations are held, whatever the rule says.
+    silent: watch::Sender<Option<String>>,
 }
 
 impl Default for Relay {
@@ -83,6 +87,8 @@ impl Default for Relay {
             rule: watch::Sender::new(pass),
             operations: AtomicU64::new(0),
             cancelled: AtomicU64::new(0),
+            last_asked: watch::Sender::default(),
+            silent: watch::Sender::default(),
         }))
     }
 }
@@ -99,6 +105,16 @@ impl Relay {
 
     pub fn pass_all(&self) {
         self.rule(|_, _| Fate::Pass);
+    }
+
+    /// From now on, holds all operations for the node at this address.
+    pub fn silence(&self, address: &str) {
+        self.0.silent.send_replace(Some(address.to_owned()));
+    }
+
+    /// The address of the node to which a router has sent the last operation.
+    pub fn last_asked(&self) -> String {
+        self.0.last_asked.borrow().clone()
     }
 
     /// The number of operations that routers have sent.
@@ -127,8 +143,12 @@ impl Network for Relay {
             let node = rpc::client_of(channel.map_err(io::Error::other)?);
             let (near, far) = duplex(1 << 20);
             let incoming = stream::once(async { io::Result::Ok(Socket::new(far)) });
-            let service = DataNodeServer::new(Passage { node, shared })
-                .max_decoding_message_size(model::limits::MAX_MESSAGE_BYTES);
+            let service = DataNodeServer::new(Passage {
+                node,
+                address,
+                shared,
+            })
+            .max_decoding_message_size(model::limits::MAX_MESSAGE_BYTES);
             let server = tonic::transport::Server::builder().add_service(service);
             tokio::spawn(server.serve_with_incoming(incoming));
             Ok(Socket::new(near))
@@ -143,6 +163,7 @@ impl Network for Relay {
 /// A router's connection to a data node.
 struct Passage {
     node: rpc::Client,
+    address: String,
     shared: Arc<Shared>,
 }
 
@@ -163,6 +184,7 @@ impl DataNode for Passage {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(pass(
             shared,
+            self.address.clone(),
             request.into_inner(),
             to_node,
             answers,
@@ -228,6 +250,7 @@ impl DataNode for Passage {
 /// Forwards operations until either side ends the stream.
 async fn pass(
     shared: Arc<Shared>,
+    address: String,
     mut operations: Streaming<OperationBatch>,
     to_node: mpsc::Sender<OperationBatch>,
     mut answers: Streaming<ResultBatch>,
@@ -258,13 +281,18 @@ async fn pass(
         };
         let new = batch.operations.len() as u64;
         shared.operations.fetch_add(new, Ordering::SeqCst);
+        if new > 0 {
+            shared.last_asked.send_replace(address.clone());
+        }
         let gone = batch.cancelled.len() as u64;
         shared.cancelled.fetch_add(gone, Ordering::SeqCst);
         held.append(&mut batch.operations);
         held.retain(|operation| !batch.cancelled.contains(&operation.correlation));
         let current = Arc::clone(&rule.borrow_and_update());
+        let is_silent = shared.silent.borrow().as_ref() == Some(&address);
         for operation in std::mem::take(&mut held) {
             match fate(&current, &operation) {
+                _ if is_silent => held.push(operation),
                 Fate::Pass => batch.operations.push(operation),
                 Fate::Hold => held.push(operation),
                 Fate::LoseAnswer => {
