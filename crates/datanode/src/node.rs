@@ -1,5 +1,14 @@
 //! A data node as a whole. It starts from its directory, follows the coordination store, restarts
 //! after a storage failure, and stops.
+//!
+//! | part | does |
+//! |---|---|
+//! | `supervisor` | starts the node, and restarts it after a storage failure |
+//! | `data_dir`, `recovery` | open the directory, and read the replicas from it |
+//! | `reconciler` | follows the coordination store |
+//! | `claim`, `epoch`, `original` | register the node, and keep copies of its directory out |
+//! | `plan`, `replicas` | decide which replicas to create, start and destroy, and do it |
+//! | `space` | watches the free disk space |
 
 mod claim;
 mod data_dir;
@@ -33,7 +42,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::data_dir::DataDir;
-use self::reconciler::{Known, LastKnown, Reconciler};
+use self::reconciler::{LastKnown, Reconciler};
 use self::recovery::Obstacle;
 use self::replicas::{Hands, Replicas};
 use self::space::Limits;
@@ -381,8 +390,9 @@ impl Opened {
             stop: stopping.clone(),
         };
         let now = clock.now().wall_millis;
-        let known = last_known.take_for(&data_dir).unwrap_or_else(|| {
-            Known::new(MemberRecord {
+        let reconciler = Reconciler {
+            coordination: options.coordination.clone(),
+            member: MemberRecord {
                 id: node,
                 address: advertised.clone(),
                 zone: options.zone.clone(),
@@ -390,11 +400,8 @@ impl Opened {
                 void_to: None,
                 draining: false,
                 level: model::Level::CURRENT,
-            })
-        });
-        let reconciler = Reconciler {
-            coordination: options.coordination.clone(),
-            known,
+            },
+            known: last_known.take_for(&data_dir),
             last_known,
             live: LiveNodeRecord {
                 id: node,
@@ -429,6 +436,7 @@ impl Opened {
             tasks: requests,
             stop: stopping.clone(),
             tables,
+            epoch_begun: None,
         };
         let (fail, broken) = watch::channel(None);
         let lock = reconciler.data_dir.lock();

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use coordination::records::Epoch;
+use environment::Offload;
 use model::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use storage::disk::Disk;
@@ -210,7 +211,8 @@ impl DataDir {
     }
 
     fn replace(&mut self, identity: Identity) -> Result<(), DataDirError> {
-        let written = identity.write(&*self.disk, &self.path);
+        // The caller's thread may carry heartbeats.
+        let written = Offload::Threads.in_place(|| identity.write(&*self.disk, &self.path));
         written.map_err(|source| DataDirError::Io {
             path: self.path.clone(),
             context: "can't write identity.json",

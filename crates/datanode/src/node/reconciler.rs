@@ -52,54 +52,47 @@ const CLEAN_UP: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A node begins another epoch after this time.
-const LONGEST_TENURE: Duration = Duration::from_hours(1);
+const LONGEST_EPOCH: Duration = Duration::from_hours(1);
+
+/// After a longer time without serving, a node must ask the store first. An operator may have
+/// taken it for dead, and have moved its directory or recovered its shards.
+const KNOWN_FOR: Duration = Duration::from_secs(30);
 
 /// The health message of a node that can't be registered.
 const CLAIMING: &str = "it is not registered yet: ZooKeeper does not answer, or another process \
                         is still registered as this node until its session ends";
 
-/// What a process has learned from the coordination store.
-#[derive(Clone)]
+/// What a process has read from the coordination store.
+#[derive(Default)]
 pub(super) struct Known {
-    /// This node's record. It contains this process's epoch once that has begun.
-    member: MemberRecord,
-    /// When this process began its latest epoch; `None` before the first one. Once it is set, this
-    /// process was registered as alive in some session, and it is the node until the store says
-    /// otherwise.
-    epoch_begun: Option<Instant>,
     /// The addresses of all nodes.
     members: BTreeMap<NodeId, String>,
     levels: BTreeMap<NodeId, Level>,
     wanted: Wanted,
-    /// Whether all of this was read at least once.
+    /// Whether all of this was read at least once, after the process had begun an epoch.
     is_complete: bool,
-}
-
-impl Known {
-    /// What a process knows at its start.
-    pub(super) fn new(member: MemberRecord) -> Self {
-        Self {
-            member,
-            epoch_begun: None,
-            members: BTreeMap::new(),
-            levels: BTreeMap::new(),
-            wanted: Wanted::default(),
-            is_complete: false,
-        }
-    }
 }
 
 /// Passes [`Known`] from one run of the node to the next one in the same process.
 #[derive(Clone, Default)]
-pub(super) struct LastKnown(Arc<Mutex<Option<Known>>>);
+pub(super) struct LastKnown(Arc<Mutex<Option<LastRun>>>);
+
+struct LastRun {
+    known: Known,
+    epoch: Option<Epoch>,
+    ended: Instant,
+}
 
 impl LastKnown {
-    /// What the last run knew, unless the directory was replaced by another one or by an outdated
-    /// copy since. The directory must hold this process's epoch, as it must for the store.
-    pub(super) fn take_for(&self, data_dir: &DataDir) -> Option<Known> {
-        self.0.lock().take().filter(|known| {
-            known.member.epoch == data_dir.epochs().last && !mutant!(RestartNeedsZooKeeper)
-        })
+    /// What the last run knew. Nothing if that run ended long ago, or if the directory was replaced
+    /// by another one or by an outdated copy since.
+    pub(super) fn take_for(&self, data_dir: &DataDir) -> Known {
+        let last = self.0.lock().take().filter(|last| {
+            last.epoch == data_dir.epochs().last
+                && last.ended.elapsed() < KNOWN_FOR
+                && !mutant!(RestartNeedsZooKeeper)
+        });
+        last.map(|last| last.known).unwrap_or_default()
     }
 }
 
@@ -107,6 +100,8 @@ impl LastKnown {
 pub(super) struct Reconciler {
     pub(super) coordination: Arc<dyn Connect>,
     pub(super) data_dir: DataDir,
+    /// This node's record. It contains this run's epoch once that has begun.
+    pub(super) member: MemberRecord,
     pub(super) known: Known,
     pub(super) last_known: LastKnown,
     pub(super) live: LiveNodeRecord,
@@ -120,12 +115,20 @@ pub(super) struct Reconciler {
     pub(super) stop: watch::Receiver<bool>,
     /// The wanted tables, for the upkeep tasks.
     pub(super) tables: watch::Sender<Tables>,
+    /// When this run began its latest epoch; `None` before the first one. Once it is set, this
+    /// process was registered as alive in some session, and it is the node until the store says
+    /// otherwise.
+    pub(super) epoch_begun: Option<Instant>,
 }
 
 /// A reconciler that waits for the store may be aborted, so the end of `run` is not enough.
 impl Drop for Reconciler {
     fn drop(&mut self) {
-        *self.last_known.0.lock() = self.known.is_complete.then(|| self.known.clone());
+        *self.last_known.0.lock() = Some(LastRun {
+            known: std::mem::take(&mut self.known),
+            epoch: self.data_dir.epochs().last,
+            ended: Instant::now(),
+        });
     }
 }
 
@@ -203,7 +206,8 @@ impl Reconciler {
     }
 
     /// Serves again after a restart inside the process, without waiting for the store. Only starts
-    /// replicas: creating and destroying them needs current records.
+    /// replicas: creating and destroying them needs current records. The first session still checks
+    /// whether this process may be the node.
     async fn resume(&mut self) -> Result<(), String> {
         self.publish_members();
         self.publish_tables();
@@ -260,14 +264,12 @@ impl Reconciler {
             tables: store.watch(&Node::Tables.path()).await?,
             members: store.watch(&Node::Members.path()).await?,
             deleted: store.watch(&Node::Deleted.path()).await?,
-            ourselves: store
-                .watch(&Node::Live(self.known.member.id).path())
-                .await?,
+            ourselves: store.watch(&Node::Live(self.member.id).path()).await?,
         };
         let mut claim = Claim::begin(session.clone(), self.live.clone(), PATIENCE);
         // Detect a copy of the directory before it can replace the original's address or act in its
         // name. Waiting for an old session may take long, so the check is repeated after it.
-        if self.known.epoch_begun.is_some() {
+        if self.epoch_begun.is_some() {
             self.keep_place(store).await?;
         } else {
             self.look_for_original(store).await?;
@@ -276,7 +278,7 @@ impl Reconciler {
             self.free_address(store).await?;
             self.look_for_original(store).await?;
             self.begin_epoch(store).await?;
-            tracing::info!(node = %self.known.member.id, "registered");
+            tracing::info!(node = %self.member.id, "registered");
         }
         self.read_members(store).await?;
         self.read_tables(store, Change::Everything).await?;
@@ -315,7 +317,7 @@ impl Reconciler {
                 Some(task) = self.tasks.recv() => self.execute(store, task).await?,
                 claimed = patiently(&self.health, CLAIMING, claim.settled()), if !claim.is_settled() => {
                     claimed?;
-                    tracing::info!(node = %self.known.member.id, "registered in ZooKeeper");
+                    tracing::info!(node = %self.member.id, "registered in ZooKeeper");
                     self.health.send_replace(Health::ready(""));
                 }
                 // Use the state known from the watches, so that a stable cluster causes no reads.
@@ -402,7 +404,7 @@ impl Reconciler {
 
     /// Checks whether this process may be the node; see [`epoch`]. An error says why not.
     async fn look_for_original(&self, store: &dyn Coordination) -> Result<u64, End> {
-        let recorded = registry::read_member(store, self.known.member.id).await?;
+        let recorded = registry::read_member(store, self.member.id).await?;
         // Check for a running process first, because that gives the better error message.
         if let Some(recorded) = &recorded
             && let Some(other) = other_process(&self.network, recorded, &self.live).await
@@ -414,7 +416,7 @@ impl Reconciler {
 
     /// Begins an epoch, which makes this process the node, and publishes its address.
     async fn begin_epoch(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let recorded = registry::read_member(store, self.known.member.id).await?;
+        let recorded = registry::read_member(store, self.member.id).await?;
         let epoch = Epoch {
             number: epoch::begin(self.data_dir.epochs(), recorded.as_ref())?,
             incarnation: self.live.incarnation,
@@ -423,7 +425,7 @@ impl Reconciler {
         let own = MemberRecord {
             epoch: Some(epoch),
             draining: recorded.as_ref().is_some_and(|found| found.draining),
-            ..self.known.member.clone()
+            ..self.member.clone()
         };
         let epochs = self.data_dir.epochs();
         let mut obstacle = None;
@@ -445,8 +447,8 @@ impl Reconciler {
             Some(None) => return Err(End::Lost("the record of this node has changed".to_owned())),
         }
         self.data_dir.hold_epoch(epoch)?;
-        self.known.member = own;
-        self.known.epoch_begun = Some(Instant::now());
+        self.member = own;
+        self.epoch_begun = Some(Instant::now());
         Ok(())
     }
 
@@ -454,19 +456,19 @@ impl Reconciler {
     /// copies of the directory detectable. For a copy of a whole disk, there is no other way to
     /// detect it.
     async fn renew_epoch(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let Some((begun, current)) = self.known.epoch_begun.zip(self.known.member.epoch) else {
+        let Some((begun, current)) = self.epoch_begun.zip(self.member.epoch) else {
             return Ok(());
         };
-        if begun.elapsed() < LONGEST_TENURE {
+        if begun.elapsed() < LONGEST_EPOCH {
             return Ok(());
         }
-        self.known.epoch_begun = Some(Instant::now());
+        self.epoch_begun = Some(Instant::now());
         // If another process has changed the record, the watch reports it and `keep_place` handles
         // it.
         let ours = |found: Option<&MemberRecord>| {
             found.is_some_and(|found| found.epoch == Some(current) && found.void_to.is_none())
         };
-        let found = registry::read_member(store, self.known.member.id).await?;
+        let found = registry::read_member(store, self.member.id).await?;
         if !ours(found.as_ref()) {
             return Ok(());
         }
@@ -478,7 +480,7 @@ impl Reconciler {
         let next = MemberRecord {
             epoch: Some(epoch),
             draining: found.is_some_and(|found| found.draining),
-            ..self.known.member.clone()
+            ..self.member.clone()
         };
         let mut renewed = false;
         let written = registry::change_member(store, next.id, |found| {
@@ -488,7 +490,7 @@ impl Reconciler {
         written.await?;
         if renewed {
             self.data_dir.hold_epoch(epoch)?;
-            self.known.member = next;
+            self.member = next;
         }
         Ok(())
     }
@@ -497,7 +499,7 @@ impl Reconciler {
     /// must be repaired or removed by an operator; the node then notices it here. Meanwhile the
     /// node keeps serving.
     async fn keep_place(&self, store: &dyn Coordination) -> Result<(), End> {
-        let own = &self.known.member;
+        let own = &self.member;
         let mut refused = None;
         let kept = registry::change_member(store, own.id, |found| {
             let next = epoch::go_on(own, found).unwrap_or_else(|refusal| {
@@ -614,7 +616,7 @@ impl Reconciler {
         let found = registry::read_tombstones(store).await?;
         let ours = found
             .iter()
-            .filter(|(_, nodes)| nodes.contains(&self.known.member.id));
+            .filter(|(_, nodes)| nodes.contains(&self.member.id));
         self.known.wanted.tombstones = ours.map(|(table, _)| *table).collect();
         // The watch may report the removal of these tables only after the tombstones are confirmed.
         for table in &self.known.wanted.tombstones {
@@ -623,7 +625,7 @@ impl Reconciler {
         self.publish_tables();
         let confirm = self.compare().await?;
         for table in confirm {
-            registry::confirm_destroyed(store, table, self.known.member.id).await?;
+            registry::confirm_destroyed(store, table, self.member.id).await?;
         }
         // Removes what a node has left that crashed while it confirmed. That node has no tombstone
         // any more that would make it finish.
@@ -645,7 +647,7 @@ impl Reconciler {
 
     fn plan(&self) -> Plan {
         plan(
-            self.known.member.id,
+            self.member.id,
             &self.known.wanted,
             &self.replicas.standings(),
         )
@@ -681,7 +683,7 @@ impl Reconciler {
         };
         let table = record.value;
         let is_wanted = |placed: &Shard| {
-            (placed.holders().contains(&self.known.member.id) || mutant!(TargetAfterChange))
+            (placed.holders().contains(&self.member.id) || mutant!(TargetAfterChange))
                 && placed.version == version
         };
         let here = table.shard(shard.number).is_some_and(is_wanted);
@@ -712,7 +714,7 @@ impl Reconciler {
             }
             Some(_) => return Ok(false),
             None => {
-                let ours = registry::tombstones_of(store, self.known.member.id).await?;
+                let ours = registry::tombstones_of(store, self.member.id).await?;
                 if !ours.contains(&table) {
                     return Ok(false);
                 }

@@ -141,6 +141,13 @@ impl Storage for Unreliable {
     }
 }
 
+fn no_space() -> StoreError {
+    StoreError::Io {
+        doing: "opening".to_owned(),
+        error: Arc::new(io::ErrorKind::StorageFull.into()),
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_store_fails_starts_itself_again_and_has_lost_nothing() {
     let storage = Unreliable::default();
@@ -152,12 +159,7 @@ async fn a_node_whose_store_fails_starts_itself_again_and_has_lost_nothing() {
     let table = cluster.create_table("people", 1, 1).await;
     let (node, shard) = (cluster.nodes()[0], table.shard_of("ada"));
     let mut health = cluster.health_of(0);
-    let no_space = Arc::new(io::Error::from(io::ErrorKind::StorageFull));
-    let full = StoreError::Io {
-        doing: "opening".to_owned(),
-        error: no_space,
-    };
-    storage.refusals.lock().extend([full.clone(), full]);
+    storage.refusals.lock().extend([no_space(), no_space()]);
 
     let written = cluster.operate(node, shard, put("ada", "lovelace")).await;
     assert!(
@@ -203,6 +205,31 @@ async fn a_node_that_finds_an_outdated_copy_when_it_starts_again_ends() {
     cluster.register_table("people", 1, &[node.node_id()]).await;
     let reason = reason_of(&node).await;
     assert!(reason.contains("outdated copy"), "{reason}");
+    node.shutdown().await;
+}
+
+/// An operator may take the node for dead while it tries to restart, and move its directory.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_starts_again_gives_way_to_its_moved_directory() {
+    let storage = Unreliable::default();
+    let cluster = Cluster::start(0).await;
+    let mut options = cluster.options(0);
+    options.storage = Arc::new(storage.clone());
+    let node = datanode::start(options).await.unwrap();
+    node.ready().await.unwrap();
+    storage.refusals.lock().extend(vec![no_space(); 1000]);
+    storage.store.fail_next_persist("injected");
+    cluster.register_table("people", 1, &[node.node_id()]).await;
+    let mut health = node.health();
+    let waits = health.wait_for(|health| health.reason.contains("opening"));
+    drop(tokio::time::timeout(SOON, waits).await.unwrap().unwrap());
+
+    let moved = cluster.start_copy_of(0).await;
+    moved.ready().await.unwrap();
+    storage.refusals.lock().clear();
+    reason_of(&node).await;
+    assert_eq!(moved.ready().await, Ok(()));
+    moved.shutdown().await;
     node.shutdown().await;
 }
 

@@ -480,8 +480,9 @@ fn copy_dir(from: &Path, to: &Path) {
             .unwrap();
         if path.is_dir() {
             copy_dir(&path, &to.join(name));
-        } else {
-            std::fs::copy(&path, to.join(name)).unwrap();
+        } else if let Err(error) = std::fs::copy(&path, to.join(name)) {
+            // A running node renames files.
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
         }
     }
 }
