@@ -73,14 +73,12 @@ impl Applier {
         }
     }
 
-    /// Whether a read of these items may wait for the disk.
-    pub fn needs_disk<'a>(
-        &self,
-        shard: ShardId,
-        mut keys: impl Iterator<Item = &'a model::Key>,
-    ) -> bool {
+    /// Whether a read may wait for the disk. If not, its items stay in memory until it runs: only
+    /// this applier changes them, and the cache does not evict what was just used.
+    pub fn needs_disk(&self, shard: ShardId, read: &Read) -> bool {
         let reader = self.machines.get(&shard).map(StateMachine::reader);
-        reader.is_some_and(|reader| keys.any(|key| replica_readers::needs_disk(&reader, key)))
+        reader.is_some_and(|reader| read.keys().any(|key| reader.get_cached(key).is_none()))
+            && !mutant!(ReadBlocksHeartbeats)
     }
 
     /// Like [`Applier::run_and_tell`], but returns everything at the end.

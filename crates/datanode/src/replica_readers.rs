@@ -164,10 +164,10 @@ impl ReplicaReaders {
             Some(Replica::Serving(..)) if !even_if_behind && !ages_hold => Ok(behind(Index(0))),
             Some(Replica::Serving(reader, _)) => {
                 self.shared.eventual_reads.fetch_add(1, Ordering::Relaxed);
-                if needs_disk(&reader, key) {
-                    return EventualRead::NeedsDisk(reader);
+                match reader.get_cached(key) {
+                    Some(item) => item.map(Response::Item).map_err(|error| unreadable(&error)),
+                    None => return EventualRead::NeedsDisk(reader),
                 }
-                get(&reader, key)
             }
         })
     }
@@ -284,11 +284,6 @@ impl ReplicaReaders {
 /// to choose one.
 fn behind(applied: Index) -> Response {
     Response::Refused(Refusal::Behind { applied: applied.0 })
-}
-
-/// Whether a read of this item may wait for the disk.
-pub fn needs_disk(reader: &ReadHandle, key: &Key) -> bool {
-    !reader.is_cached(key) && !mutant!(ReadBlocksHeartbeats)
 }
 
 /// Answers a read of one item.

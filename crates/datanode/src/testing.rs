@@ -28,10 +28,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// The only key that a [`SlowStore`] has in its cache.
-pub(crate) const CACHED: &str = "cached";
-
-/// A store whose reads can wait, as for a disk.
+/// A store whose reads can wait, as for a disk. Only absent keys need the disk.
 #[derive(Default)]
 pub(crate) struct SlowStore {
     inner: MemoryStore,
@@ -53,9 +50,8 @@ impl StateStore for SlowStore {
         self.inner.get(key)
     }
 
-    fn is_cached(&self, key: &[u8]) -> bool {
-        key.windows(CACHED.len())
-            .any(|part| part == CACHED.as_bytes())
+    fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
+        self.inner.get_cached(key)
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {

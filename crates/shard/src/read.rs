@@ -108,18 +108,19 @@ impl ReadHandle {
     /// Returns the value and version of a key, or `None` if the key is absent. Ignores values of
     /// transactions that are only prepared. May read from disk.
     pub fn get(&self, key: &Key) -> Result<Option<VersionedValue>, ReadError> {
-        let item = self.item(key)?;
-        Ok(item.and_then(|item| {
-            let version = item.lsn.0;
-            item.value.map(|value| VersionedValue { value, version })
-        }))
+        let shard = self.shared.shard;
+        match self.stored(|generation| keys::item(shard, generation, key))? {
+            Some(stored) => self.value(&stored),
+            None => Ok(None),
+        }
     }
 
-    /// Whether [`get`](Self::get) can answer without the disk. Cheap.
-    pub fn is_cached(&self, key: &Key) -> bool {
+    /// The same if the item is in memory, and otherwise `None`. Never waits for the disk.
+    pub fn get_cached(&self, key: &Key) -> Option<Result<Option<VersionedValue>, ReadError>> {
         let Shared { store, shard, .. } = &*self.shared;
         let generation = self.shared.generation.load(Ordering::Acquire);
-        store.is_cached(&keys::item(*shard, generation, key))
+        let stored = store.get_cached(&keys::item(*shard, generation, key))?;
+        Some(self.value(&stored))
     }
 
     /// The current state of all items. Later writes don't change it. May read from disk.
@@ -180,12 +181,10 @@ impl ReadHandle {
         }))
     }
 
-    fn item(&self, key: &Key) -> Result<Option<Item>, ReadError> {
-        let shard = self.shared.shard;
-        match self.stored(|generation| keys::item(shard, generation, key))? {
-            Some(bytes) => Ok(Some(decode(shard, &bytes)?)),
-            None => Ok(None),
-        }
+    fn value(&self, stored: &Bytes) -> Result<Option<VersionedValue>, ReadError> {
+        let item = decode(self.shared.shard, stored)?;
+        let version = item.lsn.0;
+        Ok(item.value.map(|value| VersionedValue { value, version }))
     }
 
     /// Reads the stored value of a key in the current generation.

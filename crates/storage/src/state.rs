@@ -59,10 +59,10 @@ pub trait StateStore: Send + Sync + 'static {
     /// written, it returns either the old or the new value. May read from disk.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// Whether the key's value is in memory, so that [`get`](StateStore::get) does not need the
-    /// disk. False if that is unknown. Never waits.
-    fn is_cached(&self, _key: &[u8]) -> bool {
-        false
+    /// The value of a key if it is in memory. Never waits. After `None`, only
+    /// [`get`](StateStore::get) can tell whether the key exists.
+    fn get_cached(&self, _key: &[u8]) -> Option<Bytes> {
+        None
     }
 
     /// Applies a batch atomically: after an error or a crash, either all of it is applied or none.

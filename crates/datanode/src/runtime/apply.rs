@@ -7,8 +7,8 @@ use super::workers::Workers;
 use crate::applier::Applier;
 use crate::worker::ApplyJob;
 
-/// If there are more reads than this, the applier's own thread answers them. The submitting threads
-/// have other work.
+/// If more keys than this are to be read, the applier's own thread reads them. The submitting
+/// threads have other work.
 const READS_AT_ONCE: usize = 32;
 
 /// See the [module](self).
@@ -48,9 +48,10 @@ impl Work<Vec<ApplyJob>> for Apply {
             let ApplyJob::Reads { shard, reads, .. } = job else {
                 return true;
             };
-            count += reads.len();
-            let keys = reads.iter().flat_map(|(read, _)| read.keys());
-            count > READS_AT_ONCE || self.applier.needs_disk(*shard, keys)
+            reads.iter().any(|(read, _)| {
+                count += read.keys().count().max(1);
+                count > READS_AT_ONCE || self.applier.needs_disk(*shard, read)
+            })
         })
     }
 }
@@ -67,12 +68,12 @@ mod tests {
     use crate::operation::Reply;
     use crate::operation::tests::Collected;
     use crate::replica_readers::ReplicaReaders;
-    use crate::testing::{CACHED, ManualClock, SlowStore};
+    use crate::testing::ManualClock;
     use crate::tuning::Tuning;
 
     #[test]
     fn consistent_reads_that_need_the_disk_go_to_the_appliers_thread() {
-        let store = Arc::new(SlowStore::default());
+        let store = Arc::new(storage::state::MemoryStore::new());
         let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
         let readers = ReplicaReaders::default();
         let mut apply = Apply {
@@ -80,7 +81,19 @@ mod tests {
             applier: Applier::new(store.clone(), readers, clock, Failed::default()),
             workers: Workers::new(&Tuning::default()),
         };
-        let machine = StateMachine::create(store, shard, vec![NodeId(1)]).unwrap();
+        let mut machine = StateMachine::create(store, shard, vec![NodeId(1)]).unwrap();
+        let put = shard::testing::put(
+            "ada",
+            "value",
+            model::RequestId {
+                issued_millis: 1,
+                client: 1,
+                sequence: 1,
+            },
+        );
+        machine
+            .apply(&[shard::testing::entry(1, 1, vec![put])])
+            .unwrap();
         let machine = Box::new(machine);
         apply.turn(vec![vec![ApplyJob::Open { machine }]]);
         let key = |name: &'static str| Key::new(name.into()).unwrap();
@@ -88,14 +101,15 @@ mod tests {
             key: key(name),
             consistency: Consistency::Strong,
         };
-        let transact_get = |second| Read::TransactGet {
-            keys: vec![(key(CACHED), 0), (key(second), 0)],
+        let transact_get = |names: &[&'static str]| Read::TransactGet {
+            keys: names.iter().map(|name| (key(name), 0)).collect(),
         };
-        for (read, needs_disk) in [
-            (get(CACHED), false),
-            (get("other"), true),
-            (transact_get(CACHED), false),
-            (transact_get("other"), true),
+        for (read, is_for_thread) in [
+            (get("ada"), false),
+            (get("absent"), true),
+            (transact_get(&["ada"; READS_AT_ONCE]), false),
+            (transact_get(&["ada"; READS_AT_ONCE + 1]), true),
+            (transact_get(&["ada", "absent"]), true),
         ] {
             let reply = Reply::new(Arc::new(Collected::default()), 0, false, None);
             let job = ApplyJob::Reads {
@@ -103,7 +117,7 @@ mod tests {
                 reads: vec![(read, reply)],
                 leader: None,
             };
-            assert_eq!(apply.is_for_thread(&[vec![job]]), needs_disk);
+            assert_eq!(apply.is_for_thread(&[vec![job]]), is_for_thread);
         }
     }
 

@@ -212,9 +212,8 @@ impl StateStore for FjallStore {
         Ok(value.map(Bytes::from))
     }
 
-    fn is_cached(&self, key: &[u8]) -> bool {
-        // This counts as a use, so the value is not the next one that the cache evicts.
-        self.recent.get(key).is_some()
+    fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
+        self.recent.get(key)
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {

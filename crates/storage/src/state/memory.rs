@@ -227,8 +227,8 @@ impl StateStore for MemoryStore {
         Ok(inner.get(key, inner.written))
     }
 
-    fn is_cached(&self, _: &[u8]) -> bool {
-        true
+    fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
+        self.get(key).ok()?
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {

@@ -19,7 +19,7 @@ use crate::applier::Applier;
 use crate::failure::Failed;
 use crate::operation::tests::Collected;
 use crate::operation::{Reply, Request, ShardResult};
-use crate::replica_readers::ReplicaReaders;
+use crate::replica_readers::{self, EventualRead, ReplicaReaders};
 use crate::runtime::raft_entry;
 use crate::tuning::raft_config;
 use crate::tuning::{ReadMode, Tuning};
@@ -428,8 +428,9 @@ impl Harness {
     ) -> Result<Option<Bytes>, Reason> {
         let readers = &self.nodes[&node].readers;
         let read = readers.read(SHARD, &key(name), self.millis, Consistency::Eventual);
-        let crate::replica_readers::EventualRead::Answered(answer) = read else {
-            panic!("the store is in memory");
+        let answer = match read {
+            EventualRead::Answered(answer) => answer,
+            EventualRead::NeedsDisk(reader) => replica_readers::get(&reader, &key(name)),
         };
         match answer {
             Ok(Response::Item(Some(item))) => Ok(Some(item.value)),
