@@ -17,6 +17,7 @@
 //! | [`transaction`] | coordinates transactions, and recovers those of failed routers |
 //! | [`tables`] | creates, deletes, lists and describes tables, for the core |
 //! | [`cluster`] | reports the status, and lists, drains and forgets data nodes, for the core |
+//! | [`admin`] | holds the handles that `tables` and `cluster` share |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
 //! | [`registration`] | keeps a [`session`] with the coordination store, and runs the tasks that need one |

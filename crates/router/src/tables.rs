@@ -1,4 +1,5 @@
-//! Creates, deletes, lists and describes tables.
+//! Creates, changes, describes, verifies and deletes tables. Also moves replicas and recovers
+//! shards.
 //!
 //! These operations write and read the records in the coordination store. The
 //! [controller](crate::controller) does the rest. Other modules call them through the
