@@ -86,7 +86,7 @@ const CAUGHT: &[(&str, &str, &str, &str)] = &[
     ("applied-index-apart", "applied-with-data", "compaction", "6"),
     ("summary-outlives-delete", "applied-with-data", "compaction", "2"),
     ("old-generation-read", "confirmed-writes", "compaction", "3"),
-    ("placeholder-in-page", "eventual-reads", "everything", "19"),
+    ("placeholder-in-page", "eventual-reads", "everything", "42"),
     ("scan-skips-shards", "items-that-exist", "everything", "1"),
     ("snapshot-forgets-requests", "replicas-equal", "compaction", "2"),
     ("delete-answered-early", "tables-as-confirmed", "tables", "3"),
