@@ -177,11 +177,22 @@ impl From<DataDirError> for End {
 impl Reconciler {
     /// Runs until the node shuts down. An error says why the node can't continue.
     pub(super) async fn run(mut self) -> Result<(), String> {
-        if self.known.is_complete {
-            self.resume().await?;
+        // If the store answers, its records come first. On a full disk, deleted tables must go
+        // before any replica writes again.
+        let mut first = None;
+        if std::mem::take(&mut self.known.is_complete) {
+            match tokio::time::timeout(REMARK, self.connect()).await {
+                Ok(Ok(session)) => first = Some(session),
+                Ok(Err(End::Stopped)) => return Ok(()),
+                Ok(Err(_)) | Err(_) => self.resume().await?,
+            }
         }
         loop {
-            let end = match self.connect().await {
+            let session = match first.take() {
+                Some(session) => Ok(session),
+                None => self.connect().await,
+            };
+            let end = match session {
                 Ok(session) => {
                     let end = self.hold(&session).await;
                     session.close().await;
@@ -205,10 +216,11 @@ impl Reconciler {
         }
     }
 
-    /// Serves again after a restart inside the process, without waiting for the store. Only starts
+    /// Serves again after a restart inside the process, while the store is away. Only starts
     /// replicas: creating and destroying them needs current records. The first session still checks
     /// whether this process may be the node.
     async fn resume(&mut self) -> Result<(), String> {
+        self.known.is_complete = true;
         self.publish_members();
         self.publish_tables();
         let plan = Plan {
