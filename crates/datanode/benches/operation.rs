@@ -9,13 +9,13 @@
 
 #![allow(clippy::unwrap_used)]
 
-use api::{convert, internal};
+use api::{convert, internal, v1};
 use bytes::Bytes;
-use divan::Bencher;
 use divan::counter::ItemsCount;
+use divan::{Bencher, black_box};
 use model::{
     Action, Command, Condition, Consistency, Key, NodeId, Operation, Read, RequestId, Response,
-    VersionedValue, Write,
+    VersionedValue, Write, codec,
 };
 use prost::Message as _;
 use shard::CommandBatch;
@@ -24,6 +24,9 @@ const OPERATIONS: [usize; 2] = [1, 32];
 const VALUE: usize = 128;
 
 fn main() {
+    let postcard = codec::encode_to(&put_command(1), Vec::new()).len();
+    let protobuf = put_message(1).encoded_len();
+    eprintln!("one put has {postcard} B as postcard and {protobuf} B as protobuf");
     divan::main();
 }
 
@@ -74,6 +77,26 @@ fn encode_found(bencher: Bencher<'_, '_>, operations: usize) {
     });
 }
 
+/// Encodes and decodes one put in the log's encoding.
+#[divan::bench]
+fn put_as_postcard(bencher: Bencher<'_, '_>) {
+    let command = put_command(1);
+    bencher.bench_local(|| {
+        let bytes = codec::encode_to(black_box(&command), Vec::with_capacity(2 * VALUE)).into();
+        codec::decode::<Command>(&bytes).unwrap()
+    });
+}
+
+/// The same with the alternative, protobuf (decision 42).
+#[divan::bench]
+fn put_as_protobuf(bencher: Bencher<'_, '_>) {
+    let message = put_message(1);
+    bencher.bench_local(|| {
+        let bytes = Bytes::from(black_box(&message).encode_to_vec());
+        v1::PutRequest::decode(bytes).unwrap()
+    });
+}
+
 fn decode(frame: &Bytes) -> Vec<Operation> {
     let frame = internal::OperationBatch::decode(frame.clone()).unwrap();
     let kinds = frame.operations.into_iter().map(|one| one.kind);
@@ -102,18 +125,33 @@ fn key(number: u64) -> Key {
     Key::new(format!("{number:016x}").into()).unwrap()
 }
 
-fn put(number: u64) -> Operation {
-    let request = RequestId {
+fn request(sequence: u64) -> RequestId {
+    RequestId {
         issued_millis: 1_700_000_000_000,
         client: 0x0123_4567_89ab_cdef,
-        sequence: number,
-    };
-    let write = Write::new(
-        key(number),
-        Action::Put(Bytes::from(vec![7; VALUE])),
-        Condition::Always,
-    );
-    Command::Write { request, write }.into()
+        sequence,
+    }
+}
+
+fn put(number: u64) -> Operation {
+    put_command(number).into()
+}
+
+fn put_command(number: u64) -> Command {
+    let value = Action::Put(vec![7; VALUE].into());
+    Command::Write {
+        request: request(number),
+        write: Write::new(key(number), value, Condition::Always),
+    }
+}
+
+fn put_message(number: u64) -> v1::PutRequest {
+    v1::PutRequest {
+        key: format!("{number:016x}").into(),
+        value: vec![7; VALUE].into(),
+        request_id: Some(request(number).into()),
+        ..v1::PutRequest::default()
+    }
 }
 
 fn get(number: u64) -> Operation {
