@@ -777,3 +777,37 @@ struct Watches {
     deleted: Watch,
     ourselves: Watch,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::device::RealStorage;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_run_continues_the_last_one_only_soon_and_on_the_same_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut data_dir = DataDir::open(&RealStorage, dir.path(), false, NodeId(1)).unwrap();
+        let epoch = |number| Epoch {
+            number,
+            incarnation: 7,
+        };
+        data_dir.hold_epoch(epoch(1)).unwrap();
+        for (number, away, continues) in [
+            (1, KNOWN_FOR / 2, true),
+            (1, KNOWN_FOR, false),
+            (2, Duration::ZERO, false),
+        ] {
+            let last = LastKnown::default();
+            *last.0.lock() = Some(LastRun {
+                known: Known {
+                    is_complete: true,
+                    ..Known::default()
+                },
+                epoch: Some(epoch(number)),
+                ended: Instant::now(),
+            });
+            tokio::time::advance(away).await;
+            assert_eq!(last.take_for(&data_dir).is_complete, continues);
+        }
+    }
+}
