@@ -57,7 +57,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("api", &["model"], &["fjall", "zookeeper-client"]),
     // Generates the code of `api`, so it must work while `api` does not compile.
     ("api-codegen", &[], &["fjall", "zookeeper-client"]),
-    ("environment", &[], &["fjall", "zookeeper-client"]),
+    ("environment", &["mutants"], &["fjall", "zookeeper-client"]),
     // Only with the feature of the same name, see `a_plain_build_has_no_mutants`.
     ("mutants", &[], &["tokio", "tonic", "futures", "rand"]),
     (
