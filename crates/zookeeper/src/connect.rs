@@ -106,8 +106,11 @@ impl Attempts<'_> {
     }
 
     async fn session(&self) -> Result<zk::Client, zk::Error> {
-        let mut connector =
-            zk::Client::connector().with_session_timeout(self.options.session_timeout);
+        // After a silent connection, the client may try the same server first. Both waits together
+        // must leave time to reach another server before the session expires.
+        let mut connector = zk::Client::connector()
+            .with_session_timeout(self.options.session_timeout)
+            .with_connection_timeout(self.options.session_timeout / 5);
         if let Some(credentials) = &self.options.credentials {
             connector = credentials.present(connector);
         }

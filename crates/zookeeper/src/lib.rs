@@ -1,14 +1,14 @@
 //! The ZooKeeper store: sessions with a ZooKeeper ensemble.
 //!
-//! It uses a modified copy of the crate `zookeeper-client` (`third_party/zookeeper-client`), the
-//! only client crate with `multi`, recursive persistent watches, a chroot and TLS. Three problems
-//! of the client are handled here, each with tests in `tests/traps.rs`:
+//! It uses the crate `zookeeper-client`, the only client crate with `multi`, recursive persistent
+//! watches, a chroot and TLS. These problems of the client are handled here, each with a test:
 //!
 //! | problem | what happens | how it is handled |
 //! |---|---|---|
-//! | missed changes | a watch survives a reconnect, but does not report changes made during the outage | every [`Watch`] reports [`Change::Everything`](coordination::Change) after a reconnect |
+//! | lost watches | the client does not restore a watch after a reconnect, and no watch reports the changes made during the outage | every [`Watch`] is set again, and then reports [`Change::Everything`](coordination::Change) |
+//! | a silent server | after a silent connection, the client may try the same server first | it waits for a server for 1/5 of the session timeout, so two waits leave time for the others |
 //! | late writes | a write whose connection was lost, or that was queued during an outage, may be applied after the reconnect | such a write returns [`Error::ConnectionLoss`], whose contract allows this; all writes are conditional |
-//! | late expiry | the client reports the end of a session after 7/5 of the timeout, but the server ends it after one timeout | [`SessionState::Disconnected`] is reported when the connection was silent for 2/5 of the timeout, and means "stop acting" |
+//! | late expiry | the client reports the end of a session after 7/5 of the timeout, but the server ends it after one timeout | [`SessionState::Disconnected`] is reported when the connection was silent for 1/5 of the timeout, and means "stop acting" |
 //!
 //! ZooKeeper's own `sync` has a limitation: a leader that was replaced and does not know it yet
 //! answers it too. So [`Coordination::sync`] is a `multi` that only checks the root. It is ordered
@@ -172,6 +172,12 @@ impl Inner {
         }
     }
 
+    async fn watch(&self, root: &Path) -> Result<zk::PersistentWatcher, Error> {
+        let mode = zk::AddWatchMode::PersistentRecursive;
+        let call = |client: zk::Client| async move { client.watch(root, mode).await };
+        self.read(root, call).await
+    }
+
     async fn write(&self, operations: &[MultiOp]) -> Result<Vec<MultiOpResult>, Error> {
         let deadline = self.deadline();
         let client = self.connected(deadline).await?;
@@ -243,12 +249,15 @@ impl Coordination for ZooKeeper {
 
     async fn watch(&self, root: &Path) -> Result<Watch, Error> {
         path::validate(root)?;
-        let mode = zk::AddWatchMode::PersistentRecursive;
-        let call = |client: zk::Client| async move { client.watch(root, mode).await };
-        let watcher = self.inner.read(root, call).await?;
+        let watcher = self.inner.watch(root).await?;
         let (sender, watch) = Watch::channel();
-        let traffic = self.inner.options.traffic.clone();
-        tokio::spawn(watching::pump(watcher, traffic, sender));
+        let pump = watching::Pump {
+            session: Arc::downgrade(&self.inner),
+            root: root.to_owned(),
+            traffic: self.inner.options.traffic.clone(),
+            sender,
+        };
+        tokio::spawn(pump.run(watcher));
         Ok(watch)
     }
 

@@ -10,7 +10,7 @@
 //! reconnect within a session uses the old certificates. If the server rejects them, the session
 //! ends and the next one uses the new ones.
 //!
-//! The cryptography provider is `ring`; decision 43 explains why.
+//! The cryptography provider is `ring`; decision 8 explains why.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,31 +1,65 @@
-//! Forwards the events of a client's watch, and reports "everything" after a reconnect.
+//! Watches that outlive connections.
+//!
+//! The client does not restore a persistent watch after a reconnect. So this module sets the watch
+//! again, and then reports that everything may have changed.
 
-use coordination::WatchSender;
+use std::sync::Weak;
+
+use coordination::{Error, WatchSender};
 use zookeeper_client as zk;
 
-use crate::Traffic;
+use crate::{Inner, Traffic};
 
-/// Ends with the session, or when the receiver is dropped.
-pub(super) async fn pump(watcher: zk::PersistentWatcher, traffic: Traffic, sender: WatchSender) {
-    tokio::select! {
-        () = sender.closed() => {}
-        () = until_end(watcher, &traffic, &sender) => sender.end(),
-    }
+/// Forwards the events below `root`. Ends with the session, or when the receiver is dropped.
+pub(super) struct Pump {
+    /// Weak, because a watch must not keep its session open.
+    pub(super) session: Weak<Inner>,
+    pub(super) root: String,
+    pub(super) traffic: Traffic,
+    pub(super) sender: WatchSender,
 }
 
-async fn until_end(mut watcher: zk::PersistentWatcher, traffic: &Traffic, sender: &WatchSender) {
-    loop {
-        let event = watcher.changed().await;
-        if event.event_type != zk::EventType::Session {
-            traffic.event();
-            sender.path(&event.path);
-        } else if event.session_state == zk::SessionState::SyncConnected {
-            // The client has already restored the watch, so a reader that reads now learns of later
-            // changes. ZooKeeper does not report the changes made before.
-            traffic.event();
-            sender.everything();
-        } else if event.session_state.is_terminated() {
-            return;
+impl Pump {
+    pub(super) async fn run(self, watcher: zk::PersistentWatcher) {
+        tokio::select! {
+            () = self.sender.closed() => {}
+            () = self.until_end(watcher) => self.sender.end(),
+        }
+    }
+
+    async fn until_end(&self, mut watcher: zk::PersistentWatcher) {
+        loop {
+            let event = watcher.changed().await;
+            if event.event_type != zk::EventType::Session {
+                self.traffic.event();
+                self.sender.path(&event.path);
+                continue;
+            }
+            if event.session_state.is_terminated() {
+                return;
+            }
+            let Some(again) = self.watch_again().await else {
+                return;
+            };
+            watcher = again;
+            // Only now: a reader that reads because of this must learn of all later changes.
+            self.traffic.event();
+            self.sender.everything();
+        }
+    }
+
+    /// Retries for as long as the outage lasts. `None`: the session has ended, or may not watch.
+    async fn watch_again(&self) -> Option<zk::PersistentWatcher> {
+        loop {
+            match self.session.upgrade()?.watch(&self.root).await {
+                Ok(watcher) => return Some(watcher),
+                Err(Error::Unavailable { .. }) => {}
+                Err(Error::SessionExpired) => return None,
+                Err(error) => {
+                    tracing::error!(%error, root = self.root, "ZooKeeper refuses a watch");
+                    return None;
+                }
+            }
         }
     }
 }

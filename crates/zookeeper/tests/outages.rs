@@ -240,27 +240,34 @@ async fn settle(session: &ZooKeeper, version: i32) -> i32 {
     znode.stat.version
 }
 
-/// A silent server costs two fifths of the session timeout at each attempt. A second attempt at it
-/// would leave almost no time to reach another one.
+/// The client chooses the next server at random, so it often waits for the silent one again. The
+/// sessions run side by side, because each needs seconds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_server_that_was_just_lost_is_tried_last() {
+async fn a_session_survives_a_silent_server() {
     let server = ZooKeeperServer::start().await;
-    let (a, b) = (
-        Proxy::to(server.port()).await,
-        Proxy::to(server.port()).await,
-    );
-    let session = connect(format!("{},{}", a.hosts(), b.hosts())).await;
-    for cuts in 1..=10 {
-        a.cut();
-        b.cut();
-        eventually("the session goes on", DEADLINE, || async {
-            a.connections() + b.connections() > cuts && session.sync("/").await.is_ok()
+    let survives = async |_| {
+        let (a, b) = (
+            Proxy::to(server.port()).await,
+            Proxy::to(server.port()).await,
+        );
+        let session = connect(format!("{},{}", a.hosts(), b.hosts())).await;
+        // Leave one connection, so that it is known which server has it.
+        b.cut_off();
+        eventually("the session is with a", DEADLINE, || async {
+            session.sync("/").await.is_ok()
         })
         .await;
-        let connections = (a.connections(), b.connections());
-        assert!(
-            connections.0.abs_diff(connections.1) <= 1,
-            "{connections:?}"
-        );
-    }
+        b.restore();
+        let (id, connections) = (*session.session().borrow(), a.connections());
+        a.hold_answers();
+        a.hold_requests();
+        eventually("the session is with b", DEADLINE, || async {
+            session.sync("/").await.is_ok()
+        })
+        .await;
+        assert_eq!(*session.session().borrow(), id);
+        a.connections() > connections
+    };
+    let waited_twice = join_all((0..20).map(survives)).await;
+    assert!(waited_twice.contains(&true));
 }

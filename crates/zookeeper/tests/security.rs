@@ -224,6 +224,13 @@ async fn with_tls_and_a_user_znodes_belong_to_the_user_and_not_to_the_certificat
     }
     let reason = refused(with_tls(&hosts, authority.client())).await;
     assert!(reason.contains("NoAuth"), "{reason}");
+
+    // The client brings `aws-lc`, which the build does not optimise. Only that one knows P-521.
+    let provider = rustls::crypto::CryptoProvider::get_default().unwrap();
+    let schemes = provider
+        .signature_verification_algorithms
+        .supported_schemes();
+    assert!(!schemes.contains(&rustls::SignatureScheme::ECDSA_NISTP521_SHA512));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -43,7 +43,7 @@ async fn until_data(session: &SharedCoordination, path: &str, data: &'static str
     .await;
 }
 
-/// Problem 1: after a reconnect a watch continues, but does not report the changes made meanwhile.
+/// Problem 1: the client loses a watch at a reconnect, and with it the changes made meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_coordination_watch_is_not_lost_in_a_short_disconnect() {
     let server = ZooKeeperServer::start().await;
