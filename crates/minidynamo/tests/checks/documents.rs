@@ -1,0 +1,111 @@
+//! Checks that the documents match the code and the files.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use api::Reason;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// All files with this ending below a directory.
+fn files(directory: &Path, ending: &str, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_string_lossy().into_owned();
+        if path.is_dir() {
+            if name != "target" && !name.starts_with('.') {
+                files(&path, ending, found);
+            }
+        } else if name.ends_with(ending) {
+            found.push(path);
+        }
+    }
+}
+
+/// The targets of Markdown links to files.
+fn links(text: &str) -> Vec<&str> {
+    let targets = text.split("](").skip(1);
+    let targets = targets.filter_map(|rest| rest.split(')').next());
+    targets.filter(|target| !target.contains("://")).collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file() {
+    let mut documents = Vec::new();
+    files(&root(), ".md", &mut documents);
+    assert!(documents.len() > 10, "{documents:?}");
+    for document in documents {
+        let text = fs::read_to_string(&document).unwrap();
+        for link in links(&text) {
+            let file = link.split('#').next().unwrap_or_default();
+            let target = document.parent().unwrap().join(file);
+            assert!(target.exists(), "{}: {link}", document.display());
+        }
+    }
+}
+
+#[test]
+fn every_test_that_the_requirements_name_exists() {
+    let table = fs::read_to_string(root().join("docs/requirements.md")).unwrap();
+    let quoted = table.split('`').skip(1).step_by(2);
+    let names = quoted.filter(|word| word.matches('_').count() >= 3 && !word.contains(['/', ':']));
+    let mut sources = Vec::new();
+    files(&root().join("crates"), ".rs", &mut sources);
+    let sources: String = sources
+        .iter()
+        .map(|path| fs::read_to_string(path).unwrap())
+        .collect();
+    let mut count = 0;
+    for name in names {
+        assert!(sources.contains(&format!("fn {name}(")), "no test `{name}`");
+        count += 1;
+    }
+    assert!(count > 20, "only {count} tests are named");
+}
+
+/// If the table differs, the test writes a new one, which only has to be committed.
+#[test]
+fn every_reason_of_an_error_is_documented() {
+    let path = root().join("docs/errors.md");
+    let text = fs::read_to_string(&path).unwrap();
+    let (before, rest) = text.split_once("documents.rs. -->\n").unwrap();
+    let (_, after) = rest.split_once("<!-- end of the table -->").unwrap();
+    let mut table =
+        "\n| reason | gRPC code | exit code | what happened | what to do |\n|---|---|---|---|---|\n"
+            .to_owned();
+    for &reason in Reason::ALL {
+        let code = upper_snake(&format!("{:?}", reason.code()));
+        let (exit, meaning, advice) = (reason.exit_code(), reason.meaning(), reason.advice());
+        writeln!(
+            table,
+            "| `{reason}` | `{code}` | {exit} | {meaning} | {advice} |"
+        )
+        .unwrap();
+    }
+    let right = format!("{before}documents.rs. -->\n{table}\n<!-- end of the table -->{after}");
+    if text != right {
+        fs::write(&path, right).unwrap();
+        panic!("docs/errors.md was out of date and is written anew: commit it");
+    }
+}
+
+/// The gRPC form of a status code: `DataLoss` is `DATA_LOSS`.
+fn upper_snake(name: &str) -> String {
+    let mut upper = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && !upper.is_empty() {
+            upper.push('_');
+        }
+        upper.push(letter.to_ascii_uppercase());
+    }
+    upper
+}
+
+#[test]
+fn links_are_found() {
+    let text = "see [a](docs/a.md), [b](https://example.org/b) and [c](c.md#d)";
+    assert_eq!(links(text), ["docs/a.md", "c.md#d"]);
+}

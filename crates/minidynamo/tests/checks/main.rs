@@ -1,0 +1,7 @@
+//! Checks that need no ZooKeeper: the command line, the documents, and the crates' dependencies.
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+mod cli_binary;
+mod cli_transactions;
+mod dependencies;
+mod documents;
