@@ -135,9 +135,10 @@ async fn a_steady_load_reads_nothing_from_zookeeper() {
 
     assert_eq!(after.sessions, 5, "three data nodes and two routers");
     assert_eq!(after.data_reads, before.data_reads);
-    // A session sends a ping at most once a second. Reading the counters is also a request.
+    // A session pings after 3/8 of its connection timeout, which is a fifth of the 6 s of a
+    // session. Reading the counters is also a request.
     let packets = after.packets_received - before.packets_received;
-    let pings = after.sessions * (length.as_secs() + 2) + 2;
+    let pings = after.sessions * ((length.as_secs() + 1) * 1000 / 450) + 2;
     assert!(
         packets <= pings,
         "{packets} packets, {pings} pings at the most, {confirmed} writes"
