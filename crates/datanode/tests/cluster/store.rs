@@ -147,6 +147,8 @@ async fn a_table_whose_record_is_damaged_is_served_on_after_a_restart_too() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_address_is_damaged_keeps_its_session_and_says_it_again_once_that_is_gone() {
     let cluster = Cluster::start(3).await;
+    // The other nodes can only keep an address that they have read before the damage.
+    serves(&cluster, &cluster.create_table("earlier", 1, 3).await).await;
     let registrar = cluster.registrar_of(2).await;
     let session = cluster.session().await;
     let node = cluster.nodes().into_iter().nth(2).unwrap();
