@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
+
+use super::ports::free_port;
 
 /// The last three are needed for TLS. The manifest of the first one does not list them.
 const JARS: [&str; 5] = [
@@ -59,6 +62,12 @@ impl Process {
 
     /// Starts the process without waiting until it serves.
     pub(super) fn spawn(&mut self) {
+        self.spawn_with(
+            class_archive().map(|path| format!("-XX:SharedArchiveFile={}", path.display())),
+        );
+    }
+
+    fn spawn_with(&mut self, java_option: Option<String>) {
         assert!(self.child.is_none(), "the server runs already");
         let log = File::options()
             .create(true)
@@ -67,6 +76,9 @@ impl Process {
             .unwrap();
         let child = Command::new("java")
             .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
+            // Java before version 13 can't record a class archive.
+            .arg("-XX:+IgnoreUnrecognizedVMOptions")
+            .args(java_option)
             .arg("-Djava.net.preferIPv4Stack=true")
             .args(["-cp", &JARS.join(":")])
             .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
@@ -185,6 +197,48 @@ impl Process {
     fn contents(&self) -> PathBuf {
         self.directory.join("data").join("version-2")
     }
+}
+
+/// The JVM's archive of the classes that a server loads. It halves the processor time of a start.
+///
+/// The first test records it beside the test binaries. The JVM ignores an archive that is outdated.
+fn class_archive() -> Option<&'static Path> {
+    static ARCHIVE: OnceLock<Option<PathBuf>> = OnceLock::new();
+    let archive = ARCHIVE.get_or_init(|| {
+        let archive = std::env::current_exe()
+            .ok()?
+            .with_file_name("zookeeper.jsa");
+        if archive.exists() {
+            return Some(archive);
+        }
+        // The caller's thread already has a runtime.
+        let recording = std::thread::spawn(move || record_classes(&archive).map(|()| archive));
+        recording.join().ok()?
+    });
+    archive.as_deref()
+}
+
+/// Starts a server and ends it cleanly, which makes the JVM write the archive.
+fn record_classes(archive: &Path) -> Option<()> {
+    let directory = tempfile::tempdir_in(archive.parent()?).ok()?;
+    let recorded = directory.path().join("classes.jsa");
+    let port = free_port();
+    let lines = format!("clientPort={port}\nclientPortAddress=127.0.0.1\n");
+    let mut process = Process::configure(directory.path().to_owned(), port, 1, &lines);
+    process.spawn_with(Some(format!(
+        "-XX:ArchiveClassesAtExit={}",
+        recorded.display()
+    )));
+    if !tokio::runtime::Runtime::new()
+        .ok()?
+        .block_on(process.serves())
+    {
+        return None;
+    }
+    process.signal(Signal::TERM);
+    process.child.as_mut()?.wait().ok()?;
+    // A rename, so that other test processes never see half an archive.
+    fs::rename(recorded, archive).ok()
 }
 
 fn copy(from: &Path, to: &Path) {
