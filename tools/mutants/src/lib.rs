@@ -13,7 +13,7 @@
 //!
 //! | where | what |
 //! |---|---|
-//! | [`Mutant`] | the catalogue: the mistake, the property that must catch it, the necessary faults |
+//! | [`Mutant`] | the catalogue: the mistake, the necessary faults, and what must catch it ([`CaughtBy`]) |
 //! | `site.rs` | the macro `mutant!`; each crate that uses it includes the file by its path |
 //! | the feature `mutants` of those crates | enables the mutants; without it, the macro is `false` and no code is generated |
 //! | [`activate`], [`with`] | activate one mutant for this thread |
@@ -37,7 +37,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::str::FromStr;
 
-pub use catalogue::Mutant;
+pub use catalogue::{CaughtBy, Mutant};
 
 thread_local! {
     static ACTIVE: Cell<Option<Mutant>> = const { Cell::new(None) };
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(sentences.len(), Mutant::ALL.len());
         for mutant in Mutant::ALL {
             assert!(mutant.description().ends_with('.'), "{mutant}");
-            assert!(!mutant.caught_by().is_empty(), "{mutant}");
+            assert!(!mutant.violates().is_empty(), "{mutant}");
             assert!(!mutant.needs().is_empty(), "{mutant}");
         }
     }

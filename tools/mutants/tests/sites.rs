@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use mutants::Mutant;
+use mutants::{CaughtBy, Mutant};
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -49,4 +49,22 @@ fn named_in_code() -> BTreeSet<String> {
 fn every_mutant_has_a_site_and_every_site_a_mutant() {
     let catalogue = Mutant::ALL.iter().map(|mutant| format!("{mutant:?}"));
     assert_eq!(catalogue.collect::<BTreeSet<_>>(), named_in_code());
+}
+
+#[test]
+fn a_crate_that_must_catch_a_mutant_has_a_test_that_names_it() {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
+    for mutant in Mutant::ALL {
+        let CaughtBy::Test(name) = mutant.caught_by() else {
+            continue;
+        };
+        let mut files = Vec::new();
+        sources(&crates.join(name), &mut files);
+        let (variant, site) = (format!("{mutant:?}"), format!("mutant!({mutant:?})"));
+        let named = files.iter().any(|file| {
+            let text = std::fs::read_to_string(file).unwrap();
+            text.replace(&site, "").contains(&variant) || text.contains(mutant.name())
+        });
+        assert!(named, "no test of `{name}` activates {mutant}");
+    }
 }

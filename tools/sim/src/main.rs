@@ -3,10 +3,10 @@
 #![allow(clippy::print_stdout, clippy::print_stderr)] // Printing is the purpose of a command.
 
 mod log;
+mod mutant_search;
 mod one;
 mod runner;
 mod summary;
-mod table;
 
 use std::process::ExitCode;
 
@@ -32,9 +32,9 @@ pub(crate) struct Arguments {
     /// Activate this deliberate fault; see --list.
     #[arg(long)]
     mutant: Option<String>,
-    /// Run the seeds with each mutant in turn until it is caught, and print a table.
-    #[arg(long, conflicts_with_all = ["mutant", "trace"])]
-    mutants: bool,
+    /// For each of these mutants, run the seeds of its scenario until one catches it.
+    #[arg(long, conflicts_with_all = ["mutant", "scenario", "trace", "minutes", "keep_going"])]
+    mutants: Option<mutant_search::Selection>,
     /// Ignore the invariants that look into the nodes. This shows what clients notice of a mutant.
     #[arg(long, requires = "mutant")]
     clients_only: bool,
@@ -76,10 +76,10 @@ fn main() -> ExitCode {
     if arguments.one || arguments.trace {
         return one::run(&arguments);
     }
-    if arguments.mutants {
-        return table::mutants(&arguments);
+    if let Some(selection) = arguments.mutants {
+        return mutant_search::run(&arguments, selection);
     }
-    let summary = runner::run(&arguments, true);
+    let summary = runner::run(&arguments);
     print!("{summary}");
     ExitCode::from(u8::from(summary.failures() > 0))
 }

@@ -14,16 +14,14 @@ use sim::scenario;
 use crate::Arguments;
 use crate::summary::{RunResult, Summary};
 
-/// The time after which a run counts as hanging.
-const LONGEST: Duration = Duration::from_secs(300);
+/// The time after which a run counts as hanging. It is long, because `scripts/test` runs the
+/// simulation at the lowest priority beside other tests.
+const LONGEST: Duration = Duration::from_secs(1200);
 /// The interval of progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
 
 /// Runs the seeds in parallel. Stops at the first failure, unless the arguments say otherwise.
-pub(crate) fn run(arguments: &Arguments, show: bool) -> Summary {
-    let jobs = arguments
-        .jobs
-        .unwrap_or_else(|| std::thread::available_parallelism().map_or(1, std::num::NonZero::get));
+pub(crate) fn run(arguments: &Arguments) -> Summary {
     let begun = Instant::now();
     let end = arguments
         .minutes
@@ -33,7 +31,7 @@ pub(crate) fn run(arguments: &Arguments, show: bool) -> Summary {
     let summary = Mutex::new(Summary::new(arguments));
     let shown = Mutex::new(begun);
     std::thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
+        for _ in 0..jobs(arguments) {
             scope.spawn(|| {
                 loop {
                     let late = end.is_some_and(|end| Instant::now() >= end);
@@ -43,10 +41,7 @@ pub(crate) fn run(arguments: &Arguments, show: bool) -> Summary {
                         return;
                     }
                     let seed = arguments.from.wrapping_add(number);
-                    let mut outcome = one(arguments, seed);
-                    outcome.fails_anyway = arguments.mutants
-                        && outcome.report.failure.is_some()
-                        && fails_without_mutant(arguments, seed);
+                    let outcome = one(arguments, seed);
                     if outcome.is_failure() {
                         failed.store(true, Ordering::Relaxed);
                     }
@@ -55,12 +50,11 @@ pub(crate) fn run(arguments: &Arguments, show: bool) -> Summary {
                     };
                     // Failures are printed at once and again at the end, because a command that
                     // continues may take hours.
-                    if show && arguments.keep_going && outcome.is_failure() {
+                    if arguments.keep_going && outcome.is_failure() {
                         eprint!("{}", summary.violation(&outcome));
                     }
                     summary.add(outcome, begun.elapsed());
                     if let Ok(mut shown) = shown.lock()
-                        && show
                         && shown.elapsed() >= PROGRESS
                     {
                         *shown = Instant::now();
@@ -75,17 +69,14 @@ pub(crate) fn run(arguments: &Arguments, show: bool) -> Summary {
         .unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-/// Whether a seed also fails without the mutant. Then the failure doesn't show that the mutant was
-/// caught.
-fn fails_without_mutant(arguments: &Arguments, seed: u64) -> bool {
-    let without = Arguments {
-        mutant: None,
-        ..arguments.clone()
-    };
-    one(&without, seed).report.failure.is_some()
+/// The number of runs at the same time.
+pub(crate) fn jobs(arguments: &Arguments) -> usize {
+    let processors = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    arguments.jobs.unwrap_or_else(processors).max(1)
 }
 
-fn one(arguments: &Arguments, seed: u64) -> RunResult {
+/// Runs one seed in a child process.
+pub(crate) fn one(arguments: &Arguments, seed: u64) -> RunResult {
     let name = match &arguments.scenario {
         Some(name) => name.clone(),
         None => scenario::of_seed(seed).name.to_owned(),
@@ -102,7 +93,6 @@ fn one(arguments: &Arguments, seed: u64) -> RunResult {
         seed,
         scenario: name,
         report,
-        fails_anyway: false,
     }
 }
 

@@ -14,14 +14,12 @@ pub(crate) struct RunResult {
     pub(crate) seed: u64,
     pub(crate) scenario: String,
     pub(crate) report: Report,
-    /// The run also fails without its mutant, so it doesn't count as catching the mutant.
-    pub(crate) fails_anyway: bool,
 }
 
 impl RunResult {
-    /// Whether a property was violated, and because of the mutant if there is one.
+    /// Whether a property was violated.
     pub(crate) fn is_failure(&self) -> bool {
-        self.report.failure.is_some() && !self.fails_anyway
+        self.report.failure.is_some()
     }
 }
 
@@ -40,7 +38,6 @@ pub(crate) struct Summary {
     worst_rested: (u64, u64),
     faults: BTreeMap<String, u64>,
     failed: Vec<RunResult>,
-    failed_anyway: Vec<RunResult>,
     took: Duration,
 }
 
@@ -63,7 +60,6 @@ impl Summary {
                 .map(|kind| (kind.name().to_owned(), 0))
                 .collect(),
             failed: Vec::new(),
-            failed_anyway: Vec::new(),
             took: Duration::ZERO,
         }
     }
@@ -81,9 +77,7 @@ impl Summary {
         for (name, count) in &report.faults {
             *self.faults.entry(name.clone()).or_default() += count;
         }
-        if outcome.fails_anyway {
-            self.failed_anyway.push(outcome);
-        } else if outcome.is_failure() {
+        if outcome.is_failure() {
             self.failed.push(outcome);
         }
         self.took = took;
@@ -91,20 +85,6 @@ impl Summary {
 
     pub(crate) fn failures(&self) -> usize {
         self.failed.len()
-    }
-
-    pub(crate) fn runs(&self) -> u64 {
-        self.runs
-    }
-
-    /// The failure with the lowest seed.
-    pub(crate) fn first_failure(&self) -> Option<&RunResult> {
-        self.failed.iter().min_by_key(|outcome| outcome.seed)
-    }
-
-    /// Runs that also fail without the mutant.
-    pub(crate) fn failed_anyway(&self) -> &[RunResult] {
-        &self.failed_anyway
     }
 
     /// Describes a run's violation and the command that repeats it. Empty if there is no violation.
@@ -118,7 +98,7 @@ impl Summary {
             None => String::new(),
         };
         format!(
-            "seed {} ({}) violates {} after {:.3} s\n{}\nagain: cargo run -p sim --release -- --from {} --scenario {}{mutant} --trace\n\n",
+            "seed {} ({}) violates {} after {:.3} s\n{}\nagain: scripts/simulate --from {} --scenario {}{mutant} --trace\n\n",
             outcome.seed,
             outcome.scenario,
             failure.property,
