@@ -5,7 +5,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaughtBy {
     /// A scenario and a property. CI searches the scenario for a seed that violates the property.
-    /// At least one seed in ten should do so.
+    /// It should find one within a few seeds, because a seed costs seconds.
     Ci(&'static str, &'static str),
     /// Like [`Self::Ci`], but without the invariants that look into the nodes. They would catch the
     /// mutant before any client notices it.
@@ -229,7 +229,7 @@ catalogue! {
         mistake: "A lease is measured in ticks, and those that a pause has swallowed are never made up for.",
         violates: "linearizability",
         needs: "leases; leaders that are paused and cut off",
-        caught_by: Ci("leases", "versions"),
+        caught_by: Soak("leases"),
     }
 
     // Raft: replacing members.
@@ -250,7 +250,7 @@ catalogue! {
         mistake: "A configuration is in force only once it is applied, not when it is in the log.",
         violates: "election safety; leader completeness",
         needs: "replacements, and replicas that apply late",
-        caught_by: Ci("moves", "no-orphans"),
+        caught_by: Soak("moves"),
         seen_in: "etcd, TiKV",
     }
     CutKeepsConfiguration "cut-keeps-configuration" {
@@ -427,7 +427,7 @@ catalogue! {
         mistake: "After all clocks were wrongly ahead and were put right, a shard keeps the floor of its memory of requests in the future.",
         violates: "the shard takes writes again; without that it refuses them until the date that the clocks had shown",
         needs: "all clocks ahead together for longer than the request window",
-        caught_by: Ci("all-nodes", "serves-again"),
+        caught_by: Soak("all-nodes"),
     }
     CondemnedReplicaRuns "condemned-replica-runs" {
         mistake: "A replica whose content was proven to differ from the majority's runs again after a restart.",
@@ -665,7 +665,7 @@ catalogue! {
         mistake: "A repeated update gets the first response that was stored with its log entry.",
         violates: "a repeated update returns what the first attempt returned",
         needs: "several updates in one log entry, and lost responses",
-        caught_by: Ci("items", "repeated-updates"),
+        caught_by: Soak("items"),
     }
     PageRepeatsLast "page-repeats-last" {
         mistake: "A page begins with the last item of the page before.",
@@ -683,7 +683,7 @@ catalogue! {
         mistake: "An absent key always has the same sequence number, whatever it was meanwhile.",
         violates: "strict serializability: a reading transaction sees two states",
         needs: "transactional reads of keys that come and go",
-        caught_by: Ci("absences", "strict-serializability"),
+        caught_by: Soak("absences"),
     }
 
     // The data node with slow, full or hanging disks.
@@ -721,7 +721,7 @@ catalogue! {
         mistake: "A node whose state store has failed goes on without it.",
         violates: "a put succeeds within five seconds while a majority is healthy",
         needs: "errors of the state stores of two nodes, one after the other",
-        caught_by: Ci("one-node", "writes-throughout"),
+        caught_by: Soak("one-node"),
     }
     RestartNeedsZooKeeper "restart-needs-zookeeper" {
         mistake: "A node that restarts after a storage failure waits for ZooKeeper before it serves.",
@@ -962,7 +962,7 @@ catalogue! {
         mistake: "A table is created without a check that no table was removed since the attempt began.",
         violates: "a table whose deletion was decided never comes back",
         needs: "writes to the coordination store that land late, and a deletion meanwhile",
-        caught_by: Ci("churn", "deletion-is-final"),
+        caught_by: Soak("churn"),
         seen_in: "zookeeper-client 0.11.2: a write that timed out lands later",
     }
     ClusterNotMoved "cluster-not-moved" {
