@@ -591,10 +591,11 @@ impl Replicas {
 
 fn join_worker(workers: &Workers, shard: ShardId, ready: Ready) {
     let Ready {
-        replica,
+        mut replica,
         machine,
         log_bytes,
     } = ready;
+    replica.elect_early();
     let meta = machine.meta();
     // Placement puts the preferred leader first. All replicas have the voters in the same order. An
     // unreadable configuration has stopped the replica before.

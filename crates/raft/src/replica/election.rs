@@ -18,8 +18,24 @@ use crate::progress::Progress;
 use crate::{Body, Broken, Entry, EntryKind, HardState, Index, Message, ReplicaId, Term};
 
 impl Replica {
-    /// Starts an election at once, without a PreVote. For groups of one replica and for tests:
-    /// peers that know a live leader won't vote.
+    /// Skips the first election timeout where no leader can be disturbed: in a new group, and in a
+    /// group of one. Call it once, after [`Replica::new`].
+    ///
+    /// The first voter of a new group asks for PreVotes. Replicas that are created later miss that
+    /// request, so each of them answers it unasked. If a message is lost, the timeout elects.
+    pub fn elect_early(&mut self) {
+        let latest = self.configurations.latest();
+        let first = latest.voters.first().map(|voter| voter.id);
+        let is_new = self.hard.term == Term(0);
+        if latest.is_quorum(|id| id == self.id) || (is_new && first == Some(self.id)) {
+            self.election_timed_out();
+        } else if let Some(first) = first.filter(|_| is_new) {
+            self.on_request_pre_vote(first, self.hard.term.next(), self.log.last());
+        }
+    }
+
+    /// Starts an election at once, without a PreVote. For tests: peers that know a live leader
+    /// won't vote.
     pub fn campaign(&mut self) {
         if self.stopped.is_none() && !matches!(self.state, State::Leader(_)) {
             self.stand(false);

@@ -186,3 +186,33 @@ fn election_timeouts_are_chosen_randomly_from_a_fixed_interval() {
     }
     assert_eq!(seen, (ELECTION_TICKS..2 * ELECTION_TICKS).collect());
 }
+
+#[test]
+fn the_first_voter_of_a_new_group_leads_without_a_tick_whichever_replica_is_created_first() {
+    for first_voter_is_late in [false, true] {
+        let mut nodes = [node(1), node(2)];
+        let (early, late) = if first_voter_is_late { (1, 0) } else { (0, 1) };
+        nodes[early].replica.elect_early();
+        // The other replica does not exist yet.
+        let _lost = nodes[early].settle();
+        nodes[late].replica.elect_early();
+        let mut messages = nodes[late].settle();
+        while let Some(message) = messages.pop() {
+            if let Some(node) = nodes.iter_mut().find(|node| node.id() == message.to) {
+                messages.extend(node.answer(message));
+            }
+        }
+        let leader = &nodes[0].replica;
+        assert_eq!((leader.role(), leader.term()), (Role::Leader, Term(1)));
+    }
+}
+
+#[test]
+fn after_a_restart_only_a_group_of_one_elects_early() {
+    for (size, number, leads) in [(1, 1, true), (3, 1, false), (3, 2, false)] {
+        let mut node = Node::restored(config(number, group(size)), 2, entries(1, &[1, 2]), 1);
+        node.replica.elect_early();
+        assert_eq!(node.settle(), []);
+        assert_eq!(node.replica.role() == Role::Leader, leads);
+    }
+}
