@@ -2,7 +2,8 @@
 //!
 //! All code that stores durable data uses a [`Disk`], never `std::fs`. So the same code runs on the
 //! real file system ([`RealDisk`]) and on `SimDisk` (feature `testing`). Tests and the simulation
-//! use the latter, which lives in memory and loses what a power cut would lose.
+//! use the latter, which lives in memory and loses what a power cut would lose. [`MemoryDisk`]
+//! is for `local -inMemory`, where nothing has to survive.
 //!
 //! The interface defines what survives:
 //!
@@ -18,6 +19,7 @@
 //! reached the disk, and the next sync then succeeds without writing them. So a caller must never
 //! retry a failed sync, and must not treat anything written before it as durable.
 
+mod memory;
 mod real;
 #[cfg(any(test, feature = "testing"))]
 mod sim;
@@ -26,6 +28,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use memory::MemoryDisk;
 pub use real::RealDisk;
 #[cfg(any(test, feature = "testing"))]
 pub use sim::SimDisk;

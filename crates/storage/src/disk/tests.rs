@@ -69,3 +69,8 @@ fn the_real_disk_conforms() {
 fn the_simulated_disk_conforms() {
     conforms(&SimDisk::new(), Path::new("/base"));
 }
+
+#[test]
+fn the_disk_in_memory_conforms() {
+    conforms(&MemoryDisk::default(), Path::new("/base"));
+}

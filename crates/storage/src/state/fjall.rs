@@ -5,7 +5,6 @@ mod journal;
 mod maintenance;
 mod recent;
 
-use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -274,26 +273,21 @@ impl StateStore for FjallStore {
     fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
         self.failure.check()?;
         let tree = &self.keyspace.tree;
-        let ids = || {
-            let mut ids = HashSet::new();
-            for table in tree.current_version().iter_tables() {
-                ids.insert(table.id());
-            }
-            ids
-        };
-        let before = ids();
+        // Removing tables writes and syncs the tree's manifest, even if there are none to remove.
+        let is_inside = |key: &[u8]| range.start[..] <= *key && *key < range.end[..];
+        let has_tables = tree.current_version().iter_tables().any(|table| {
+            let keys = &table.metadata.key_range;
+            is_inside(keys.min()) && is_inside(keys.max())
+        });
+        if !has_tables {
+            return Ok(());
+        }
         let bounds = range.start.as_slice()..range.end.as_slice();
         tree.drop_range(bounds).map_err(|e| {
             let error = error::map("remove tables", fjall::Error::Storage(e));
             self.failure.note(error)
         })?;
         self.recent.forget(range);
-        // Ending a memtable costs a table of its own, and a thousand small tables cost a minute of
-        // compaction. Tables that a concurrent compaction has replaced also count, which does no
-        // harm.
-        if before.is_subset(&ids()) {
-            return Ok(());
-        }
         // fjall deletes their files when it drops the tree version that had them. That happens when
         // a memtable with newer data ends.
         let mut batch = Batch::new();

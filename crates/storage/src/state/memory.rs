@@ -14,8 +14,8 @@ use crate::keys::KeyRange;
 /// The number of entries that a scan reads each time it holds the lock.
 const SCAN_PAGE: usize = 64;
 
-/// A [`StateStore`] in memory with the same contract as the one on disk, for tests and the
-/// simulation.
+/// A [`StateStore`] in memory with the same contract as the one on disk, for tests, the
+/// simulation and `local -inMemory`.
 ///
 /// Clones share their content, like handles to one disk. [`MemoryStore::crash`] drops everything
 /// that was not persisted.

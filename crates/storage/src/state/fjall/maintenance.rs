@@ -1,9 +1,8 @@
 //! A background thread that does work in advance which fjall would otherwise do while writes and
 //! reads wait.
 //!
-//! Without it, a store that received 14 MB of writes per second paused for 60 to 140 ms about once
-//! a second. There were three causes. In each of them fjall does work while holding a lock that
-//! other threads need. This thread does most of that work in advance, without the lock:
+//! In three places fjall does slow work while it holds a lock that other threads need. This thread
+//! does most of that work in advance, without the lock:
 //!
 //! | fjall, holding a lock | blocks | this thread instead |
 //! |---|---|---|
@@ -15,12 +14,7 @@
 //! limit. The replicas of a shard receive the same writes. With memtables of equal size, all nodes
 //! would write their tables at the same time, and no majority would have idle disks (decision 37).
 //!
-//! Measured on tmpfs, so without the cost of a real disk: 20 s of overwrites at 40,000 items of 256
-//! B per second. The writer had real-time priority, because both cores had other work. Each variant
-//! ran twice, alternating. The longest writes took 45 and 82 ms with this thread, 105 and 310 ms
-//! without. The 99.9th percentile was 36 and 74 ms with it, 87 and 290 ms without. These figures
-//! only show a tendency, because the machine was busy. On the machine's disk, with this thread,
-//! removing a table took at most 0.2 ms. `examples/store_speed.rs` measures the current values.
+//! `examples/store_speed.rs` measures the pauses that remain.
 //!
 //! # Caveats
 //!

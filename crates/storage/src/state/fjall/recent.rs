@@ -3,7 +3,7 @@
 //! Reading an item or applying a command starts with a search in the tree. It goes through the
 //! levels of a skip list, and each step loads another cache line. This cache replaces the search
 //! with one lookup, which makes reads faster. A Put gains nothing: storing its item here costs as
-//! much as the faster lookup of the old item saves (`docs/performance.md`, "The small parts").
+//! much as the faster lookup of the old item saves (decision 36).
 //!
 //! The cache never returns data that the tree doesn't have, because only writes fill it:
 //!
