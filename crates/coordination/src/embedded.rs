@@ -48,7 +48,7 @@ mod tests;
 /// When the journal is longer than this, a snapshot replaces it.
 const COMPACT_AFTER_BYTES: u64 = 4 << 20;
 
-/// A store in a local directory. Cheap to clone. The directory is unlocked when all clones and
+/// A store in a local directory, or in memory. Cheap to clone. The directory is unlocked when all clones and
 /// sessions have been dropped.
 #[derive(Clone)]
 pub struct Embedded {
@@ -65,6 +65,11 @@ impl Embedded {
         Self::open_compacting_after(directory.as_ref(), COMPACT_AFTER_BYTES)
     }
 
+    /// A store without files. Its content ends with the process.
+    pub fn in_memory() -> Result<Self, Error> {
+        Self::start(State::new(), None, None)
+    }
+
     fn open_compacting_after(directory: &Path, compact_after: u64) -> Result<Self, Error> {
         fs::create_dir_all(directory).map_err(|error| unavailable(directory, &error))?;
         let lock = lock(&directory.join("lock"))?;
@@ -75,10 +80,14 @@ impl Embedded {
             snapshot_bytes: 0,
         };
         let (staged, journal) = load(&mut files)?;
-        Self::start(staged, journal, files, lock)
+        Self::start(staged, Some((journal, files)), Some(lock))
     }
 
-    fn start(staged: State, journal: Journal, files: Files, lock: File) -> Result<Self, Error> {
+    fn start(
+        staged: State,
+        disk: Option<(Journal, Files)>,
+        lock: Option<File>,
+    ) -> Result<Self, Error> {
         let shared = Arc::new(Shared {
             visible: RwLock::new(staged.clone()),
             failure: RwLock::new(None),
@@ -88,8 +97,7 @@ impl Embedded {
         let committer = Committer {
             shared: Arc::clone(&shared),
             staged,
-            journal,
-            files,
+            disk,
             live: BTreeSet::new(),
         };
         let (requests, received) = mpsc::channel();

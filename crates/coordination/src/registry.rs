@@ -41,7 +41,7 @@ mod state;
 
 use model::{NodeId, TableId, TableState};
 
-pub use creation::{Creation, create_table};
+pub use creation::{Creation, create_table, create_with_indexes};
 pub use election::{Election, Leadership};
 pub use forget::{Forgotten, forget_node};
 pub use initialise::{initialise, initialise_as, replace_new_cluster};

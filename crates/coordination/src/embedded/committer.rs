@@ -68,7 +68,7 @@ pub(super) struct Core {
     pub(super) requests: Option<Sender<Request>>,
     pub(super) thread: Option<JoinHandle<()>>,
     /// Declared last, so that the lock is released after the thread has ended.
-    pub(super) _lock: File,
+    pub(super) _lock: Option<File>,
 }
 
 impl Core {
@@ -110,8 +110,8 @@ pub(super) struct Files {
 pub(super) struct Committer {
     pub(super) shared: Arc<Shared>,
     pub(super) staged: State,
-    pub(super) journal: Journal,
-    pub(super) files: Files,
+    /// `None` for a store in memory.
+    pub(super) disk: Option<(Journal, Files)>,
     pub(super) live: BTreeSet<i64>,
 }
 
@@ -188,7 +188,9 @@ impl Committer {
         if transactions.is_empty() {
             return Ok(());
         }
-        self.journal.append(transactions)?;
+        if let Some((journal, _)) = &mut self.disk {
+            journal.append(transactions)?;
+        }
         {
             let mut visible = self.shared.visible.write();
             for transaction in transactions {
@@ -217,11 +219,12 @@ impl Committer {
     /// Writes the snapshot first, then the new journal. After a crash between the two, the old
     /// journal's transactions are skipped up to the snapshot.
     fn compact_if_due(&mut self) -> io::Result<()> {
-        let due = self.journal.bytes() > self.files.compact_after.max(self.files.snapshot_bytes);
-        if due {
-            self.files.snapshot_bytes = snapshot::write(&self.files.snapshot, &self.staged)?;
-            self.journal = Journal::create(&self.files.journal, self.staged.zxid())
-                .map_err(io::Error::other)?;
+        if let Some((journal, files)) = &mut self.disk
+            && journal.bytes() > files.compact_after.max(files.snapshot_bytes)
+        {
+            files.snapshot_bytes = snapshot::write(&files.snapshot, &self.staged)?;
+            *journal =
+                Journal::create(&files.journal, self.staged.zxid()).map_err(io::Error::other)?;
         }
         Ok(())
     }
@@ -255,7 +258,10 @@ impl Committer {
     }
 
     fn fail(&self, error: &io::Error) {
-        let reason = format!("{}: {error}", self.files.journal.display());
+        let reason = match &self.disk {
+            Some((_, files)) => format!("{}: {error}", files.journal.display()),
+            None => error.to_string(),
+        };
         tracing::error!(reason, "the embedded store has failed; restart the process");
         *self.shared.failure.write() = Some(reason);
         for (_, state) in self.shared.sessions.lock().iter() {

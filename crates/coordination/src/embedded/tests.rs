@@ -39,7 +39,12 @@ fn store_on(file: impl LogFile + 'static, directory: &Path) -> Embedded {
         snapshot_bytes: 0,
     };
     let lock = lock(&directory.join("lock")).unwrap();
-    Embedded::start(State::new(), Journal::on(Box::new(file)), files, lock).unwrap()
+    Embedded::start(
+        State::new(),
+        Some((Journal::on(Box::new(file)), files)),
+        Some(lock),
+    )
+    .unwrap()
 }
 
 #[tokio::test]

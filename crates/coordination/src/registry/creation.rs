@@ -31,9 +31,22 @@ pub async fn create_table(
     table: &Table,
     cluster_version: i32,
 ) -> Result<Creation, Error> {
+    create_with_indexes(store, table, &[], cluster_version).await
+}
+
+/// The same with the table's index tables, in the same `multi`. Their names contain their new ids,
+/// so only the table's own name can be taken.
+pub async fn create_with_indexes(
+    store: &dyn Coordination,
+    table: &Table,
+    index_tables: &[Table],
+    cluster_version: i32,
+) -> Result<Creation, Error> {
+    // Watches report the table first, so the controller takes no index table for an orphan.
+    let tables = || std::iter::once(table).chain(index_tables);
     let mut attempts = Attempts::new();
     loop {
-        let Err(error) = store.multi(operations(table, cluster_version)).await else {
+        let Err(error) = store.multi(operations(tables(), cluster_version)).await else {
             return Ok(Creation::Created);
         };
         attempts.look(store, error).await?;
@@ -54,17 +67,16 @@ pub async fn create_table(
     }
 }
 
-fn operations(table: &Table, cluster_version: i32) -> Vec<MultiOp> {
-    let name = Node::Name(table.name.clone());
-    let record = NameRecord { table: table.id };
-    let mut operations = vec![
-        MultiOp::create(name.path(), record.encode(), CreateMode::Persistent),
-        MultiOp::create(
-            Node::Table(table.id).path(),
-            table.encode(),
-            CreateMode::Persistent,
-        ),
-    ];
+fn operations<'a>(tables: impl Iterator<Item = &'a Table>, cluster_version: i32) -> Vec<MultiOp> {
+    let create = |node: Node, data| MultiOp::create(node.path(), data, CreateMode::Persistent);
+    let records = tables.flat_map(|table| {
+        let name = NameRecord { table: table.id };
+        [
+            create(Node::Name(table.name.clone()), name.encode()),
+            create(Node::Table(table.id), table.encode()),
+        ]
+    });
+    let mut operations: Vec<_> = records.collect();
     if !mutant!(CreationUnfenced) {
         operations.insert(0, MultiOp::check(Node::Cluster.path(), cluster_version));
     }
