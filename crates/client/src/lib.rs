@@ -89,5 +89,4 @@ pub use transaction::TransactItem;
 /// Compiles the example programs in the documentation.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/programs.md")]
-#[doc = include_str!("../../../README.md")]
 struct Documentation;

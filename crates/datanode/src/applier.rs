@@ -339,8 +339,9 @@ impl Applier {
                     Read::Get { key, .. } => replica_readers::get(reader, &key),
                     Read::TransactGet { keys } => replica_readers::transact_get(machine, &keys),
                     read => {
-                        let items = reader.items_later();
-                        reply.answer_later(leader, move || replica_readers::page(items(), &read));
+                        let (items, board) = (reader.items_later(), self.readers.board().clone());
+                        let page = move || replica_readers::page(items(), &read, shard, &board);
+                        reply.answer_later(leader, page);
                         continue;
                     }
                 },

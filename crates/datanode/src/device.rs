@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use model::ClusterId;
 use storage::Fault;
-use storage::disk::{Disk, RealDisk, Space};
-use storage::state::{FjallOptions, FjallStore, StateStore, StoreError};
+use storage::disk::{Disk, MemoryDisk, RealDisk, Space};
+use storage::state::{FjallOptions, FjallStore, MemoryStore, StateStore, StoreError};
 
 /// A lock on a directory. The directory stays locked until all clones are dropped, so every part
 /// that writes to it holds one.
@@ -138,8 +138,23 @@ impl DataDirError {
 }
 
 /// The machine's file system, with a [`FjallStore`] on it.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct RealStorage;
+#[derive(Debug, Clone, Default)]
+pub struct RealStorage {
+    store: FjallOptions,
+}
+
+impl RealStorage {
+    /// With a store that takes a few MiB of memory, for small databases.
+    pub fn small() -> Self {
+        let store = FjallOptions {
+            cache_bytes: 2 << 20,
+            recent_bytes: 2 << 20,
+            memtable_bytes: 1 << 20,
+            ..FjallOptions::default()
+        };
+        Self { store }
+    }
+}
 
 impl Storage for RealStorage {
     fn disk(&self) -> Arc<dyn Disk> {
@@ -147,7 +162,7 @@ impl Storage for RealStorage {
     }
 
     fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
-        let mut options = FjallOptions::default();
+        let mut options = self.store.clone();
         // The directory itself may not exist yet.
         if let Ok(space) = RealDisk.space(dir.parent().unwrap_or(dir)) {
             options.fit(space.total);
@@ -202,5 +217,33 @@ impl Storage for RealStorage {
 
     fn renew_mark(&self, dir: &Path) -> io::Result<()> {
         mark::renew(dir)
+    }
+}
+
+/// Keeps a node's data in memory. It ends with the process.
+#[derive(Default)]
+pub struct MemoryStorage {
+    disk: Arc<MemoryDisk>,
+    store: MemoryStore,
+}
+
+impl Storage for MemoryStorage {
+    fn disk(&self) -> Arc<dyn Disk> {
+        self.disk.clone()
+    }
+
+    fn open_store(&self, _: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
+        Ok(Arc::new(self.store.clone()))
+    }
+
+    fn lock(&self, _: &Path) -> Result<Lock, DataDirError> {
+        Ok(Arc::new(()))
+    }
+
+    fn place(&self, dir: &Path) -> Place {
+        Place {
+            host: "the memory of this process".to_owned(),
+            dir: dir.display().to_string(),
+        }
     }
 }

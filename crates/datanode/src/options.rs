@@ -63,7 +63,7 @@ impl Options {
             min_free_bytes: None,
             log: LogOptions::default(),
             environment: Environment::default(),
-            storage: Arc::new(RealStorage),
+            storage: Arc::new(RealStorage::default()),
             probe: None,
         }
     }

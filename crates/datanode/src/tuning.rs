@@ -63,6 +63,10 @@ pub struct Tuning {
     /// An item is deleted this long after its expiry at the earliest, in milliseconds. It covers
     /// the differences between clocks.
     pub expiry_delay_millis: u64,
+    /// The shortest pause between two searches of a shard for expired items, in milliseconds.
+    pub expiry_pause_millis: u64,
+    /// How fast these searches read, for all shards of the node together.
+    pub expiry_bytes_per_second: u32,
 }
 
 impl Default for Tuning {
@@ -91,6 +95,8 @@ impl Default for Tuning {
             index_comparison_millis: 24 * 3600 * 1000,
             backfill_items: 1000,
             expiry_delay_millis: 5 * 60_000,
+            expiry_pause_millis: 5_000,
+            expiry_bytes_per_second: 4 << 20,
         }
     }
 }

@@ -30,7 +30,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use self::feed::Feeder;
 pub(crate) use self::links::{Links, Tables};
 
-/// How often the node checks which shards it leads.
+/// How often the node checks which shards it leads. It also checks when a table has changed, so
+/// that a new index gets its first writes at once.
 const TICK: Duration = Duration::from_millis(200);
 
 /// What the tasks of a shard depend on: the schema's version, and the index tables that get
@@ -43,8 +44,13 @@ pub(crate) async fn run(links: Links) -> Infallible {
     let mut tasks = JoinSet::new();
     tasks.spawn(expiry::run(Arc::clone(&links)));
     let mut running: BTreeMap<ShardId, (Duties, AbortHandle)> = BTreeMap::new();
+    let mut tables = links.tables.clone();
     loop {
-        tokio::time::sleep(TICK).await;
+        tokio::select! {
+            biased;
+            Ok(()) = tables.changed() => {}
+            () = tokio::time::sleep(TICK) => {}
+        }
         while tasks.try_join_next().is_some() {}
         let led = links.readers.led_by(links.node);
         let configured = led.iter().filter_map(|reader| {

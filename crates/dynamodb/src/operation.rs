@@ -70,7 +70,11 @@ impl OperationName {
     pub fn from_target(target: &str) -> Result<Self, Error> {
         let mut operations = Self::ALL.iter().copied();
         let is_named = |it: &Self| target.strip_prefix(it.target_prefix()) == Some(it.name());
-        operations.find(is_named).ok_or_else(unknown)
+        let mut prefixes = [TARGET_PREFIX, STREAMS_PREFIX].into_iter();
+        let name = prefixes.find_map(|it| target.strip_prefix(it));
+        operations
+            .find(is_named)
+            .ok_or_else(|| unknown(name.unwrap_or_default()))
     }
 
     fn target_prefix(self) -> &'static str {
@@ -88,7 +92,7 @@ impl OperationName {
         let mut operations = Self::ALL.iter().copied();
         operations
             .find(|operation| operation.name() == name)
-            .ok_or_else(unknown)
+            .ok_or_else(|| unknown(name))
     }
 
     /// Whether it writes a single item. Its response is then the same for each attempt of a client.
@@ -130,8 +134,19 @@ impl OperationName {
     }
 }
 
-fn unknown() -> Error {
-    Error::new(Exception::UnknownOperation, "")
+/// Names an operation that is not offered. For anything else there is no message, as in DynamoDB.
+fn unknown(name: &str) -> Error {
+    const LONGEST_NAME: usize = 64;
+    let is_name = name.len() <= LONGEST_NAME
+        && name.starts_with(|letter: char| letter.is_ascii_uppercase())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric());
+    let is_offered = OperationName::ALL.iter().any(|it| it.name() == name);
+    let message = if is_name && !is_offered {
+        format!("The operation {name} is not supported by Mini-DynamoDB")
+    } else {
+        String::new()
+    };
+    Error::new(Exception::UnknownOperation, message)
 }
 
 /// The names of all tables in a request, for checking an access key's rights. A name that is not
@@ -192,7 +207,6 @@ mod tests {
             "DynamoDB_20120810.putItem",
             "DynamoDB_20120810.PutItem ",
             "DynamoDB_20111205.PutItem",
-            "DynamoDB_20120810.CreateGlobalTable",
             "DynamoDB_20120810.ListStreams",
             "DynamoDBStreams_20120810.ListTables",
         ] {
@@ -203,6 +217,13 @@ mod tests {
                 "{target}"
             );
         }
+    }
+
+    #[test]
+    fn an_operation_that_is_not_offered_is_named() {
+        let error = OperationName::from_target("DynamoDB_20120810.CreateGlobalTable");
+        let message = "The operation CreateGlobalTable is not supported by Mini-DynamoDB";
+        assert_eq!(error, Err(Error::new(Exception::UnknownOperation, message)));
     }
 
     #[test]

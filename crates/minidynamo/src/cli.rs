@@ -13,6 +13,7 @@ use crate::{bench, commands, config};
 const EXAMPLES: &str = "\
 Examples:
   minidynamo dev                            a whole cluster in one process, for trying it out
+  minidynamo local -inMemory                in place of DynamoDB Local
   minidynamo create-table people
   minidynamo put people ada 'Ada Lovelace'
   minidynamo get people ada --consistent
@@ -47,6 +48,11 @@ impl Cli {
     pub fn read<A: Into<OsString> + Clone>(
         arguments: impl IntoIterator<Item = A>,
     ) -> Result<Self, clap::Error> {
+        let mut arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
+        if arguments.get(1).is_some_and(|command| command == "local") {
+            let flags = arguments.split_off(2).into_iter();
+            arguments.extend(flags.map(config::local::with_two_dashes));
+        }
         Self::from_arg_matches(&Self::definition().try_get_matches_from(arguments)?)
     }
 
@@ -59,7 +65,7 @@ impl Cli {
         let hide = |command: clap::Command, server: &str| {
             command.mut_subcommand(server, |server| server.args(hidden.clone()))
         };
-        ["dev", "router", "datanode"]
+        ["dev", "local", "router", "datanode"]
             .into_iter()
             .fold(command, hide)
     }
@@ -75,6 +81,9 @@ pub(crate) fn wants_json(arguments: &[OsString]) -> bool {
 pub enum Command {
     /// Run a whole cluster in this process
     Dev(config::dev::Args),
+    /// Run a small database for tests, in place of DynamoDB Local
+    #[command(args_override_self = true)]
+    Local(config::local::Args),
     /// Run a request router
     Router(config::router::Args),
     /// Run a data node
@@ -136,7 +145,7 @@ mod tests {
         for command in Cli::definition().get_subcommands() {
             let name = command.get_name();
             let help = Cli::read(["minidynamo", name, "--help"]).unwrap_err();
-            let is_server = ["dev", "router", "datanode"].contains(&name);
+            let is_server = ["dev", "local", "router", "datanode"].contains(&name);
             assert_eq!(help.to_string().contains("--timeout"), !is_server, "{name}");
             let same = Cli::read(["minidynamo", "help", name]).unwrap_err();
             assert!(same.to_string().contains("Usage:"), "{name}");

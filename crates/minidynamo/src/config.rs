@@ -19,6 +19,7 @@ pub mod defaults;
 pub mod dev;
 pub mod dynamodb;
 pub mod file;
+pub mod local;
 pub mod log;
 pub mod router;
 pub mod timing;

@@ -6,7 +6,7 @@
 //! | [`commands`] | the client commands, one file per command |
 //! | [`output`] | the output of commands: text for people, JSON for scripts |
 //! | [`config`] | the configuration of the roles, from flags, environment, file and defaults |
-//! | [`roles`] | the processes of a cluster: `dev`, `router`, `datanode` |
+//! | [`roles`] | the processes of a cluster: `dev`, `local`, `router`, `datanode` |
 //! | [`mod@bench`] | the load generator |
 //! | [`client_args`], [`failure`], [`mod@duration`], [`number`], [`size`] | shared by the other parts |
 //!
@@ -39,7 +39,10 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let arguments: Vec<_> = arguments.into_iter().collect();
     let (json, result) = match Cli::read(&arguments) {
         Ok(cli) => (cli.client.output == OutputFormat::Json, dispatch(cli)),
-        Err(error) => (cli::wants_json(&arguments), cli::usage::report(&error)),
+        Err(error) => (
+            cli::wants_json(&arguments),
+            cli::usage::report(&error, &arguments),
+        ),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -53,6 +56,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Dev(args) => roles::dev::run(&args),
+        Command::Local(args) => roles::local::run(&args),
         Command::Router(args) => roles::router::run(&args),
         Command::Datanode(args) => roles::datanode::run(&args),
         Command::Bench(args) => bench::run(&args, &cli.client),

@@ -1,4 +1,5 @@
-//! The controller creates and deletes tables. It runs on one elected router.
+//! The controller creates and deletes tables, builds indexes, and repairs and balances the
+//! cluster. It runs on one elected router.
 //!
 //! A router only writes the caller's request into the coordination store: a table in state
 //! `creating` or `deleting`. The controller does the rest, even if the caller or that router is

@@ -7,7 +7,6 @@
 //! All of its state is in memory and can be rebuilt.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,6 +28,7 @@ use crate::cluster::status::Status;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::data_nodes::{DataNodes, unexpected_response};
 use crate::directory::{Directory, TableEntry, being_deleted, not_found, unavailable};
+use crate::fresh_index;
 use crate::health::Health;
 use crate::metrics::{Kind, Metrics, Requests, failure, write_failure};
 use crate::options::Options;
@@ -78,20 +78,20 @@ pub(crate) struct Database {
     pub(crate) memory: Arc<Memory>,
     pub(crate) health: watch::Sender<Health>,
     pub(crate) requests: Requests,
-    /// The address for DynamoDB's protocol, if another program uses it.
-    no_dynamodb: Option<SocketAddr>,
+    /// Why the router does not speak DynamoDB's protocol, although it should.
+    no_dynamodb: Option<String>,
     request_ids: RequestIds,
 }
 
 impl Database {
-    pub(crate) fn new(options: Options, no_dynamodb: Option<SocketAddr>) -> Self {
+    pub(crate) fn new(options: Options, no_dynamodb: Option<String>) -> Self {
         let memory = Memory::new(options.request_memory);
         let directory = Arc::new(Directory::new());
         let network = Arc::clone(&options.environment.network);
         let data_nodes = Arc::new(DataNodes::new(network, &options.timing, Some(&memory)));
         let sessions = Arc::new(Sessions::default());
         let clock = Arc::clone(&options.environment.clock);
-        let own_writes = Arc::new(OwnWrites::new(Arc::clone(&clock)));
+        let own_writes = Arc::new(OwnWrites::new(Arc::clone(&clock), options.recent_writes));
         Self {
             transactions: Arc::new(Transactions::new(
                 Arc::clone(&directory),
@@ -272,9 +272,10 @@ impl Database {
         page
     }
 
-    /// The same for an index. `table` has its entries.
+    /// The same for an index of `owner`. `table` has its entries.
     pub(crate) async fn scan_index(
         &self,
+        owner: &Table,
         table: TableId,
         source: IndexSource,
         scan: Scan,
@@ -286,12 +287,39 @@ impl Database {
         let page = match &entry {
             Some(entry) => {
                 let index = Scanned::Index(&entry.value, source);
-                self.scan_page(index, scan, consistency, deadline).await
+                let is_global = table != owner.id;
+                if is_global
+                    && let Some(page) = self.fresh_page(owner, index, &scan, deadline).await
+                {
+                    Ok(page)
+                } else {
+                    self.scan_page(index, scan, consistency, deadline).await
+                }
             }
             None => Err(gone()),
         };
         request.end(failure(&page));
         page
+    }
+
+    /// A page of a global index with this router's recent writes to `owner`. `None` if an eventual
+    /// read will do, or must do.
+    async fn fresh_page(
+        &self,
+        owner: &Table,
+        index: Scanned<'_>,
+        scan: &Scan,
+        deadline: Instant,
+    ) -> Option<Page> {
+        let Scanned::Index(entries, _) = index else {
+            return None;
+        };
+        if !self.options.fresh_index_reads || !self.own_writes.touch(owner.id, None) {
+            return None;
+        }
+        let progress = |shard, deadline| self.progress(owner, shard, Consistency::Strong, deadline);
+        let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
+        fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
     }
 
     async fn scan_page(
@@ -575,14 +603,7 @@ impl Database {
 
     /// What this router does not do, and why.
     fn notices(&self) -> Vec<String> {
-        let taken = self.no_dynamodb.iter();
-        let notices = taken.map(|address| {
-            format!(
-                "This router does not speak DynamoDB's protocol, because another program uses \
-                 {address}: see --dynamodb-listen"
-            )
-        });
-        notices.collect()
+        self.no_dynamodb.iter().cloned().collect()
     }
 }
 

@@ -13,6 +13,7 @@ mod item;
 mod page;
 mod retries;
 pub(crate) mod server;
+pub(crate) mod sources;
 mod stream;
 mod table;
 mod transaction;

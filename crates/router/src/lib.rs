@@ -52,6 +52,7 @@ mod data_nodes;
 mod database;
 mod directory;
 mod dynamodb;
+mod fresh_index;
 mod grpc;
 mod health;
 mod metrics;
@@ -67,6 +68,7 @@ mod tables;
 mod transaction;
 
 pub use ::dynamodb::access::AccessKeys;
+pub use dynamodb::sources::{Sources, WebPage};
 pub use health::Health;
 pub use metrics::{Metrics, RequestMetrics};
 pub use options::{

@@ -5,6 +5,9 @@ use std::time::Duration;
 use ::dynamodb::access::AccessKeys;
 use environment::Environment;
 
+use crate::dynamodb::sources::Sources;
+use crate::own_writes;
+
 /// Keeps a router below 512 MiB: a request that is being forwarded is in memory twice for a moment.
 pub const DEFAULT_REQUEST_MEMORY: usize = 256 * 1024 * 1024;
 
@@ -24,6 +27,29 @@ pub struct DynamoDb {
     pub default_shards: Option<u32>,
     /// The replicas of each of its shards. `None`: by the size of the cluster.
     pub default_replicas: Option<u32>,
+    /// The requests that are served without access keys.
+    pub sources: Sources,
+    /// Behaves like DynamoDB Local where that differs from DynamoDB: `GET /` gets status 400, and
+    /// `CreateTable` answers `ACTIVE`. Also listens on `[::1]`, which `localhost` may stand for.
+    pub is_local: bool,
+    /// Connections wait until [`open_dynamodb`](crate::RouterService::open_dynamodb) is called.
+    pub opens_later: bool,
+}
+
+impl DynamoDb {
+    /// Options with this address and defaults for the rest.
+    pub fn new(listen: SocketAddr) -> Self {
+        Self {
+            listen,
+            optional: false,
+            access_keys: None,
+            default_shards: None,
+            default_replicas: None,
+            sources: Sources::default(),
+            is_local: false,
+            opens_later: false,
+        }
+    }
 }
 
 /// The configuration of a router. It does not change while the router runs.
@@ -41,6 +67,12 @@ pub struct Options {
     pub dynamodb: Option<DynamoDb>,
     /// Allow tables with one replica. Only for `dev --nodes 1`.
     pub allow_single_replica: bool,
+    /// A read of a global index waits, up to a second, for the writes that this router has
+    /// confirmed.
+    pub fresh_index_reads: bool,
+    /// How many of its recent writes the router can tell apart, at 32 bytes each. With fewer, more
+    /// eventual reads become consistent ones.
+    pub recent_writes: usize,
     /// Limit in bytes for all requests and responses together. Requests beyond it get `OVERLOADED`.
     pub request_memory: usize,
     pub timing: Timing,
@@ -58,6 +90,8 @@ impl Options {
             advertise: None,
             dynamodb: None,
             allow_single_replica: false,
+            fresh_index_reads: false,
+            recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
             timing: Timing::default(),
             environment: Environment::default(),
@@ -165,7 +199,7 @@ impl Default for Timing {
             attempt_timeout: millis(500),
             eventual_attempt_timeout: millis(100),
             unreachable_patience: millis(1000),
-            creating_poll: (millis(50), millis(500)),
+            creating_poll: (millis(2), millis(500)),
             seal_timeout: millis(3000),
             destroy_timeout: millis(5000),
             describe_timeout: millis(2000),

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | one item | the replica's answer is older than this router's last write of the item |
 //! | a partition key, or a table | this router has written there within [`MEMORY_MILLIS`] |
+//! | a global index, if the router [waits for indexes](crate::fresh_index) | this router has written to its table within that time |
 //!
 //! If there is no leader, the eventual answer stands. Other routers don't know these writes.
 
@@ -20,15 +21,17 @@ use parking_lot::Mutex;
 /// How long a write is remembered. By default, a replica that is cut off from its leader answers
 /// for 3 s.
 const MEMORY_MILLIS: u64 = 4000;
-/// The number of places for writes. Different items can share a place, which only causes
-/// unnecessary consistent reads. There are more places than writes within [`MEMORY_MILLIS`].
-const PLACES: u64 = 1 << 19;
+/// The default number of places for writes: more than there are writes within [`MEMORY_MILLIS`].
+/// Different items can share a place, which only causes unnecessary consistent reads.
+pub(crate) const PLACES: usize = 1 << 19;
 /// Stands for the hash of the item if the last write at a place is not known.
 const UNKNOWN: u64 = 0;
 
 /// See the [module](self). Times are in milliseconds of the monotonic clock.
 pub(crate) struct OwnWrites {
     clock: Arc<dyn Clock>,
+    /// A power of two.
+    places: usize,
     /// Most routers read more than they write, so this is checked first.
     last: AtomicU64,
     memory: Mutex<Memory>,
@@ -43,13 +46,15 @@ struct Memory {
 }
 
 impl OwnWrites {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(clock: Arc<dyn Clock>, places: usize) -> Self {
+        let places = places.next_power_of_two();
         Self {
             clock,
+            places,
             last: AtomicU64::new(0),
             memory: Mutex::new(Memory {
-                items: vec![(0, 0, 0); PLACES as usize],
-                partitions: vec![0; PLACES as usize],
+                items: vec![(0, 0, 0); places],
+                partitions: vec![0; places],
             }),
         }
     }
@@ -63,7 +68,7 @@ impl OwnWrites {
         self.last.store(now, Ordering::Relaxed);
         let item = mix(table, key.whole_hash());
         let mut memory = self.memory.lock();
-        let (last, version) = match memory.items[place(item)] {
+        let (last, version) = match memory.items[self.place(item)] {
             (_, _, written) if !is_recent(written, now) => (item, version),
             // Responses can arrive in another order than the writes were applied. Versions tell the
             // order, but deletes have none.
@@ -72,9 +77,9 @@ impl OwnWrites {
             }
             _ => (UNKNOWN, 0),
         };
-        memory.items[place(item)] = (last, version, now);
-        memory.partitions[place(mix(table, key.hash().0))] = now;
-        memory.partitions[place(mix(table, 0))] = now;
+        memory.items[self.place(item)] = (last, version, now);
+        memory.partitions[self.place(mix(table, key.hash().0))] = now;
+        memory.partitions[self.place(mix(table, 0))] = now;
     }
 
     /// Whether a replica's answer for an item, given by its version, may lack this router's last
@@ -85,7 +90,7 @@ impl OwnWrites {
             return false;
         }
         let item = mix(table, key.whole_hash());
-        match self.memory.lock().items[place(item)] {
+        match self.memory.lock().items[self.place(item)] {
             (_, _, written) if !is_recent(written, now) => false,
             (UNKNOWN, _, _) => true,
             (other, _, _) if other != item => false,
@@ -102,8 +107,13 @@ impl OwnWrites {
             return false;
         }
         let hash = partition.map_or(0, |partition| KeyHash::of(&partition.key).0);
-        let written = self.memory.lock().partitions[place(mix(table, hash))];
+        let written = self.memory.lock().partitions[self.place(mix(table, hash))];
         is_recent(written, now)
+    }
+
+    /// The place of a hash in both tables.
+    fn place(&self, hash: u64) -> usize {
+        hash as usize & (self.places - 1)
     }
 
     fn now(&self) -> u64 {
@@ -115,11 +125,6 @@ impl OwnWrites {
 /// The hash of a key within a table. The factor is that of Fibonacci hashing.
 fn mix(table: TableId, hash: u64) -> u64 {
     hash ^ table.0.wrapping_mul(0x9E37_79B9_7F4A_7C15)
-}
-
-/// The place of a hash in both tables.
-fn place(hash: u64) -> usize {
-    (hash % PLACES) as usize
 }
 
 fn is_recent(written: u64, now: u64) -> bool {
@@ -147,7 +152,7 @@ mod tests {
     #[test]
     fn an_answer_without_the_routers_own_write_is_outdated_for_a_while() {
         let clock = Arc::new(TestClock::default());
-        let writes = OwnWrites::new(clock.clone());
+        let writes = OwnWrites::new(clock.clone(), PLACES);
         let table = TableId(1);
         let key = |sort: &'static str| Key {
             partition: "p".into(),
@@ -174,13 +179,13 @@ mod tests {
     fn items_that_share_a_place_are_read_consistently() {
         let clock = Arc::new(TestClock::default());
         clock.0.store(10_000, Ordering::Relaxed);
-        let writes = OwnWrites::new(clock.clone());
+        let writes = OwnWrites::new(clock.clone(), PLACES);
         let table = TableId(1);
         let key = |number: u64| Key {
             partition: number.to_string().into(),
             sort: "".into(),
         };
-        let place_of = |number: &u64| place(mix(table, key(*number).whole_hash()));
+        let place_of = |number: &u64| writes.place(mix(table, key(*number).whole_hash()));
         let same = (1..10_000_000).find(|number| place_of(number) == place_of(&0));
         let (first, second) = (key(0), key(same.unwrap()));
         writes.add(table, &first, 7);
@@ -197,7 +202,7 @@ mod tests {
     fn the_order_of_responses_does_not_matter() {
         let clock = Arc::new(TestClock::default());
         clock.0.store(10_000, Ordering::Relaxed);
-        let writes = OwnWrites::new(clock);
+        let writes = OwnWrites::new(clock, PLACES);
         let key = Key {
             partition: "p".into(),
             sort: "".into(),

@@ -1,12 +1,12 @@
 //! Starts a router, reports its health and shuts it down.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use coordination::records::RouterRecord;
 use environment::{Incoming, Network, Vital};
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::{BoxFuture, join_all, try_join_all};
 use model::RouterId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -39,6 +39,7 @@ pub struct RouterService {
     health: JoinHandle<()>,
     failed: watch::Receiver<Option<String>>,
     stop: watch::Sender<bool>,
+    open_dynamodb: CancellationToken,
     stop_server: CancellationToken,
     stop_session: CancellationToken,
 }
@@ -66,13 +67,16 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
         .clone()
         .unwrap_or_else(|| address.to_string());
 
-    let dynamodb = options.dynamodb.clone();
-    let dynamodb_incoming = match &dynamodb {
+    let dynamodb = options.dynamodb.clone().map(Arc::new);
+    let dynamodb_listeners = match &dynamodb {
         Some(dynamodb) => listen_for_dynamodb(network, dynamodb).await?,
-        None => None,
+        None => Vec::new(),
     };
-    let no_dynamodb = dynamodb.as_ref().filter(|_| dynamodb_incoming.is_none());
-    let no_dynamodb = no_dynamodb.map(|dynamodb| dynamodb.listen);
+    let no_dynamodb = dynamodb.as_ref().filter(|_| dynamodb_listeners.is_empty());
+    let no_dynamodb = no_dynamodb.map(|dynamodb| why_no_dynamodb(dynamodb.listen, address));
+    if let Some(reason) = &no_dynamodb {
+        warn!("{reason}");
+    }
 
     let database = Arc::new(Database::new(options, no_dynamodb));
     let [stop_server, stop_session] = [(); 2].map(|()| CancellationToken::new());
@@ -92,21 +96,40 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
     let vital = |name| Vital::new(name, &stopping, &fail);
     let serving = async { serving.await.map_err(|error| error.to_string()) };
     let server = tokio::spawn(vital("the gRPC server of the router").watch(serving));
-    let dynamodb_address = dynamodb_incoming.as_ref().map(Incoming::local_addr);
+    let dynamodb_address = dynamodb_listeners.first().map(Incoming::local_addr);
     let dynamodb_address = dynamodb_address.transpose();
     let dynamodb_address = dynamodb_address.map_err(|source| StartError::Listen {
         address: listen,
         source,
     })?;
-    let dynamodb = dynamodb.zip(dynamodb_incoming).map(|(options, incoming)| {
-        let service = dynamodb::Service::new(Arc::clone(&database), options.access_keys);
-        let serving = dynamodb::server::serve(Arc::new(service), incoming, stop_server.clone());
-        let serving = async {
-            serving.await;
-            Ok(())
-        };
-        tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
-    });
+    let open_dynamodb = CancellationToken::new();
+    let dynamodb = dynamodb
+        .filter(|_| dynamodb_address.is_some())
+        .map(|options| {
+            let service =
+                dynamodb::Service::new(Arc::clone(&database), options.access_keys.clone());
+            let (service, open, stop) = (
+                Arc::new(service),
+                open_dynamodb.clone(),
+                stop_server.clone(),
+            );
+            let serving = async move {
+                if options.opens_later {
+                    stop.run_until_cancelled(open.cancelled()).await;
+                }
+                let serve = |incoming| {
+                    dynamodb::server::serve(
+                        service.clone(),
+                        options.clone(),
+                        incoming,
+                        stop.clone(),
+                    )
+                };
+                join_all(dynamodb_listeners.into_iter().map(serve)).await;
+                Ok(())
+            };
+            tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
+        });
     let health = server::report_health(reporter, database.health.subscribe());
     let health = tokio::spawn(health);
     let record = RouterRecord {
@@ -131,28 +154,46 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
         health,
         failed,
         stop,
+        open_dynamodb,
         stop_server,
         stop_session,
     })
 }
 
-/// `None` if the address is in use and the router may do without.
+/// The first listener has the configured address. There is none if that is in use and the router
+/// may do without.
 async fn listen_for_dynamodb(
     network: &Arc<dyn Network>,
     options: &DynamoDb,
-) -> Result<Option<Incoming>, StartError> {
+) -> Result<Vec<Incoming>, StartError> {
     let address = options.listen;
-    match network.listen(address).await {
-        Ok(incoming) => Ok(Some(incoming)),
+    let mut listeners = match network.listen(address).await {
+        Ok(incoming) => vec![incoming],
         Err(error) if options.optional && error.kind() == io::ErrorKind::AddrInUse => {
-            warn!(
-                "another program uses {address}, so this router does not speak DynamoDB's protocol: \
-                 choose another address with --dynamodb-listen, or `off`"
-            );
-            Ok(None)
+            return Ok(Vec::new());
         }
-        Err(source) => Err(StartError::Listen { address, source }),
+        Err(source) => return Err(StartError::Listen { address, source }),
+    };
+    if options.is_local
+        && let Ok(bound) = listeners[0].local_addr()
+    {
+        // This fails on a machine without IPv6, whose clients don't need it.
+        let ipv6 = network.listen((Ipv6Addr::LOCALHOST, bound.port()).into());
+        listeners.extend(ipv6.await);
     }
+    Ok(listeners)
+}
+
+/// Says who has taken the address for DynamoDB's protocol.
+fn why_no_dynamodb(address: SocketAddr, grpc: SocketAddr) -> String {
+    let reason = if address.port() == grpc.port() {
+        format!(
+            "--listen has given {address} to gRPC: leave out --listen, or see --dynamodb-listen"
+        )
+    } else {
+        format!("another program uses {address}: see --dynamodb-listen")
+    };
+    format!("This router does not speak DynamoDB's protocol, because {reason}")
 }
 
 /// The address as other machines know it. One that stands for all addresses of this machine gets
@@ -184,6 +225,11 @@ impl RouterService {
     /// Where the router speaks DynamoDB's protocol.
     pub fn dynamodb_address(&self) -> Option<SocketAddr> {
         self.dynamodb_address
+    }
+
+    /// Begins to accept DynamoDB's requests, see [`DynamoDb::opens_later`].
+    pub fn open_dynamodb(&self) {
+        self.open_dynamodb.cancel();
     }
 
     /// The router's id in the coordination store. Each session has a new id, and `None` means that

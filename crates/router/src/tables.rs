@@ -25,7 +25,7 @@ const A_MOMENT: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy)]
 pub(crate) enum Wait {
     No,
-    /// Up to [`A_MOMENT`]. The operation succeeds even if the controller takes longer.
+    /// For a few seconds. The operation succeeds even if the controller takes longer.
     AMoment,
     /// Until the table is available or removed. The operation fails at the deadline.
     UntilDone,

@@ -630,6 +630,12 @@ catalogue! {
         needs: "eventual queries right after writes, and replicas that are behind",
         caught_by: Ci("one-node", "own-writes"),
     }
+    IndexReadDoesNotWait "index-read-does-not-wait" {
+        mistake: "A router that should wait for a global index reads it without waiting for the table's changes.",
+        violates: "a read of an index shows the writes that its router has confirmed",
+        needs: "a query of an index right after a write",
+        caught_by: Ci("expiry", "index-shows-own-writes"),
+    }
     RepeatNotAnOwnWrite "repeat-not-an-own-write" {
         mistake: "A router does not remember the writes of a transaction that another router has committed before.",
         violates: "a client reads its own writes through its router",

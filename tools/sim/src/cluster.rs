@@ -235,13 +235,8 @@ impl Cluster {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
             options.environment = environment;
-            options.dynamodb = Some(router::DynamoDb {
-                listen: id.at(DYNAMODB_PORT),
-                optional: false,
-                access_keys: None,
-                default_shards: None,
-                default_replicas: None,
-            });
+            options.fresh_index_reads = true;
+            options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));
             run_router(options, exit, move |count| {
                 in_flight.lock().insert(id, count);
             })

@@ -15,13 +15,13 @@
 //! | `replicas_run` | replicas don't stop without a reason | every turn |
 //! | `quiesced_level` | CockroachDB's quiescence | every turn |
 //! | `bounded` | limits of memory and log | memory: every turn; log size: every crash, every five seconds, after settling |
-//! | `available_has_led`, `deletion_is_final` | tables T1, T3 | several times per second |
-//! | `no_orphans`, `no_residue` | tables T3 | after settling |
+//! | `available_has_led`, `deletion_is_final` | tables | several times per second |
+//! | `no_orphans`, `no_residue` | tables | after settling |
 //! | `decided_once` | transactions, ATC 2023 §4 | every applied entry |
-//! | `no_intents` | transactions X5 | after settling |
+//! | `no_intents` | transactions | after settling |
 //! | `indexes` | global indexes | every crash, every five seconds |
 //! | `timestamps` | transactions, ATC 2023 §4.2 | every crash, every five seconds |
-//! | `placeholders` | transactions X5 | every crash, every five seconds |
+//! | `placeholders` | transactions | every crash, every five seconds |
 //!
 //! A cluster has settled when all faults are over and all work is done.
 //!

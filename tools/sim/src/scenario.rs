@@ -150,6 +150,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             items: 0.0,
             thing_writers: 0,
             thing_millis: 150,
+            index_lookups: 0.0,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,

@@ -83,6 +83,9 @@ pub struct Workload {
     pub thing_writers: u64,
     /// The average pause between two writes of such a client, in milliseconds.
     pub thing_millis: u64,
+    /// The share of their writes that they look up in the global index at once. The faults must
+    /// leave the routers alive, which remember these writes.
+    pub index_lookups: f64,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use model::{ShardId, TableId};
+use model::{Progress, ShardId, TableId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -18,6 +18,8 @@ pub(crate) struct Board {
     applied: Mutex<HashMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.
     oldest_millis: Mutex<BTreeMap<(ShardId, TableId), u64>>,
+    /// For each shard and index table: the position up to which the index table has confirmed.
+    sent: Mutex<BTreeMap<(ShardId, TableId), u64>>,
     /// Until when shards refuse writes, on the monotonic clock.
     throttled: Mutex<BTreeMap<ShardId, u64>>,
     /// The latest of these times, so that most writes need no lock.
@@ -47,6 +49,25 @@ impl Board {
             Some(millis) => oldest.insert((shard, index), millis),
             None => oldest.remove(&(shard, index)),
         };
+    }
+
+    pub(super) fn set_sent(&self, shard: ShardId, index: TableId, position: u64) {
+        self.sent.lock().insert((shard, index), position);
+    }
+
+    /// This node no longer feeds the index table.
+    pub(super) fn forget_feed(&self, shard: ShardId, index: TableId) {
+        self.set_oldest(shard, index, None);
+        self.sent.lock().remove(&(shard, index));
+    }
+
+    /// Adds what index tables have confirmed since the shard's log last recorded it.
+    pub(crate) fn add_sent(&self, shard: ShardId, progress: &mut Progress) {
+        let sent = self.sent.lock();
+        for feed in &mut progress.feeds {
+            let confirmed = sent.get(&(shard, feed.table)).copied().unwrap_or(0);
+            feed.settled = feed.settled.max(confirmed.min(progress.last));
+        }
     }
 
     /// The index table that lags most, and its lag in milliseconds.

@@ -14,12 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::links::Links;
 
-/// The speed of reading, for all shards of the node together.
-const BYTES_PER_SECOND: u32 = 4 << 20;
 /// A page ends with this many expired items, or this many bytes.
 const PAGE: (usize, usize) = (64, 256 << 10);
-/// The shortest pause between two searches of a shard.
-const PAUSE: Duration = Duration::from_secs(5);
 /// If no item of a shard has the attribute, the pause is this many times as long as the search. So
 /// tables that don't use their attribute cost next to nothing.
 const IDLE_FACTOR: u32 = 20;
@@ -51,7 +47,10 @@ pub(super) async fn run(links: Arc<Links>) -> Infallible {
         }
         searches = kept;
         if searches.values().all(|search| search.after.is_none()) {
-            sleep(Duration::from_secs(1)).await;
+            sleep(Duration::from_millis(
+                links.tuning.expiry_pause_millis.min(1000),
+            ))
+            .await;
         }
     }
 }
@@ -110,7 +109,9 @@ async fn step(links: &Links, reader: &ReadHandle, search: &mut Option<Search>) {
             search.after = None;
         }
     }
-    sleep(Duration::from_secs(found.bytes as u64) / BYTES_PER_SECOND).await;
+    sleep(Duration::from_secs(found.bytes as u64) / links.tuning.expiry_bytes_per_second.max(1))
+        .await;
     let idle = search.began.elapsed() * IDLE_FACTOR * u32::from(search.earliest.is_none());
-    search.next = Instant::now() + idle.max(PAUSE);
+    search.next =
+        Instant::now() + idle.max(Duration::from_millis(links.tuning.expiry_pause_millis));
 }

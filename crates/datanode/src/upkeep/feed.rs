@@ -172,6 +172,7 @@ impl<'a> Feeder<'a> {
         let (source, sends) = (self.reader.shard().number, by_shard.into_iter());
         join_all(sends.map(|(shard, writes)| self.send(source, shard, writes, last))).await;
         self.sent.send_replace(last);
+        board.set_sent(self.reader.shard(), self.table, last);
         Some(oldest_millis)
     }
 
@@ -357,6 +358,6 @@ impl<'a> Feeder<'a> {
 impl Drop for Feeder<'_> {
     fn drop(&mut self) {
         let board = self.links.readers.board();
-        board.set_oldest(self.reader.shard(), self.table, None);
+        board.forget_feed(self.reader.shard(), self.table);
     }
 }

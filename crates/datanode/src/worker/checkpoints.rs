@@ -1,4 +1,4 @@
-//! Compares the contents of a group's replicas (requirement K4).
+//! Compares the contents of a group's replicas.
 //!
 //! The leader regularly proposes a checkpoint. Each replica records the hash of its content at
 //! exactly that entry and sends it to the others. If a majority has a different hash, the replica

@@ -133,11 +133,11 @@ impl Storage for Unreliable {
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {
-        RealStorage.lock(dir)
+        RealStorage::default().lock(dir)
     }
 
     fn place(&self, dir: &Path) -> Place {
-        RealStorage.place(dir)
+        RealStorage::default().place(dir)
     }
 }
 

@@ -29,8 +29,9 @@ pub fn response(
     sizes: &Sizes,
 ) -> String {
     let (member, status) = match operation {
-        OperationName::CreateTable => ("TableDescription", "CREATING"),
-        OperationName::UpdateTable => ("TableDescription", status(table)),
+        OperationName::CreateTable | OperationName::UpdateTable => {
+            ("TableDescription", status(table))
+        }
         OperationName::DeleteTable => ("TableDescription", "DELETING"),
         _ => ("Table", status(table)),
     };

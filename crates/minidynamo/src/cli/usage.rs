@@ -1,12 +1,18 @@
 //! Prints the argument parser's messages: help on standard output, errors in one line.
 
+use std::ffi::OsString;
+
 use clap::error::ErrorKind;
 
 use super::Cli;
+use crate::config::local;
 use crate::failure::Failure;
 
 /// Prints help and version. Converts an error to one line.
-pub fn report(error: &clap::Error) -> Result<(), Failure> {
+pub fn report(error: &clap::Error, arguments: &[OsString]) -> Result<(), Failure> {
+    if let Some(advice) = meant_for_local(error, arguments) {
+        return Err(Failure::usage(advice));
+    }
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             // Fails if the reader has closed the pipe early, which is no error.
@@ -28,6 +34,24 @@ pub fn report(error: &clap::Error) -> Result<(), Failure> {
             Err(Failure::usage(line(text, usage)))
         }
     }
+}
+
+/// The advice for a flag of DynamoDB Local that was given to `dev`, or without a command.
+fn meant_for_local(error: &clap::Error, arguments: &[OsString]) -> Option<String> {
+    let mut words = arguments.iter().skip(1).filter_map(|word| word.to_str());
+    let first = words.clone().next()?;
+    let is_dev_port = |word: &str| first == "dev" && word.starts_with("--port");
+    let flag = words.find(|word| local::is_its_flag(word) && !is_dev_port(word))?;
+    let flag = flag.split('=').next()?;
+    let is_meant = first == "dev" || first.starts_with(flag) || first == "-jar";
+    let or_dev = if flag.ends_with("port") {
+        ", or `minidynamo dev --port PORT`"
+    } else {
+        ""
+    };
+    (is_meant && error.kind() == ErrorKind::UnknownArgument).then(|| {
+        format!("{flag} is a flag of DynamoDB Local: use `minidynamo local` with it{or_dev}")
+    })
 }
 
 /// The usage of a command as its help shows it. The parser's errors have another one, with all
@@ -65,7 +89,8 @@ mod tests {
 
     fn failure(line: &str) -> Failure {
         let error = Cli::read(line.split(' ')).unwrap_err();
-        report(&error).unwrap_err()
+        let arguments: Vec<_> = line.split(' ').map(OsString::from).collect();
+        report(&error, &arguments).unwrap_err()
     }
 
     #[test]
@@ -90,6 +115,39 @@ mod tests {
             (
                 "minidynamo create-table people four 3",
                 "invalid value 'four' for '[SHARDS]': expected a whole number. See --help",
+            ),
+            (
+                "minidynamo dev -port 8000",
+                "use `minidynamo local` with it, or `minidynamo dev --port",
+            ),
+            (
+                "minidynamo dev --port 1 --in-memory",
+                "--in-memory is a flag of DynamoDB Local",
+            ),
+            (
+                "minidynamo -sharedDb",
+                "-sharedDb is a flag of DynamoDB Local",
+            ),
+            (
+                "minidynamo dev --port 1 --colour",
+                "unexpected argument '--colour'",
+            ),
+            (
+                "minidynamo dev --dynamodb-listen :8001",
+                "write 127.0.0.1:8001",
+            ),
+            (
+                "minidynamo dev --dynamodb-listen 8001",
+                "write 127.0.0.1:8001",
+            ),
+            (
+                "minidynamo local -inmemory",
+                "A similar argument exists: '--inMemory'",
+            ),
+            ("minidynamo local -port 80000", "65535"),
+            (
+                "minidynamo local -cors *.example.com",
+                "expected `*`, or origins",
             ),
             ("minidynamo status --timeout 0", "it must be more than 0"),
             (

@@ -28,7 +28,7 @@ The number of shards can't be changed later. More shards spread a table's load o
 pub struct Args {
     /// Unique name: 3 to 255 characters of A-Z a-z 0-9 _ . -
     pub name: String,
-    /// Number of shards, 1 to 4096 [default: 4 for each live data node, at most 64]
+    /// Number of shards, 1 to 4096 [default: 4 for each data node, at most 64]
     #[arg(value_parser = number::any::<u32>)]
     pub shards: Option<u32>,
     /// Number of replicas of each shard: 3 or 5 (1 with `dev --nodes 1`) [default: 3]
@@ -69,8 +69,7 @@ async fn create(args: &Args, context: &Context) -> Result<TableDescription, clie
         (Some(shards), Some(replicas)) => (shards, replicas),
         (shards, replicas) => {
             let nodes = context.client.status().await?.nodes;
-            let live = nodes.iter().filter(|node| node.live).count();
-            let default = default_shape(live, nodes.len());
+            let default = default_shape(nodes.len());
             (shards.unwrap_or(default.0), replicas.unwrap_or(default.1))
         }
     };

@@ -41,7 +41,6 @@ pub struct Args {
     /// The whole item in DynamoDB's JSON, for a table whose items have attributes
     #[arg(long, value_name = "JSON", conflicts_with_all = ["key", "value", "PutCondition"])]
     pub item: Option<String>,
-    /// The condition of the write.
     /// Delete the item after this time, for example 10m or 48h. It can be read for at least five
     /// more minutes
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive, conflicts_with = "item")]

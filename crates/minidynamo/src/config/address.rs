@@ -9,6 +9,11 @@ pub fn parse(text: &str) -> Result<SocketAddr, String> {
     if let Ok(address) = text.parse() {
         return Ok(address);
     }
+    if let Ok(port) = text.trim_start_matches(':').parse::<u16>() {
+        return Err(format!(
+            "`{text}` has no host: expected HOST:PORT, so write 127.0.0.1:{port} for this machine"
+        ));
+    }
     let is_port = |(host, port): (&str, &str)| !host.is_empty() && port.parse::<u16>().is_ok();
     if !text.rsplit_once(':').is_some_and(is_port) || text.contains("//") {
         return Err(format!(

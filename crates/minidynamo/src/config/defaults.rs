@@ -4,6 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+/// Any free port of this machine.
+pub const FREE_PORT: SocketAddr = SocketAddr::new(LOOPBACK, 0);
 pub const ROUTER_LISTEN: SocketAddr = SocketAddr::new(LOOPBACK, 7400);
 pub const ROUTER_ADMIN_LISTEN: SocketAddr = SocketAddr::new(LOOPBACK, 7480);
 pub const DATANODE_LISTEN: SocketAddr = SocketAddr::new(LOOPBACK, 7500);

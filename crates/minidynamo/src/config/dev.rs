@@ -35,6 +35,12 @@ pub struct Args {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
+    /// Port for DynamoDB's protocol. The other ports then take free ones, so that several clusters
+    /// run side by side [default: 8000]
+    #[arg(long, value_name = "PORT", env = "MINIDYNAMO_PORT", hide_env = true,
+        value_parser = number::within::<u16>(0..=u16::MAX.into()))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
     /// Number of data nodes: 1, or 3 and more. With 1, tables can have 1 replica [default: 3]
     #[arg(long, value_name = "N", env = "MINIDYNAMO_NODES", hide_env = true,
         value_parser = number::within::<u32>(1..=99))]
@@ -58,7 +64,7 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<String>,
-    /// Address of the first router. Port 0 selects a free port [default: 127.0.0.1:7400]
+    /// Address of the first router for gRPC, which the command line uses. Port 0 selects a free port [default: 127.0.0.1:7400]
     #[arg(long, value_name = "ADDR", env = "MINIDYNAMO_LISTEN", hide_env = true,
         value_parser = address::parse)]
     #[serde(
@@ -86,6 +92,7 @@ impl Settings {
     /// The default settings.
     pub fn defaults() -> Self {
         Self {
+            port: None,
             nodes: Some(3),
             routers: Some(1),
             data_dir: None,

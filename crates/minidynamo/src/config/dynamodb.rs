@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use model::limits::{MAX_SHARDS, REPLICAS};
-use router::{AccessKeys, DynamoDb};
+use router::{AccessKeys, DynamoDb, Sources};
 use serde::{Deserialize, Serialize};
 
 use super::address;
@@ -38,7 +38,7 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_keys: Option<PathBuf>,
-    /// Allow other machines to connect without an access key
+    /// Allow other machines to connect without an access key, and under any host name
     #[arg(
         long,
         value_name = "BOOL",
@@ -59,6 +59,18 @@ pub struct Settings {
         value_parser = number::any::<u32>)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_replicas: Option<u32>,
+    /// A read of a global index waits up to a second for the writes that this router has confirmed
+    /// [default: false, for `dev` true]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        default_missing_value = "true",
+        env = "MINIDYNAMO_FRESH_INDEX_READS",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fresh_index_reads: Option<bool>,
 }
 
 /// An address, or `off`.
@@ -132,6 +144,12 @@ impl Settings {
             Some(Listen::At(address)) => (address, false),
             None => (DYNAMODB_LISTEN, true),
         };
+        if listen == grpc && !optional && listen.port() != 0 {
+            return Err(Failure::usage(format!(
+                "gRPC and DynamoDB's protocol can't share {listen}: choose another --listen, which is \
+                 for gRPC"
+            )));
+        }
         if access_keys.is_none() && !listen.ip().is_loopback() && !insecure {
             return Err(Failure::usage(format!(
                 "without access keys, every program that reaches {listen} can delete every table: give \
@@ -139,11 +157,15 @@ impl Settings {
             )));
         }
         Ok(Some(DynamoDb {
-            listen,
             optional,
             access_keys: access_keys.map(Arc::new),
             default_shards: self.default_shards,
             default_replicas: self.default_replicas,
+            sources: Sources {
+                any_host: insecure,
+                pages: Vec::new(),
+            },
+            ..DynamoDb::new(listen)
         }))
     }
 
@@ -191,8 +213,13 @@ mod tests {
         assert_eq!(options(Some(PUBLIC), LOCAL, false, false), Err(2));
         assert_eq!(options(Some(PUBLIC), LOCAL, false, true), Ok(()));
         assert_eq!(options(Some(PUBLIC), LOCAL, true, false), Ok(()));
-        assert_eq!(options(Some(PUBLIC), PUBLIC, true, false), Err(2));
-        assert_eq!(options(Some(PUBLIC), PUBLIC, true, true), Ok(()));
+        assert_eq!(options(Some("10.0.0.1:8000"), PUBLIC, true, false), Err(2));
+        assert_eq!(options(Some("10.0.0.1:8000"), PUBLIC, true, true), Ok(()));
+    }
+
+    #[test]
+    fn the_two_protocols_need_two_ports() {
+        assert_eq!(options(Some(LOCAL), LOCAL, false, false), Err(2));
     }
 
     #[test]

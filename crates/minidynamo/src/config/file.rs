@@ -122,6 +122,7 @@ mod tests {
                 ..datanode::Settings::defaults()
             },
             dev: dev::Settings {
+                port: Some(1),
                 data_dir: Some("x".into()),
                 zookeeper: Some(String::new()),
                 ..dev::Settings::defaults()
@@ -132,6 +133,7 @@ mod tests {
                 insecure_listen: Some(true),
                 default_shards: Some(1),
                 default_replicas: Some(3),
+                fresh_index_reads: Some(true),
             },
             zookeeper: zookeeper::Settings {
                 auth_file: Some("x".into()),

@@ -18,7 +18,7 @@ pub struct Settings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
     /// Log level: error, warn, info, debug, trace, or a filter like info,datanode=debug [default:
-    /// info, for `dev` warn]
+    /// info, for `dev` and `local` warn]
     #[arg(
         long = "log-level",
         id = "log_level",

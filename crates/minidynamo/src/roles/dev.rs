@@ -2,6 +2,7 @@
 //!
 //! It runs the same routers and data nodes as a real cluster. They communicate by gRPC over
 //! loopback. Only the coordination store is different, unless `--zookeeper` is given.
+//! [`local`](super::local) runs the same code with another plan.
 //!
 //! | in the data directory | |
 //! |---|---|
@@ -16,28 +17,33 @@ use std::time::{Duration, Instant};
 use client::Client;
 use coordination::Connect;
 use coordination::embedded::Embedded;
-use datanode::DataNodeService;
+use datanode::{DataNodeService, MemoryStorage, RealStorage};
 use futures::future::{join_all, select_all, try_join_all};
 use router::{DynamoDb, RouterService};
 
 use super::directory::{self, Directory};
+use super::greeting::Greeting;
 use super::health::Probe;
 use super::metrics::Sources;
 use super::ports;
 use super::process::{self, Role};
 use super::zookeeper::Sessions;
 use super::{datanode as node_role, router as router_role};
-use crate::config::defaults::{ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
+use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
 use crate::config::dev::{Args, Settings};
+use crate::config::dynamodb::Listen;
 use crate::config::file::File;
 use crate::config::{self, dynamodb, log, timing, zookeeper};
 use crate::failure::Failure;
 
 /// Interval between checks whether the routers know all data nodes.
-const POLL: Duration = Duration::from_millis(20);
+const POLL: Duration = Duration::from_millis(2);
 /// How long to wait for the leaders' elections after a start with existing data. The limit is
 /// necessary because a shard may have lost its nodes.
 const ELECTIONS: Duration = Duration::from_secs(5);
+
+/// The size of a log segment. Each node allocates two of them at its first start.
+const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The filter for the log level `warn`. After a restart, the nodes have new ports, and look for
 /// each other at the old ones first. That needs no warning.
@@ -45,21 +51,36 @@ const WARNINGS: &str = "warn,rpc::connection=error";
 
 /// Runs the cluster until a signal ends it.
 pub fn run(args: &Args) -> Result<(), Failure> {
-    let file = File::load(args.common.config.as_deref(), File::defaults_of_dev())?;
+    let load = |defaults| File::load(args.common.config.as_deref(), defaults);
+    let mut file = load(File::defaults_of_dev())?;
+    if args.settings.port.or(file.dev.port).is_some() {
+        let mut defaults = File::defaults_of_dev();
+        (defaults.dev.listen, defaults.dev.admin_listen) = (Some(FREE_PORT), Some(FREE_PORT));
+        file = load(defaults)?;
+    }
     let settings = config::over(&args.settings, &file.dev)?;
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
-    let mut log = config::over(&args.log, &file.log)?;
+    let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
         return print(settings, dynamodb, zookeeper, raft, log);
     }
-    if log.level.as_deref() == Some("warn") {
-        log.level = Some(WARNINGS.to_owned());
-    }
     let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft)?;
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    check_ports(plan.listen, admin_listen)?;
+    check_ports(&plan, admin_listen, settings.port)?;
+    serve(plan, log, admin_listen)
+}
+
+/// Runs the cluster of a plan until a signal ends it.
+pub(super) fn serve(
+    plan: Plan,
+    mut log: log::Settings,
+    admin_listen: SocketAddr,
+) -> Result<(), Failure> {
+    if log.level.as_deref().is_none_or(|level| level == "warn") {
+        log.level = Some(WARNINGS.to_owned());
+    }
     process::run(&log, admin_listen, Dev::start(plan))
 }
 
@@ -88,13 +109,21 @@ fn print(
 }
 
 /// If another `dev` is running or a port is in use, returns an error that says what to do.
-fn check_ports(listen: SocketAddr, admin_listen: SocketAddr) -> Result<(), Failure> {
-    let Some(taken) = ports::taken(&[listen, admin_listen], admin_listen) else {
+fn check_ports(plan: &Plan, admin_listen: SocketAddr, port: Option<u16>) -> Result<(), Failure> {
+    let dynamodb = plan
+        .dynamodb
+        .as_ref()
+        .map_or(DYNAMODB_LISTEN, |it| it.listen);
+    let needed = [plan.listen, admin_listen]
+        .into_iter()
+        .chain(port.map(|_| dynamodb));
+    let Some(taken) = ports::taken(&needed.collect::<Vec<_>>(), admin_listen) else {
         return Ok(());
     };
-    let who = user_of(taken.address, listen, taken.is_minidynamo);
+    let who = user_of(taken.address, plan.listen, taken.is_minidynamo);
+    let free = ports::free_from(dynamodb);
     Err(Failure::new(format!(
-        "{who}. This starts a cluster beside it: minidynamo dev --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0"
+        "{who}. This starts a cluster beside it: minidynamo dev --port {free}"
     )))
 }
 
@@ -111,14 +140,34 @@ fn user_of(taken: SocketAddr, listen: SocketAddr, is_minidynamo: bool) -> String
 }
 
 /// The cluster to start.
-struct Plan {
-    nodes: u32,
-    routers: u32,
-    data_dir: Option<PathBuf>,
-    zookeeper: Option<Arc<Sessions>>,
-    listen: SocketAddr,
-    dynamodb: Option<DynamoDb>,
-    tuning: datanode::Tuning,
+pub(super) struct Plan {
+    pub(super) nodes: u32,
+    pub(super) routers: u32,
+    pub(super) data: Data,
+    pub(super) zookeeper: Option<Arc<Sessions>>,
+    pub(super) listen: SocketAddr,
+    pub(super) dynamodb: Option<DynamoDb>,
+    pub(super) fresh_index_reads: bool,
+    /// See [`router::Options::recent_writes`]. `None`: the default.
+    pub(super) recent_writes: Option<usize>,
+    /// Unless the data is in memory.
+    pub(super) storage: RealStorage,
+    pub(super) segment_bytes: u64,
+    /// See [`datanode::Options::min_free_bytes`].
+    pub(super) min_free_bytes: Option<u64>,
+    pub(super) tuning: datanode::Tuning,
+}
+
+/// Where a cluster keeps its data.
+pub(super) enum Data {
+    /// In the directory that `flag` has named.
+    Directory {
+        path: PathBuf,
+        flag: &'static str,
+    },
+    /// In a directory that is removed at the end.
+    Temporary,
+    Memory,
 }
 
 impl Plan {
@@ -133,19 +182,37 @@ impl Plan {
         let listen = settings.listen.unwrap_or(ROUTER_LISTEN);
         if listen.ip().is_unspecified() {
             return Err(Failure::usage(format!(
-                "`minidynamo dev` can't listen on all addresses ({listen}): give it one address of this \
-                 machine"
+                "--listen is for gRPC, and can't listen on all addresses ({listen}) in `minidynamo dev`. \
+                 For SDKs in containers or on other machines, use --dynamodb-listen 0.0.0.0:8000 \
+                 --insecure-listen"
             )));
         }
+        let mut dynamodb = dynamodb.clone();
+        if let Some(port) = settings.port {
+            let host = match dynamodb.listen {
+                Some(Listen::At(address)) => address.ip(),
+                Some(Listen::Off) | None => DYNAMODB_LISTEN.ip(),
+            };
+            dynamodb.listen = Some(Listen::At(SocketAddr::new(host, port)));
+        }
+        let directory = |path| Data::Directory {
+            path,
+            flag: "--data-dir",
+        };
         let hosts = settings.zookeeper.as_deref();
         let sessions = |hosts| Sessions::new(hosts, None, zookeeper);
         let plan = Self {
             nodes: count(settings.nodes, defaults.nodes),
             routers: count(settings.routers, defaults.routers),
-            data_dir: settings.data_dir.clone(),
+            data: settings.data_dir.clone().map_or(Data::Temporary, directory),
             zookeeper: hosts.map(sessions).transpose()?,
             listen,
             dynamodb: dynamodb.options(listen)?,
+            fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
+            recent_writes: None,
+            storage: RealStorage::default(),
+            segment_bytes: SEGMENT_BYTES,
+            min_free_bytes: None,
             tuning: raft.tuning()?,
         };
         if plan.nodes == 0 || plan.routers == 0 {
@@ -175,26 +242,40 @@ struct Dev {
     nodes: Vec<DataNodeService>,
     /// `None` with the embedded store.
     sessions: Option<Arc<Sessions>>,
-    directory: Directory,
+    has_access_keys: bool,
+    /// `None` if the data is in memory.
+    directory: Option<Directory>,
 }
 
 impl Dev {
     async fn start(plan: Plan) -> Result<Self, Failure> {
-        let directory = Directory::of(plan.data_dir.clone())?;
-        let missing = directory.left_out(plan.nodes);
+        let directory = match &plan.data {
+            Data::Directory { path, flag } => Some(Directory::given(path.clone(), flag)?),
+            Data::Temporary => Some(Directory::temporary(&std::env::temp_dir())?),
+            Data::Memory => None,
+        };
+        let path = directory.as_ref().map(Directory::path);
+        let missing = directory.as_ref().map_or(0, |it| it.left_out(plan.nodes));
         if missing > 0 {
             tracing::warn!(
                 "{missing} data nodes of earlier runs are not started: shards that need them can't serve; \
                  see --nodes"
             );
         }
-        let coordination: Arc<dyn Connect> = match &plan.zookeeper {
-            Some(sessions) => sessions.clone(),
-            None => embedded(directory.path().join("coordination")).await?,
+        let coordination: Arc<dyn Connect> = match (&plan.zookeeper, path) {
+            (Some(sessions), _) => sessions.clone(),
+            (None, Some(path)) => embedded(path.join("coordination")).await?,
+            (None, None) => {
+                Arc::new(Embedded::in_memory().map_err(|error| Failure::new(error.to_string()))?)
+            }
         };
         // Start the routers first, so that a port conflict is found before any data is touched.
         let mut routers = Vec::new();
         let mut dynamodb = plan.dynamodb.clone();
+        if let Some(dynamodb) = &mut dynamodb {
+            // Test runners take the first answer for the sign that they can create tables.
+            dynamodb.opens_later = plan.zookeeper.is_none();
+        }
         for address in plan.router_addresses() {
             let mut options = router::Options::new(Arc::clone(&coordination), address);
             options.dynamodb.clone_from(&dynamodb);
@@ -203,15 +284,27 @@ impl Dev {
                 dynamodb.listen.set_port(0);
             }
             options.allow_single_replica = plan.nodes == 1;
+            if plan.zookeeper.is_none() {
+                // At the first start, a router tries again until a node has created the cluster.
+                options.timing.coordination_backoff.0 = POLL;
+            }
+            options.fresh_index_reads = plan.fresh_index_reads;
+            options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
             routers.push(router_role::start(options).await?);
         }
         let nodes = (1..=plan.nodes).map(|number| {
             let mut options = datanode::Options::new(
                 Arc::clone(&coordination),
-                directory::node(directory.path(), number),
+                directory::node(path.unwrap_or("/".as_ref()), number),
                 SocketAddr::new(plan.listen.ip(), 0),
             );
+            options.storage = match path {
+                Some(_) => Arc::new(plan.storage.clone()),
+                None => Arc::new(MemoryStorage::default()),
+            };
             options.tuning = plan.tuning.clone();
+            options.log.segment_bytes = plan.segment_bytes;
+            options.min_free_bytes = plan.min_free_bytes;
             // A copy of the directory of `dev` contains all nodes, so it is consistent.
             options.moved = true;
             node_role::start(options)
@@ -219,6 +312,7 @@ impl Dev {
         Ok(Self {
             nodes: try_join_all(nodes).await?,
             routers,
+            has_access_keys: plan.dynamodb.is_some_and(|it| it.access_keys.is_some()),
             sessions: plan.zookeeper,
             directory,
         })
@@ -293,9 +387,11 @@ impl Role for Dev {
             reason = self.refused() => return Err(reason),
         }
         tokio::select! {
-            acquainted = self.acquainted() => acquainted,
-            reason = self.failed() => Err(reason),
+            acquainted = self.acquainted() => acquainted?,
+            reason = self.failed() => return Err(reason),
         }
+        self.routers.iter().for_each(RouterService::open_dynamodb);
+        Ok(())
     }
 
     async fn failed(&self) -> String {
@@ -320,29 +416,14 @@ impl Role for Dev {
     }
 
     fn hint(&self) -> String {
-        let data = match &self.directory {
-            Directory::Given { path, .. } => {
-                format!("the data is in the directory {}", path.display())
-            }
-            Directory::Temporary { .. } => {
-                "the data is deleted when this process ends, unless you set --data-dir".to_owned()
-            }
-        };
-        let address = self.routers.first().map(RouterService::address);
-        let router = match address {
-            Some(address) if address != ROUTER_LISTEN => format!(" --router http://{address}"),
-            _ => String::new(),
-        };
-        let nodes = match self.nodes.len() {
-            1 => "1 data node".to_owned(),
-            many => format!("{many} data nodes"),
-        };
-        format!(
-            "{nodes}; {data}. In another terminal, try:\n\
-             \x20 minidynamo{router} create-table people\n\
-             \x20 minidynamo{router} put people ada 'Ada Lovelace'\n\
-             \x20 minidynamo{router} get people ada"
-        )
+        let greeting = self.routers.first().map(|router| Greeting {
+            nodes: self.nodes.len(),
+            directory: self.directory.as_ref(),
+            router: router.address(),
+            dynamodb: router.dynamodb_address(),
+            has_access_keys: self.has_access_keys,
+        });
+        greeting.map(|it| it.text()).unwrap_or_default()
     }
 
     fn probes(&self) -> Vec<(String, Probe)> {
@@ -372,7 +453,9 @@ impl Role for Dev {
         // Stop the routers first: their requests in flight need the nodes.
         join_all(self.routers.into_iter().map(RouterService::shutdown)).await;
         join_all(self.nodes.into_iter().map(DataNodeService::shutdown)).await;
-        self.directory.remove_if_temporary();
+        if let Some(directory) = self.directory {
+            directory.remove_if_temporary();
+        }
     }
 }
 
@@ -420,6 +503,31 @@ mod tests {
         let ports: Vec<_> = addresses.iter().map(SocketAddr::port).collect();
         assert_eq!(ports, [7400, 0, 0]);
         assert!(addresses.iter().all(|address| address.ip().is_loopback()));
+    }
+
+    #[test]
+    fn the_port_replaces_only_the_port_of_dynamodbs_address() {
+        let settings = Settings {
+            port: Some(8001),
+            ..Settings::defaults()
+        };
+        for (given, used) in [
+            (None, "127.0.0.1:8001"),
+            (Some("0.0.0.0:8000"), "0.0.0.0:8001"),
+        ] {
+            let dynamodb = dynamodb::Settings {
+                listen: given.map(|text| text.parse().unwrap()),
+                insecure_listen: Some(true),
+                ..dynamodb::Settings::default()
+            };
+            let (zookeeper, raft) = (zookeeper::Settings::defaults(), timing::Raft::defaults());
+            let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft).unwrap();
+            let dynamodb = plan.dynamodb.unwrap();
+            assert_eq!(
+                (dynamodb.listen.to_string(), dynamodb.optional),
+                (used.to_owned(), false)
+            );
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The data directory of `dev`.
+//! The data directory of `dev` and `local`.
 //!
 //! Each `dev` locks its directory, so that a second one can't use it at the same time.
 //!
@@ -33,26 +33,25 @@ pub(super) enum Directory {
 }
 
 impl Directory {
-    /// Creates the directory if it is missing.
-    pub(super) fn of(given: Option<PathBuf>) -> Result<Self, Failure> {
-        let Some(path) = given else {
-            return Self::temporary(&std::env::temp_dir());
-        };
+    /// Creates the directory if it is missing. `flag` is the one that has named it.
+    pub(super) fn given(path: PathBuf, flag: &str) -> Result<Self, Failure> {
         let shown = path.display();
         if path.join("identity.json").exists() {
             return Err(Failure::usage(format!(
                 "{shown} has the data of a single data node: start that with `minidynamo datanode`, or choose \
-                 another --data-dir"
+                 another {flag}"
             )));
         }
         fs::create_dir_all(&path).map_err(|error| {
-            Failure::new(format!("can't make the data directory {shown}: {error}"))
+            Failure::new(format!(
+                "can't make the data directory {shown}: {error}; choose another {flag}"
+            ))
         })?;
         let held = match lock_after_end(&path) {
             Ok(lock) => Some(lock),
             Err(TryLockError::WouldBlock) => {
                 return Err(Failure::new(format!(
-                    "another `minidynamo dev` uses {shown}: end it, or choose another --data-dir"
+                    "another `minidynamo` uses {shown}: end it, or choose another {flag}"
                 )));
             }
             Err(TryLockError::Error(_)) => None,
@@ -60,7 +59,7 @@ impl Directory {
         Ok(Self::Given { path, _lock: held })
     }
 
-    fn temporary(parent: &Path) -> Result<Self, Failure> {
+    pub(super) fn temporary(parent: &Path) -> Result<Self, Failure> {
         remove_abandoned(parent);
         loop {
             let made = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent);
@@ -161,7 +160,7 @@ mod tests {
     #[test]
     fn a_temporary_directory_is_removed_and_a_given_one_stays() {
         let outer = tempfile::tempdir().unwrap();
-        let given = Directory::of(Some(outer.path().join("data"))).unwrap();
+        let given = Directory::given(outer.path().join("data"), "--data-dir").unwrap();
         let kept = given.path().to_owned();
         given.remove_if_temporary();
         assert!(kept.is_dir());
@@ -192,8 +191,14 @@ mod tests {
         fs::create_dir_all(node(&cluster, 1)).unwrap();
         fs::create_dir(&single).unwrap();
         fs::write(single.join("identity.json"), "{}").unwrap();
-        assert!(Directory::of(Some(cluster.clone())).is_ok());
-        assert_eq!(Directory::of(Some(single.clone())).err().unwrap().exit, 2);
+        assert!(Directory::given(cluster.clone(), "--data-dir").is_ok());
+        assert_eq!(
+            Directory::given(single.clone(), "--data-dir")
+                .err()
+                .unwrap()
+                .exit,
+            2
+        );
         assert!(check_single_node(&single).is_ok());
         assert_eq!(check_single_node(&cluster).unwrap_err().exit, 2);
     }
@@ -201,7 +206,7 @@ mod tests {
     #[test]
     fn a_directory_has_one_user_at_a_time() {
         let outer = tempfile::tempdir().unwrap();
-        let open = || Directory::of(Some(outer.path().to_owned()));
+        let open = || Directory::given(outer.path().to_owned(), "--data-dir");
         let first = open().unwrap();
         let refused = open().err().unwrap();
         assert!(refused.message.contains("end it, or choose another"));
@@ -215,7 +220,7 @@ mod tests {
         for number in 1..=5 {
             fs::create_dir(node(outer.path(), number)).unwrap();
         }
-        let directory = Directory::of(Some(outer.path().to_owned())).unwrap();
+        let directory = Directory::given(outer.path().to_owned(), "--data-dir").unwrap();
         assert_eq!(directory.left_out(3), 2);
         assert_eq!(directory.left_out(5), 0);
     }

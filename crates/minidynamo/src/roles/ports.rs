@@ -1,6 +1,6 @@
 //! Ports that are already in use.
 
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ pub(super) fn taken(addresses: &[SocketAddr], admin_listen: SocketAddr) -> Optio
     loop {
         let address = *addresses.iter().find(|address| is_taken(**address))?;
         let is_minidynamo = is_running(admin_listen);
-        if is_minidynamo || begun.elapsed() > ENDING {
+        if is_minidynamo || answer(address).is_some() || begun.elapsed() > ENDING {
             return Some(Taken {
                 address,
                 is_minidynamo,
@@ -36,6 +36,16 @@ pub(super) fn taken(addresses: &[SocketAddr], admin_listen: SocketAddr) -> Optio
     }
 }
 
+/// A port from this one on that is free at the moment, for advice.
+pub(super) fn free_from(mut address: SocketAddr) -> u16 {
+    let first = address.port();
+    let is_free = |port: &u16| {
+        address.set_port(*port);
+        !is_taken(address)
+    };
+    (first..=u16::MAX).find(is_free).unwrap_or(0)
+}
+
 fn is_taken(address: SocketAddr) -> bool {
     let bound = TcpListener::bind(address);
     bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
@@ -43,14 +53,19 @@ fn is_taken(address: SocketAddr) -> bool {
 
 /// Whether a `minidynamo` process answers at this admin port.
 fn is_running(admin: SocketAddr) -> bool {
-    let ask = || {
-        let mut stream = TcpStream::connect_timeout(&admin, ANSWER)?;
-        stream.set_read_timeout(Some(ANSWER))?;
-        let request = b"GET /health/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-        stream.write_all(request)?;
-        io::read_to_string(stream)
-    };
-    ask().is_ok_and(|answer: String| answer.contains(r#"{"live":true}"#))
+    answer(admin).is_some_and(|answer| answer.contains(r#"{"live":true}"#))
+}
+
+/// The beginning of what a server on this machine answers to a health check.
+fn answer(address: SocketAddr) -> Option<String> {
+    let mut stream = TcpStream::connect_timeout(&address, ANSWER).ok()?;
+    stream.set_read_timeout(Some(ANSWER)).ok()?;
+    let request = b"GET /health/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    stream.write_all(request).ok()?;
+    let mut answer = Vec::new();
+    // What has arrived before an error counts.
+    let _ = stream.take(4096).read_to_end(&mut answer);
+    (!answer.is_empty()).then(|| String::from_utf8_lossy(&answer).into_owned())
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut options = router::Options::new(sessions.clone(), listen);
     options.advertise = settings.advertise;
     options.dynamodb = dynamodb.options(listen)?;
+    options.fresh_index_reads = dynamodb.fresh_index_reads.unwrap_or(false);
     if let Some(size) = settings.request_memory {
         options.request_memory = checked_memory(size)?;
     }

@@ -1,11 +1,13 @@
 //! `minidynamo dev` as a user on a terminal sees it.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::support::{Cli, Directory, Machine, Process, free_port};
+use crate::support::{Cli, Directory, Http, Machine, Process, free_port};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dev_is_quiet_says_that_it_runs_already_and_leaves_nothing_behind() {
@@ -37,9 +39,8 @@ async fn dev_is_quiet_says_that_it_runs_already_and_leaves_nothing_behind() {
     let status = second.wait_end(Duration::from_secs(20)).await;
     assert_eq!(status.code(), Some(1));
     let said = second.stderr();
-    let beside = "minidynamo dev --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0\n";
     assert!(
-        said.contains("already running") && said.ends_with(beside),
+        said.contains("already running") && said.contains("beside it: minidynamo dev --port "),
         "{said}"
     );
     assert_eq!(remains(), 1, "the data of a running one stays");
@@ -61,5 +62,34 @@ async fn dev_is_quiet_says_that_it_runs_already_and_leaves_nothing_behind() {
     assert_eq!(remains(), 0);
     let said = running.stderr();
     assert!(said.starts_with("3 data nodes; "), "{said}");
-    assert_eq!(said.lines().count(), 4, "{said}");
+    assert!(said.contains("export AWS_ACCESS_KEY_ID=any "), "{said}");
+    assert!(
+        said.contains("aws dynamodb list-tables --endpoint-url http://127.0.0.1:"),
+        "{said}"
+    );
+    assert_eq!(said.lines().count(), 5, "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn several_small_clusters_run_side_by_side_with_only_a_port() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let mut clusters = Vec::new();
+    for name in ["first", "second"] {
+        let (port, data) = (free_port().to_string(), directory.path().join(name));
+        let arguments = ["dev", "--port", &port, "--data-dir", data.to_str().unwrap()];
+        let mut dev = Process::new(&directory, name, arguments);
+        dev.start().await;
+        assert_eq!(dev.dynamodb_address(), format!("http://127.0.0.1:{port}"));
+        Http::of(&dev).create_table("people").await;
+        assert!(disk_use(&data) <= 64 << 20);
+        clusters.push(dev);
+    }
+}
+
+/// The space that a directory takes on its disk, in bytes.
+pub(crate) fn disk_use(path: &Path) -> u64 {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let own = fs::metadata(path).map_or(0, |found| found.blocks() * 512);
+    own + entries.map(|entry| disk_use(&entry.path())).sum::<u64>()
 }

@@ -96,14 +96,30 @@ async fn refused_requests_have_no_effect(http: &Http) {
     let truncated = Response::to(http, put.trim_end()).await.json(400);
     let malformed = "com.amazon.coral.service#SerializationException";
     assert_eq!(truncated["__type"], malformed);
-    for (valid, invalid, status) in [
-        ("application/x-amz-json-1.0", "text/plain", 404),
-        ("Host: localhost", "Host: example.com", 403),
-        ("Host:", "Origin: https://example.com\r\nHost:", 403),
-        ("POST", "PUT", 405),
+    let text = put.replace("application/x-amz-json-1.0", "text/plain");
+    assert_eq!(Response::to(http, &text).await.status, 404);
+    for (valid, invalid, status, advice) in [
+        (
+            "Host: localhost",
+            "Host: example.com",
+            403,
+            "--insecure-listen",
+        ),
+        (
+            "Host:",
+            "Origin: https://example.com\r\nHost:",
+            403,
+            "--access-keys",
+        ),
+        ("POST", "PUT", 405, "POST"),
     ] {
-        let response = Response::to(http, &put.replace(valid, invalid)).await;
-        assert_eq!(response.status, status, "{invalid}: {response:?}");
+        let error = Response::to(http, &put.replace(valid, invalid))
+            .await
+            .json(status);
+        assert!(
+            error["message"].as_str().unwrap().contains(advice),
+            "{error}"
+        );
     }
     let get = json!({ "TableName": "people", "Key": key, "ConsistentRead": true });
     assert_eq!(http.call("GetItem", get.clone(), "").await, json!({}));
@@ -114,6 +130,8 @@ async fn refused_requests_have_no_effect(http: &Http) {
 async fn health_checks_and_local_web_pages_are_served(http: &Http) {
     let health = Response::to(http, "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
     assert_eq!((health.status, &*health.body), (200, "healthy: localhost "));
+    let head = Response::to(http, "HEAD / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
+    assert_eq!((head.status, &*head.body), (200, ""));
     let origin = "http://localhost:3000";
     let options = format!("OPTIONS / HTTP/1.1\r\nHost: localhost\r\nOrigin: {origin}\r\n\r\n");
     let preflight = Response::to(http, &options).await;
@@ -158,6 +176,22 @@ async fn the_listener_refuses_bad_requests_and_then_serves_good_ones() {
     health_checks_and_local_web_pages_are_served(&http).await;
     a_failed_put_returns_the_item_on_request(&http).await;
     dev.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_insecure_listener_serves_any_host_name_but_no_foreign_page() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let mut dev = dev(&directory).with_variable("MINIDYNAMO_INSECURE_LISTEN", "true");
+    dev.start().await;
+    let http = Http::of(&dev);
+    let list = post("ListTables", "{}").replace("localhost", "dynamodb:8000");
+    assert_eq!(
+        Response::to(&http, &list).await.json(200)["TableNames"],
+        json!([])
+    );
+    let from_page = list.replace("Host:", "Origin: http://dynamodb:8000\r\nHost:");
+    Response::to(&http, &from_page).await.json(403);
 }
 
 #[tokio::test(flavor = "multi_thread")]

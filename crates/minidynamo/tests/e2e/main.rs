@@ -14,6 +14,7 @@ mod failover;
 mod leases;
 mod lifecycle;
 mod listener;
+mod local;
 mod lost_answers;
 mod many;
 mod metrics;

@@ -47,8 +47,8 @@ async fn many_tables_cost_a_router_and_zookeeper_little() {
     let after = cluster.zookeeper.counters().await;
     let packets = (after.packets_received - before.packets_received) / count as u64;
     println!("{packets} requests to ZooKeeper for each table");
-    // One creation, its change to `available`, and four processes that read both. It took 30
-    // packets when this test was written.
+    // One creation, its change to `available`, and four processes that read both. That takes about
+    // 30 packets.
     assert!(packets < 60, "{packets}");
 
     let begin = Instant::now();

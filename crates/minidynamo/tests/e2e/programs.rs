@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::support::{Cli, Directory, Machine, Output, Process};
+use crate::support::{Cli, Directory, Machine, Output, Process, dev};
 
 const README: &str = include_str!("../../../../README.md");
 const PAGE: &str = include_str!("../../../../docs/programs.md");
@@ -20,7 +20,7 @@ fn block<'a>(page: &'a str, heading: &str, language: &str) -> &'a str {
 
 /// Runs the programs of one language. The documented commands first prepare a directory like a
 /// user's project.
-async fn check(directory: &Directory, router: &str, heading: &str, interpreter: &str) {
+async fn check(directory: &Directory, dev: &Process, heading: &str, interpreter: &str) {
     let language = heading.to_lowercase();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let project = directory.path().join(&language);
@@ -36,13 +36,15 @@ async fn check(directory: &Directory, router: &str, heading: &str, interpreter: 
     let printed = block(PAGE, "What they print", "text");
     let programs = [
         (block(PAGE, heading, &language), printed),
-        (
-            block(README, "From your program", &language),
-            "mathematician\n",
-        ),
+        (block(README, "Use it", &language), "mathematician\n"),
     ];
     for (program, printed) in programs {
-        let program = program.replace("127.0.0.1:7400", router);
+        let program = program
+            .replace(
+                "127.0.0.1:7400",
+                dev.address().trim_start_matches("http://"),
+            )
+            .replace("http://127.0.0.1:8000", dev.dynamodb_address());
         fs::write(project.join("program"), program).unwrap();
         let installed = root.join("target/programs");
         let python = format!("{}:.", installed.join("python").display());
@@ -51,6 +53,7 @@ async fn check(directory: &Directory, router: &str, heading: &str, interpreter: 
             .arg("-ec")
             .arg(format!("{}\n{interpreter} program", commands.join("\n")))
             .current_dir(&project)
+            .env("AWS_EC2_METADATA_DISABLED", "true")
             .env("PYTHONPATH", python)
             .env("NODE_PATH", installed.join("node_modules"));
         let output = Output::of_command(shell).await;
@@ -62,14 +65,11 @@ async fn check(directory: &Directory, router: &str, heading: &str, interpreter: 
 async fn programs_in_python_and_javascript_do_what_the_documentation_shows() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
-    let mut dev = Process::new(&directory, "dev", ["dev"])
-        .with_variable("MINIDYNAMO_LISTEN", "127.0.0.1:0")
-        .with_variable("MINIDYNAMO_ADMIN_LISTEN", "127.0.0.1:0");
+    let mut dev = dev(&directory);
     dev.start().await;
     let cli = Cli::new(dev.address());
     cli.ok(&["create-table", "people", "4", "3"]).await;
-    let router = dev.address().trim_start_matches("http://");
-    check(&directory, router, "Python", "python3").await;
-    check(&directory, router, "JavaScript", "node").await;
+    check(&directory, &dev, "Python", "python3").await;
+    check(&directory, &dev, "JavaScript", "node").await;
     dev.terminate().await;
 }

@@ -1,6 +1,5 @@
 //! Runs the console sessions of the documentation unchanged.
 
-use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use crate::support::{BINARY, ClusterOptions, Directory, Machine, Output, free_port};
@@ -79,20 +78,22 @@ fn runnable(command: &str) -> String {
              until grep -s ready: ready; do kill -0 $! || {{ cat log; exit; }}; sleep 0.1; done"
         );
     }
-    let command = command.replace("cargo build --release && ", "");
     command.replace(
         "sleep 1;",
         "until [ -s confirmed ]; do sleep 0.1; done; sleep 1;",
     )
 }
 
-/// Runs commands in one shell, in a directory that looks like a checkout after a release build, and
-/// compares their output.
+/// Runs commands in one shell and compares their output.
 async fn check(directory: &Directory, session: &[Step], variables: &[(&str, &str)]) {
     let checkout = directory.path().join("checkout");
-    std::fs::create_dir_all(checkout.join("target")).unwrap();
-    let built = Path::new(BINARY).parent().unwrap();
-    symlink(built, checkout.join("target/release")).unwrap();
+    std::fs::create_dir_all(&checkout).unwrap();
+    let built = Path::new(BINARY).parent().unwrap().display();
+    // Debian's `aws` is version 2. An older one may come first.
+    let path = format!(
+        "{built}:/usr/bin:{}",
+        std::env::var("PATH").unwrap_or_default()
+    );
     let mark = "--- next step ---\n";
     let step = |Step { command, .. }: &Step| {
         let before = if is_eventual(command) {
@@ -110,6 +111,8 @@ async fn check(directory: &Directory, session: &[Step], variables: &[(&str, &str
         .arg("-c")
         .arg(format!("exec 2>&1\n{script}\nexec >/dev/null\n{end}"))
         .current_dir(&checkout)
+        .env("PATH", path)
+        .env("AWS_EC2_METADATA_DISABLED", "true")
         .envs(variables.iter().copied());
     let output = Output::of_command(shell).await;
     let printed = output.stdout.split(mark).skip(1);
@@ -133,8 +136,6 @@ async fn check(directory: &Directory, session: &[Step], variables: &[(&str, &str
 async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
-    // Debian's `aws` is version 2. An older one may come first.
-    let path = format!("/usr/bin:{}", std::env::var("PATH").unwrap_or_default());
     // Unchanged except for the ports, because another cluster may run on this machine.
     let [router, address] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
     let variables = [
@@ -142,7 +143,6 @@ async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
         ("MINIDYNAMO_ADMIN_LISTEN", "127.0.0.1:0"),
         ("MINIDYNAMO_DYNAMODB_LISTEN", &*address),
         ("MINIDYNAMO_ROUTER", &*router),
-        ("PATH", &*path),
     ];
     // The page about DynamoDB's protocol continues the README's session.
     let pages = [README, DYNAMODB].concat();
@@ -155,11 +155,7 @@ async fn the_commands_do_what_their_documentation_shows() {
     let cluster = ClusterOptions::new(3, 2).start().await;
     let routers = cluster.router_addresses().join(",");
     let variables = [("MINIDYNAMO_ROUTER", &*routers)];
-    // The README begins with the commands that make `minidynamo` available.
-    let mut session = steps(README);
-    session.truncate(1);
-    session.extend(steps(COMMAND_LINE));
-    check(&cluster.directory, &session, &variables).await;
+    check(&cluster.directory, &steps(COMMAND_LINE), &variables).await;
 }
 
 #[test]

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 use super::list_nodes::placed_on;
 use crate::admin::Admin;
 use crate::directory::unavailable;
-use crate::tables::create::candidates;
+use crate::tables::create::nodes;
 
 /// Starts or ends draining a node. The controller moves the replicas. Refused if there are not
 /// enough other nodes for them. Returns the number of replicas on the node.
@@ -32,7 +32,7 @@ pub(crate) async fn drain_node(
             let Some(needed) = needed.filter(|_| !undo) else {
                 return Ok(None);
             };
-            let others = candidates(&session).await?;
+            let others = nodes(&session).await?.candidates;
             let others = others.iter().filter(|other| other.node != node).count() as u32;
             Ok::<_, Error>((others < needed).then(|| too_few(node, needed, others)))
         };

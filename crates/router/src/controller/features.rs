@@ -7,7 +7,8 @@
 //! 1. It sends the features to every shard that has an older version. If a shard has a newer one,
 //!    ZooKeeper has lost it, and the record gets it back.
 //! 2. It reads the shards' progress, and [`advance`] decides which index tables serve.
-//! 3. It creates an index table for each global index that needs one.
+//! 3. It creates an index table for each global index that needs one. Those of a new table are
+//!    usually recorded with it.
 //!
 //! It also deletes the index tables that no table names. That loses nothing: an index whose table
 //! is missing is built again.
@@ -35,7 +36,7 @@ use crate::tables::Wait;
 use crate::tables::create::NewTable;
 
 /// The first and the longest pause between two checks.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
+const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(1));
 /// The time limit of one request.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How many tables, and how many shards of each, are asked at a time.
@@ -183,8 +184,8 @@ async fn create_index_table(
     let new = NewTable {
         id: Some(id),
         name: name.map_err(|error| Error::invalid("index", error))?,
-        shards: table.shards.len() as u32,
-        replicas: table.replicas,
+        shards: Some(table.shards.len() as u32),
+        replicas: Some(table.replicas),
         settings: TableSettings::default(),
         features: Features::default(),
     };

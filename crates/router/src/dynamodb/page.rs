@@ -35,7 +35,7 @@ impl Service {
             match plan.index {
                 Some((id, source)) => {
                     database
-                        .scan_index(id, source, scan, read.consistency, deadline)
+                        .scan_index(&table.value, id, source, scan, read.consistency, deadline)
                         .await
                 }
                 None => {

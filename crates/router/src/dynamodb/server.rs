@@ -3,17 +3,12 @@
 //! | request | response |
 //! |---|---|
 //! | `POST /` with `X-Amz-Target` | the result of the operation |
-//! | `GET /` | `healthy: …`, for load balancers and tools |
+//! | `GET /`, `HEAD /` | `healthy: …`, for load balancers and tools. In place of DynamoDB Local: status 400 |
 //! | `OPTIONS /` | the headers that let a web page call this server |
 //!
-//! # Web pages
-//!
-//! Without access keys, any page in a developer's browser could empty the database. So the server
-//! then accepts only requests whose `Origin` is a page of this machine, and whose `Host` is an
-//! address or `localhost`. The second rule stops pages whose own name points to this machine.
+//! Without access keys it serves only some [sources](super::sources).
 
 use std::convert::Infallible;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,8 +21,7 @@ use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, CONNECTION, CONTENT_TYPE, HOST, ORIGIN,
 };
-use http::uri::Authority;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming as Body};
 use hyper::server::conn::http1;
@@ -39,6 +33,7 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 
 use super::Service;
+use crate::options::DynamoDb;
 
 /// The longest body that DynamoDB accepts, in bytes.
 const MAX_BODY_BYTES: usize = 16 << 20;
@@ -51,33 +46,51 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 const TOO_MANY_VALUES: &str =
     "The request has more values than the memory for one request can hold. Split it into several";
 
+const SEND_POST: &str = "This is Mini-DynamoDB. Send operations by POST, with an AWS SDK";
+
 type HttpResponse = Response<Full<Bytes>>;
 
 /// Serves incoming connections until `stop` is cancelled, then finishes the requests in flight.
-pub(crate) async fn serve(service: Arc<Service>, incoming: Incoming, stop: CancellationToken) {
+pub(crate) async fn serve(
+    service: Arc<Service>,
+    options: Arc<DynamoDb>,
+    incoming: Incoming,
+    stop: CancellationToken,
+) {
     let connections = TaskTracker::new();
     let mut incoming = Box::pin(incoming.until(stop.clone().cancelled_owned(), ()));
     while let Some(socket) = incoming.next().await {
         // A connection that was not established.
         let Ok(socket) = socket else { continue };
         let (service, stop) = (Arc::clone(&service), stop.clone());
-        connections.spawn(serve_connection(service, socket, stop));
+        connections.spawn(serve_connection(
+            service,
+            Arc::clone(&options),
+            socket,
+            stop,
+        ));
     }
     connections.close();
     connections.wait().await;
 }
 
-async fn serve_connection(service: Arc<Service>, socket: Socket, stop: CancellationToken) {
+async fn serve_connection(
+    service: Arc<Service>,
+    options: Arc<DynamoDb>,
+    socket: Socket,
+    stop: CancellationToken,
+) {
     let peer = socket.connect_info();
     let respond = service_fn(move |request| {
         let (service, peer) = (Arc::clone(&service), Arc::clone(&peer));
-        async move { Ok::<_, Infallible>(respond(&service, &peer, request).await) }
+        let options = Arc::clone(&options);
+        async move { Ok::<_, Infallible>(respond(&service, &options, &peer, request).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
         // Otherwise, hyper looks for the end of the connection during each request, and allocates a
-        // buffer for it. Now a request goes on after its client has left, as a write did anyway.
+        // buffer for it. A request continues after its client disconnects.
         .half_close(true)
         .serve_connection(TokioIo::new(socket), respond);
     let mut connection = std::pin::pin!(connection);
@@ -91,25 +104,32 @@ async fn serve_connection(service: Arc<Service>, socket: Socket, stop: Cancellat
 
 async fn respond(
     service: &Service,
+    options: &DynamoDb,
     peer: &Arc<Connection>,
     request: Request<Body>,
 ) -> HttpResponse {
-    if let Err(message) = check_source(service, request.headers(), request.uri()) {
+    if service.verifier.is_none()
+        && let Err(refusal) = options.sources.check(request.headers(), request.uri())
+    {
+        let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
         // Without the headers below, a web page can't even read the refusal.
-        return plain(StatusCode::FORBIDDEN, message);
+        return refused(StatusCode::FORBIDDEN, &error);
     }
     let origin = request.headers().get(ORIGIN).cloned();
     let mut response = match *request.method() {
-        Method::POST => {
-            let mut response = post(service, peer, request).await;
-            if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
-                response.headers_mut().insert("x-amzn-requestid", id);
-            }
-            response
+        Method::POST => post(service, peer, request).await,
+        // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
+        // read it, so an open connection would keep their process alive.
+        Method::GET | Method::HEAD if options.is_local => {
+            let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
+            closing(refused(StatusCode::BAD_REQUEST, &error))
         }
-        Method::GET => healthy(request.headers()),
+        Method::GET | Method::HEAD => healthy(request.headers()),
         Method::OPTIONS => preflight(),
-        _ => plain(StatusCode::METHOD_NOT_ALLOWED, ""),
+        _ => {
+            let error = Error::new(Exception::UnknownOperation, SEND_POST);
+            refused(StatusCode::METHOD_NOT_ALLOWED, &error)
+        }
     };
     if let Some(origin) = origin {
         let allowed = if service.verifier.is_some() {
@@ -128,57 +148,38 @@ async fn respond(
     response
 }
 
-/// Refuses requests that a web page of another machine could have sent.
-fn check_source(service: &Service, headers: &HeaderMap, uri: &Uri) -> Result<(), &'static str> {
-    if service.verifier.is_some() {
-        return Ok(());
-    }
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    if headers.contains_key(ORIGIN) {
-        let origin = text(ORIGIN).and_then(|origin| origin.parse::<Uri>().ok());
-        if !origin.is_some_and(|origin| origin.host().is_some_and(is_loopback)) {
-            return Err(
-                "requests from web pages of other machines need access keys (--access-keys)",
-            );
-        }
-    }
-    // HTTP/1.0 clients send none.
-    let in_header = !headers.contains_key(HOST) || text(HOST).is_some_and(is_address_or_loopback);
-    let in_uri = uri
-        .authority()
-        .is_none_or(|host| is_address_or_loopback(host.as_str()));
-    if !in_header || !in_uri {
-        return Err("without access keys, this server is reached by its address or as `localhost`");
-    }
-    Ok(())
-}
-
-/// Whether a request's host, with or without a port, is one that no web page can have as its name.
-fn is_address_or_loopback(host: &str) -> bool {
-    let Ok(parsed) = host.parse::<Authority>() else {
-        return false;
-    };
-    let host = parsed.host();
-    !parsed.as_str().contains('@') && (address(host).is_some() || is_loopback(host))
-}
-
-fn address(host: &str) -> Option<IpAddr> {
-    host.trim_start_matches('[')
-        .trim_end_matches(']')
-        .parse()
-        .ok()
-}
-
-fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost")
-        || host.to_ascii_lowercase().ends_with(".localhost")
-        || address(host).is_some_and(|address| address.is_loopback())
-}
-
 fn plain(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {
     let mut response = Response::new(Full::new(text.into()));
     *response.status_mut() = status;
     response
+}
+
+/// A response with the headers that SDKs read. `checksum` is the body's CRC32.
+fn json(status: StatusCode, checksum: u32, body: Bytes) -> HttpResponse {
+    let mut response = plain(status, body);
+    let headers = response.headers_mut();
+    let json = HeaderValue::from_static("application/x-amz-json-1.0");
+    headers.insert(CONTENT_TYPE, json);
+    headers.insert("x-amz-crc32", checksum.into());
+    with_request_id(response)
+}
+
+fn with_request_id(mut response: HttpResponse) -> HttpResponse {
+    if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
+        response.headers_mut().insert("x-amzn-requestid", id);
+    }
+    response
+}
+
+fn closing(mut response: HttpResponse) -> HttpResponse {
+    let close = HeaderValue::from_static("close");
+    response.headers_mut().insert(CONNECTION, close);
+    response
+}
+
+fn refused(status: StatusCode, error: &Error) -> HttpResponse {
+    let body = error.body();
+    json(status, crc32fast::hash(&body), body.into())
 }
 
 fn healthy(headers: &HeaderMap) -> HttpResponse {
@@ -206,7 +207,10 @@ fn preflight() -> HttpResponse {
 async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> HttpResponse {
     let (parts, body) = request.into_parts();
     if !has_json(&parts.headers) {
-        return plain(StatusCode::NOT_FOUND, "<UnknownOperationException/>\n");
+        return with_request_id(plain(
+            StatusCode::NOT_FOUND,
+            "<UnknownOperationException/>\n",
+        ));
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
     let result = match read(body, &held).await {
@@ -223,10 +227,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
             }
         }
         Err(Unread::TooLong) => {
-            let mut response = plain(StatusCode::PAYLOAD_TOO_LARGE, "");
-            let close = HeaderValue::from_static("close");
-            response.headers_mut().insert(CONNECTION, close);
-            return response;
+            return closing(with_request_id(plain(StatusCode::PAYLOAD_TOO_LARGE, "")));
         }
         Err(Unread::NoMemory) => Err(no_memory()),
         Err(Unread::Broken) => Err(Error::malformed_json()),
@@ -241,13 +242,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
             )
         }
     };
-    let checksum = crc32fast::hash(&body);
-    let mut response = plain(status, held.answer(body.into()));
-    let headers = response.headers_mut();
-    let json = HeaderValue::from_static("application/x-amz-json-1.0");
-    headers.insert(CONTENT_TYPE, json);
-    headers.insert("x-amz-crc32", checksum.into());
-    response
+    json(status, crc32fast::hash(&body), held.answer(body.into()))
 }
 
 fn no_memory() -> Error {
@@ -326,45 +321,6 @@ async fn read(mut body: Body, held: &Held) -> Result<Bytes, Unread> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_this_machine_is_loopback() {
-        for host in [
-            "localhost",
-            "LOCALHOST",
-            "db.localhost",
-            "127.0.0.1",
-            "127.1.2.3",
-            "[::1]",
-        ] {
-            assert!(is_loopback(host), "{host}");
-        }
-        for host in [
-            "example.com",
-            "10.0.0.1",
-            "localhost.example.com",
-            "",
-            "127.0.0.1.nip.io",
-        ] {
-            assert!(!is_loopback(host), "{host}");
-        }
-    }
-
-    #[test]
-    fn a_host_that_is_no_address_could_be_a_web_page() {
-        for host in ["localhost:8000", "127.0.0.1:8000", "10.0.0.1", "[::1]:8000"] {
-            assert!(is_address_or_loopback(host), "{host}");
-        }
-        for host in [
-            "",
-            "a b",
-            "a{b.example",
-            "example.com",
-            "example.com@localhost",
-        ] {
-            assert!(!is_address_or_loopback(host), "{host}");
-        }
-    }
 
     #[test]
     fn request_ids_have_amazons_form() {

@@ -8,7 +8,6 @@ use ::dynamodb::json::Json;
 use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response};
 use ::dynamodb::tags::{self, TagResource, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, constant};
-use model::table::default_shape;
 use model::{Consistency, Features, Level, Table, TableName, TableState};
 use tokio::time::Instant;
 
@@ -100,19 +99,8 @@ impl Service {
         Ok(body.into_bytes())
     }
 
-    /// The numbers of shards and replicas of a new table.
-    fn default_shape(&self) -> (u32, u32) {
-        let snapshot = self.database.directory.snapshot();
-        let (shards, replicas) = default_shape(snapshot.live.len(), snapshot.members.len());
-        let set = self.database.options.dynamodb.as_ref();
-        (
-            set.and_then(|set| set.default_shards).unwrap_or(shards),
-            set.and_then(|set| set.default_replicas).unwrap_or(replicas),
-        )
-    }
-
-    /// Usually returns when the table is available. The response still says that it is being
-    /// created, as in DynamoDB.
+    /// Usually returns when the table and its indexes are available. The response still says that
+    /// they are being created, as in DynamoDB. DynamoDB Local says that they are active.
     async fn create_table(&self, request: &Json<'_>, deadline: Instant) -> Result<String, Error> {
         let CreateTable {
             name,
@@ -126,20 +114,23 @@ impl Service {
         if features.version > 0 {
             self.check_level(deadline).await?;
         }
-        let (default_shards, replicas) = self.default_shape();
+        let options = self.database.options.dynamodb.as_ref();
         let new = NewTable {
             name: name.clone(),
-            shards: shards.unwrap_or(default_shards),
-            replicas,
+            shards: shards.or(options.and_then(|it| it.default_shards)),
+            replicas: options.and_then(|it| it.default_replicas),
             settings,
             features,
             id: None,
         };
         let created = self.database.create_table(&new, Wait::AMoment, deadline);
-        let created = created.await.map_err(|error| match translate(error) {
+        let mut created = created.await.map_err(|error| match translate(error) {
             error if error.exception == Exception::ResourceInUse => table::already_exists(&name),
             error => error,
         })?;
+        if !options.is_some_and(|it| it.is_local) {
+            (created.state, created.features) = (TableState::Creating, new.features);
+        }
         Ok(response(
             OperationName::CreateTable,
             &created,

@@ -50,8 +50,8 @@ pub(crate) async fn create_table(
             ..Features::default()
         },
         name: convert::table_name("name", &request.name)?,
-        shards: convert::shard_count(request.shards)?,
-        replicas: request.replicas,
+        shards: Some(convert::shard_count(request.shards)?),
+        replicas: Some(request.replicas),
         settings,
     };
     let table = database

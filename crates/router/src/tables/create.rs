@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use api::{Error, Reason};
 use coordination::registry::{self, Creation};
-use model::limits::REPLICAS;
+use model::limits::{MAX_SHARDS, REPLICAS};
+use model::table::default_shape;
 use model::{Features, Table, TableId, TableName, TableSettings, TableState};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{A_MOMENT, Wait};
+use super::Wait;
 use crate::admin::Admin;
 use crate::directory::{TableEntry, nodes_of, read, unavailable};
 use crate::placement::{self, Candidate};
@@ -23,19 +24,23 @@ use crate::session::Session;
 /// Pause before the router checks again whether a name is still taken.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
+/// How long [`Wait::AMoment`] waits for a new table. Test suites write to it without waiting.
+const CREATION_WAIT: Duration = Duration::from_secs(10);
+
 /// A table to create.
 pub(crate) struct NewTable {
     /// `None`: a random one.
     pub(crate) id: Option<TableId>,
     pub(crate) name: TableName,
-    pub(crate) shards: u32,
-    /// For each shard.
-    pub(crate) replicas: u32,
+    /// `None`: by the size of the cluster.
+    pub(crate) shards: Option<u32>,
+    /// For each shard. `None`: by the size of the cluster.
+    pub(crate) replicas: Option<u32>,
     pub(crate) settings: TableSettings,
     pub(crate) features: Features,
 }
 
-/// Returns the table as it was recorded, or as it is available after [`Wait::UntilDone`].
+/// Returns the table as it is available, or as it was recorded if the wait has ended earlier.
 pub(crate) async fn create(
     admin: &Admin,
     table: &NewTable,
@@ -46,9 +51,9 @@ pub(crate) async fn create(
     match wait {
         Wait::No => Ok(record),
         Wait::AMoment => {
-            let soon = deadline.min(Instant::now() + A_MOMENT);
-            let _ = available(admin, &table.name, record.id, soon).await;
-            Ok(record)
+            let soon = deadline.min(Instant::now() + CREATION_WAIT);
+            let entry = available(admin, &table.name, record.id, soon).await;
+            Ok(entry.map_or(record, |entry| entry.value.clone()))
         }
         Wait::UntilDone => {
             let entry = available(admin, &table.name, record.id, deadline).await?;
@@ -59,7 +64,9 @@ pub(crate) async fn create(
 
 /// Returns the table once it is recorded. The controller then makes it available.
 async fn begin(admin: &Admin, table: &NewTable, deadline: Instant) -> Result<Table, Error> {
-    check_replicas(table.replicas, admin.options.allow_single_replica)?;
+    if let Some(replicas) = table.replicas {
+        check_replicas(replicas, admin.options.allow_single_replica)?;
+    }
     let session = admin.sessions.connected()?;
     let record = record(admin, &session, table);
     timeout_at(deadline, record).await.unwrap_or_else(|_| {
@@ -96,26 +103,10 @@ async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Ta
         let cluster = registry::read_cluster(store).await.map_err(unavailable)?;
         let cluster =
             cluster.ok_or_else(|| unavailable("ZooKeeper has lost the cluster's identity"))?;
-        let candidates = candidates(session).await?;
         // The placement is chosen after the version of /cluster was read. If that version has
         // changed meanwhile, choose again.
-        let id = table.id.unwrap_or_else(|| TableId(rand::random()));
-        let mut random = StdRng::seed_from_u64(rand::random());
-        let nodes = placement::place(&candidates, table.shards, table.replicas, &mut random);
-        let nodes = nodes.map_err(|error| {
-            Error::new(
-                Reason::TooFewNodes,
-                format!("{error}: start more data nodes"),
-            )
-            .with("table", name)
-        })?;
-        let record = Table {
-            settings: table.settings.clone(),
-            features: table.features.clone(),
-            created_millis: admin.now_millis(),
-            ..Table::new(id, name.clone(), nodes)
-        };
-        match registry::create_table(store, &record, cluster.version).await {
+        let (record, index_tables) = plan(admin, table, &nodes(session).await?)?;
+        match registry::create_with_indexes(store, &record, &index_tables, cluster.version).await {
             Ok(Creation::Created) => return Ok(record),
             // The loop checks the owner again: it may be deleted by now.
             Ok(Creation::NameTaken(owner)) if last_owner != Some(owner) => {
@@ -128,6 +119,48 @@ async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Ta
             Err(error) => return Err(unavailable(error)),
         }
     }
+}
+
+/// The records of a table and of its index tables. If they are too large for one write, the
+/// controller creates the index tables afterwards.
+fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Table>), Error> {
+    // A real cluster that knows one node is still starting.
+    let fewest = if admin.options.allow_single_replica {
+        1
+    } else {
+        REPLICAS[0]
+    };
+    let default = default_shape(nodes.members.max(fewest as usize));
+    let shards = table.shards.unwrap_or(default.0);
+    let replicas = table.replicas.unwrap_or(default.1);
+    let mut random = StdRng::seed_from_u64(rand::random());
+    let mut place = |id, name| {
+        let placed = placement::place(&nodes.candidates, shards, replicas, &mut random);
+        let placed = placed.map_err(|error| {
+            let message = format!("{error}: start more data nodes");
+            Error::new(Reason::TooFewNodes, message).with("table", &table.name)
+        })?;
+        Ok::<_, Error>(Table {
+            created_millis: admin.now_millis(),
+            ..Table::new(id, name, placed)
+        })
+    };
+    let id = table.id.unwrap_or_else(|| TableId(rand::random()));
+    let mut record = place(id, table.name.clone())?;
+    let (mut features, mut index_tables) = (table.features.clone(), Vec::new());
+    if (features.global.len() + 1) * shards as usize <= MAX_SHARDS as usize / 2 {
+        for global in &mut features.global {
+            let id = TableId(rand::random());
+            let name = record.index_table_name(&global.index.name, id);
+            index_tables.push(place(
+                id,
+                name.map_err(|error| Error::invalid("index", error))?,
+            )?);
+            global.building = Some(id);
+        }
+    }
+    (record.settings, record.features) = (table.settings.clone(), features);
+    Ok((record, index_tables))
 }
 
 /// A name and its table are created and removed atomically. So this happens only if the table's
@@ -155,8 +188,16 @@ fn taken(existing: &TableEntry) -> Error {
     .with("table", name)
 }
 
-/// The live nodes that can get replicas, with their zones.
-pub(crate) async fn candidates(session: &Session) -> Result<Vec<Candidate>, Error> {
+/// The data nodes that are not drained.
+pub(crate) struct Nodes {
+    /// Their number, including those that are down.
+    members: usize,
+    /// The live ones, with their zones.
+    pub(crate) candidates: Vec<Candidate>,
+}
+
+/// Asks the store, because the directory of a router that is starting may know no node yet.
+pub(crate) async fn nodes(session: &Session) -> Result<Nodes, Error> {
     let store = &*session.store;
     let (live, members) = tokio::try_join!(
         registry::read_live_nodes(store),
@@ -174,7 +215,14 @@ pub(crate) async fn candidates(session: &Session) -> Result<Vec<Candidate>, Erro
             zone: member.value.zone.clone(),
         })
     });
-    Ok(candidates.collect())
+    Ok(Nodes {
+        candidates: candidates.collect(),
+        members: members
+            .entries
+            .values()
+            .filter(|it| !it.value.draining)
+            .count(),
+    })
 }
 
 /// Waits until the table is available.

@@ -1,7 +1,9 @@
 //! Indexes, streams and expiry, through DynamoDB's protocol.
 
 mod batches;
+mod creation;
 mod expiry;
+mod fresh_indexes;
 mod indexes;
 mod repairs;
 mod streams;

@@ -1,4 +1,4 @@
-//! No write is applied twice (K5), and none is applied after its deadline.
+//! No write is applied twice, and none is applied after its deadline.
 
 use model::limits;
 

@@ -1,4 +1,4 @@
-//! No intent and no undecided transaction remains once the cluster has settled (X5). Every
+//! No intent and no undecided transaction remains once the cluster has settled. Every
 //! transaction is finished, even if its coordinator has died, and its entry is removed from the
 //! ledger.
 

@@ -1,4 +1,4 @@
-//! No orphans (T3): a node of a settled cluster holds exactly the replicas that the tables place on
+//! No orphans: a node of a settled cluster holds exactly the replicas that the tables place on
 //! it. Of other replicas it keeps only a record that they were destroyed, and nothing in its log.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! No residue (T3): in a settled cluster, ZooKeeper holds no table that is being created or
+//! No residue: in a settled cluster, ZooKeeper holds no table that is being created or
 //! deleted, and no tombstones. Each name refers to a table of that name.
 
 use std::collections::BTreeSet;

@@ -44,7 +44,11 @@ pub(super) fn indexes() -> Scenario {
 pub(super) fn expiry() -> Scenario {
     Scenario {
         name: "expiry",
-        about: "items expire while the clock of one node is a day off",
+        about: "items expire while the clock of one node is a day off, and writers look for their items in an index",
+        workload: Workload {
+            index_lookups: 0.05,
+            ..indexes().workload
+        },
         faults: vec![
             (Kind::FirstNodeDay, 8),
             (Kind::DelayRequests, 6),

@@ -12,6 +12,7 @@
 //! | `never-expires-early` | the cluster deletes only items whose time has come |
 //! | `expired-items-go` | in the end no expired item is left |
 //! | `writes-go-on` | while only an index is unavailable, each single write succeeds in time |
+//! | `index-shows-own-writes` | a read of a global index that did not give up waiting has the write that its router confirmed before |
 //! | `index-equals-table` | in the end each index has exactly the entries of the table's items |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +30,9 @@ const TABLE: &str = "things";
 pub const SHARDS: u64 = 4 * 2;
 /// How long the indexes, the stream and the expiry may take once nothing fails any more.
 const PATIENCE: Duration = Duration::from_secs(50);
+
+/// A router waits for an index for at least this long, in microseconds: most of the caller's second.
+const INDEX_WAIT: u64 = 700_000;
 
 /// Items by their keys.
 type Items = BTreeMap<String, Value>;
@@ -139,6 +143,10 @@ impl Worker {
                 self.rng.around(workload.thing_millis),
             ))
             .await;
+            if self.rng.chance(workload.index_lookups) {
+                self.put_and_look_up().await;
+                continue;
+            }
             let (action, parameters) = self.change_of_thing();
             if self.rng.chance(0.2) {
                 let (other, its) = self.change_of_thing();
@@ -155,6 +163,27 @@ impl Worker {
                 return self.complain("writes-go-on", what);
             }
         }
+    }
+
+    /// Puts a new item and queries the global index for it, through the same router.
+    async fn put_and_look_up(&self) -> Option<()> {
+        let router = self.each_router.first()?;
+        let name = json!({"S": format!("new-{}-{}", self.number, self.record.time.micros())});
+        let put = json!({"TableName": TABLE, "Item": {"p": name, "s": name, "g": name}});
+        router.dynamodb("PutItem", &put.to_string()).await.ok()?;
+        let query = json!({
+            "TableName": TABLE,
+            "IndexName": "global",
+            "KeyConditionExpression": "g = :g",
+            "ExpressionAttributeValues": {":g": name},
+        });
+        let asked = self.record.time.micros();
+        let page = router.dynamodb("Query", &query.to_string()).await.ok()?;
+        let page: Value = serde_json::from_slice(&page).ok()?;
+        if page["Count"] != 1 && self.record.time.micros() - asked < INDEX_WAIT {
+            self.complain("index-shows-own-writes", format!("{name} is not in {page}"));
+        }
+        Some(())
     }
 
     /// Leaves the index `passing` in place.

@@ -1,0 +1,91 @@
+//! `minidynamo local`, with the flags of DynamoDB Local.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use router::WebPage;
+
+use super::log;
+use crate::number;
+
+const AFTER_HELP: &str = "\
+Flags work with one dash too, as in DynamoDB Local. All keys and regions see the same tables.
+
+Examples:
+  minidynamo local -inMemory
+  minidynamo local -port 8001 -dbPath data";
+
+/// The flags of DynamoDB Local, without their dash.
+const FLAGS: [&str; 8] = [
+    "port",
+    "inMemory",
+    "dbPath",
+    "sharedDb",
+    "cors",
+    "delayTransientStatuses",
+    "optimizeDbBeforeStartup",
+    "disableTelemetry",
+];
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct Args {
+    /// Port for DynamoDB's protocol. 0 selects a free one
+    #[arg(long, value_name = "PORT", default_value_t = 8000, allow_negative_numbers = true,
+        value_parser = number::within::<u16>(0..=u16::MAX.into()))]
+    pub port: u16,
+    /// Keep the data in memory, and leave nothing behind
+    #[arg(long = "inMemory", alias = "in-memory")]
+    pub in_memory: bool,
+    /// Directory for the data. Created if missing [default: ./minidynamo-local-PORT]
+    #[arg(long = "dbPath", alias = "db-path", value_name = "DIR")]
+    pub db_path: Option<PathBuf>,
+    /// Web pages that are let in besides those of this machine: origins with commas, or `*`
+    #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
+    pub cors: Vec<WebPage>,
+    /// Listen on all addresses and under any host name, for containers. Whoever reaches the port
+    /// can delete every table
+    #[arg(long)]
+    pub insecure_listen: bool,
+    /// Flags that are only accepted.
+    #[command(flatten)]
+    pub ignored: Ignored,
+    /// The log.
+    #[command(flatten)]
+    pub log: log::Settings,
+}
+
+/// Flags of DynamoDB Local that change nothing here.
+#[derive(Debug, clap::Args)]
+#[allow(clippy::struct_excessive_bools)]
+pub struct Ignored {
+    /// No effect: the tables are always shared
+    #[arg(long = "sharedDb", alias = "shared-db")]
+    shared_db: bool,
+    /// No effect: tables are active at once
+    #[arg(long = "delayTransientStatuses")]
+    delay_transient_statuses: bool,
+    /// No effect: the store compacts itself
+    #[arg(long = "optimizeDbBeforeStartup")]
+    optimize_db_before_startup: bool,
+    /// No effect: there is no telemetry
+    #[arg(long = "disableTelemetry")]
+    disable_telemetry: bool,
+}
+
+/// Gives a long flag with one dash its second one. The parser would take it for a row of letters.
+pub(crate) fn with_two_dashes(argument: OsString) -> OsString {
+    match argument.as_encoded_bytes() {
+        [b'-', first, _, ..] if first.is_ascii_alphabetic() => {
+            [OsString::from("-"), argument].into_iter().collect()
+        }
+        _ => argument,
+    }
+}
+
+/// Whether an argument is a flag of DynamoDB Local, in any spelling.
+pub(crate) fn is_its_flag(argument: &str) -> bool {
+    let name = argument.split('=').next().unwrap_or_default();
+    let is_it = |flag: &&str| flag.eq_ignore_ascii_case(&name.replace('-', ""));
+    name.starts_with('-') && FLAGS.iter().any(is_it)
+}

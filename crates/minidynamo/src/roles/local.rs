@@ -1,0 +1,146 @@
+//! `minidynamo local`: a preset of [`dev`](super::dev) that replaces DynamoDB Local.
+//!
+//! It has one data node, one shard for each table, and small files and buffers. Items expire at
+//! once, because one machine has no clocks that could differ.
+
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+
+use datanode::{RealStorage, Tuning};
+use router::{DynamoDb, Sources};
+
+use super::dev::{self, Data, Plan};
+use super::{directory, ports};
+use crate::config::defaults::FREE_PORT;
+use crate::config::local::Args;
+use crate::failure::Failure;
+
+const MIB: u64 = 1 << 20;
+
+/// Runs the database until a signal ends it.
+pub fn run(args: &Args) -> Result<(), Failure> {
+    let data = data(args)?;
+    let host = if args.insecure_listen {
+        Ipv4Addr::UNSPECIFIED
+    } else {
+        Ipv4Addr::LOCALHOST
+    };
+    let listen = SocketAddr::from((host, args.port));
+    check_port(listen)?;
+    let plan = Plan {
+        nodes: 1,
+        routers: 1,
+        data,
+        zookeeper: None,
+        listen: FREE_PORT,
+        dynamodb: Some(DynamoDb {
+            default_shards: Some(1),
+            sources: Sources {
+                any_host: args.insecure_listen,
+                pages: args.cors.clone(),
+            },
+            is_local: true,
+            ..DynamoDb::new(listen)
+        }),
+        fresh_index_reads: true,
+        recent_writes: Some(1 << 14),
+        storage: RealStorage::small(),
+        segment_bytes: MIB / 2,
+        // A laptop's disk is often fuller than a server's should be.
+        min_free_bytes: Some(64 * MIB),
+        tuning: Tuning {
+            group_log_bytes: MIB,
+            store_persist_interval_millis: 250,
+            expiry_delay_millis: 0,
+            expiry_pause_millis: 200,
+            expiry_bytes_per_second: 256 << 20,
+            ..Tuning::default()
+        },
+    };
+    dev::serve(plan, args.log.clone(), FREE_PORT)
+}
+
+fn data(args: &Args) -> Result<Data, Failure> {
+    match (args.in_memory, &args.db_path) {
+        (true, Some(_)) => Err(Failure::usage(
+            "-inMemory keeps nothing, and -dbPath keeps the data in a directory: give only one of them",
+        )),
+        (true, None) => Ok(Data::Memory),
+        (false, given) => {
+            let default = || PathBuf::from(format!("minidynamo-local-{}", args.port));
+            let path = given.clone().unwrap_or_else(default);
+            check_directory(&path)?;
+            Ok(Data::Directory {
+                path,
+                flag: "-dbPath",
+            })
+        }
+    }
+}
+
+/// Refuses a directory with tables that `local` would not show.
+fn check_directory(path: &Path) -> Result<(), Failure> {
+    let shown = path.display();
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    if let Some(name) = names.find(|name| is_of_dynamodb_local(name)) {
+        return Err(Failure::usage(format!(
+            "{shown} holds {name:?}, a database of DynamoDB Local, which Mini-DynamoDB can't read: choose \
+             another -dbPath, and copy the tables with a tool such as dynamodump"
+        )));
+    }
+    if directory::node(path, 2).is_dir() {
+        return Err(Failure::usage(format!(
+            "{shown} has the data of several data nodes: start that with `minidynamo dev`, or choose \
+             another -dbPath"
+        )));
+    }
+    Ok(())
+}
+
+/// DynamoDB Local has one file for all clients, or one named `KEY_REGION.db` for each.
+fn is_of_dynamodb_local(file: &str) -> bool {
+    let name = file.strip_suffix(".db");
+    name.is_some_and(|name| name == "shared-local-instance" || name.contains('_'))
+}
+
+/// Finds a problem with the port before a directory is created for it.
+fn check_port(listen: SocketAddr) -> Result<(), Failure> {
+    let port = listen.port();
+    if ports::taken(&[listen], FREE_PORT).is_some() {
+        let free = ports::free_from(listen);
+        return Err(Failure::new(format!(
+            "port {port} is in use: end the program that has it, or choose another, such as -port {free}"
+        )));
+    }
+    TcpListener::bind(listen).map(drop).map_err(|error| {
+        Failure::new(format!(
+            "can't listen on port {port}: {error}; choose another -port"
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_directories_with_tables_that_would_be_missing_are_refused() {
+        for (entry, is_refused) in [
+            ("shared-local-instance.db", true),
+            ("AKIDEXAMPLE_us-east-1.db", true),
+            ("node-2", true),
+            ("node-1", false),
+            ("app.db", false),
+            ("my_notes.txt", false),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            std::fs::create_dir(directory.path().join(entry)).unwrap();
+            assert_eq!(
+                check_directory(directory.path()).is_err(),
+                is_refused,
+                "{entry}"
+            );
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! `minidynamo local` in place of DynamoDB Local.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::dev::disk_use;
+use crate::support::{
+    BINARY, Directory, Http, Machine, Output, Process, eventually, free_port, http_get,
+};
+
+const PAGE: &str = include_str!("../../../../docs/your-tests.md");
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// Describes `minidynamo local`, with `folder` as its working and its temporary directory.
+fn local(directory: &Directory, folder: &Path, flags: &str) -> Process {
+    fs::create_dir_all(folder).unwrap();
+    let folder = folder.to_str().unwrap();
+    Process::new(
+        directory,
+        "local",
+        ["local"].into_iter().chain(flags.split(' ')),
+    )
+    .under(&["env", "-C", folder])
+    .with_variable("TMPDIR", folder)
+}
+
+async fn create_people(http: &Http) -> Value {
+    let key = |name| json!([{"AttributeName": name, "KeyType": "HASH"}]);
+    let text = |name| json!({"AttributeName": name, "AttributeType": "S"});
+    let request = json!({
+        "TableName": "people",
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [text("id"), text("email")],
+        "KeySchema": key("id"),
+        "GlobalSecondaryIndexes": [
+            {"IndexName": "by-email", "KeySchema": key("email"), "Projection": {"ProjectionType": "ALL"}},
+        ],
+    });
+    http.call("CreateTable", request, "").await["TableDescription"].take()
+}
+
+async fn put(http: &Http, item: Value) {
+    let request = json!({"TableName": "people", "Item": item});
+    assert_eq!(http.call("PutItem", request, "").await, json!({}));
+}
+
+async fn count(http: &Http) -> Value {
+    http.call("Scan", json!({"TableName": "people"}), "").await["Count"].take()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn in_memory_it_serves_from_its_first_answer_expires_items_and_leaves_nothing() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let (folder, port) = (directory.path().join("project"), free_port());
+    let flags = format!(
+        "-port {port} -inMemory --sharedDb -cors https://app.example -delayTransientStatuses \
+         -optimizeDbBeforeStartup -disableTelemetry"
+    );
+    let mut local = local(&directory, &folder, &flags);
+    local.spawn();
+    let http = Http(format!("127.0.0.1:{port}"));
+    let first = eventually("it answers", WITHIN, || http_get(&http.0, "/")).await;
+    assert!(first.starts_with("HTTP/1.1 400"), "{first}");
+    let table = create_people(&http).await;
+    assert_eq!(table["TableStatus"], "ACTIVE", "{table}");
+    assert_eq!(table["GlobalSecondaryIndexes"][0]["IndexStatus"], "ACTIVE");
+
+    let list = |origin: &str| {
+        let (http, origin) = (&http, format!("Origin: {origin}\r\n"));
+        async move { http.call("ListTables", json!({}), &origin).await }
+    };
+    assert_eq!(
+        list("https://app.example").await["TableNames"],
+        json!(["people"])
+    );
+    assert!(
+        list("https://example.com")
+            .await
+            .to_string()
+            .contains("--cors")
+    );
+
+    let expiry = json!({"AttributeName": "expires", "Enabled": true});
+    let expiry = json!({"TableName": "people", "TimeToLiveSpecification": expiry});
+    http.call("UpdateTimeToLive", expiry, "").await;
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap()
+        .as_secs();
+    for (id, expires) in [("gone", now), ("stays", now + 3600)] {
+        put(
+            &http,
+            json!({"id": {"S": id}, "expires": {"N": expires.to_string()}}),
+        )
+        .await;
+    }
+    eventually("one item expires", WITHIN, || async {
+        let count = count(&http).await;
+        (count == 1).then_some(()).ok_or(count)
+    })
+    .await;
+    local.kill();
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_disk_it_is_small_and_a_confirmed_write_survives_a_kill() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let (folder, port) = (directory.path().join("project"), free_port());
+    let mut local = local(&directory, &folder, &format!("--port {port}"));
+    local.start().await;
+    let http = Http::of(&local);
+    create_people(&http).await;
+    for round in 1..=3 {
+        put(&http, json!({"id": {"S": round.to_string()}})).await;
+        local.kill();
+        local.start().await;
+        assert_eq!(count(&http).await, round);
+    }
+    let data = disk_use(&folder.join(format!("minidynamo-local-{port}")));
+    assert!((1..=16 << 20).contains(&data), "{data}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mistake_gets_one_line_of_advice_and_changes_nothing() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let folder = directory.path().join("project");
+    fs::create_dir_all(folder.join("old")).unwrap();
+    fs::write(folder.join("old/shared-local-instance.db"), "").unwrap();
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    for (flags, advice) in [
+        ("-port 0 -sharedDB".to_owned(), "--sharedDb"),
+        ("-port 0 -inMemory -dbPath new".to_owned(), "give only one"),
+        ("-port 0 -dbPath old".to_owned(), "choose another -dbPath"),
+        (
+            format!("-port {}", taken.local_addr().unwrap().port()),
+            "such as -port ",
+        ),
+    ] {
+        let mut command = Command::new(BINARY);
+        command
+            .arg("local")
+            .args(flags.split(' '))
+            .current_dir(&folder);
+        let said = Output::of_command(command).await.stderr;
+        assert!(said.lines().count() == 1 && said.contains(advice), "{said}");
+        for unchanged in [&folder, &folder.join("old")] {
+            assert_eq!(fs::read_dir(unchanged).unwrap().count(), 1, "{flags}");
+        }
+    }
+}
+
+/// Writes each code block of the page to the file that its first line names, and runs the tests.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_recipes_for_pytest_and_jest_work_as_written() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let project = directory.path().join("project");
+    fs::create_dir(&project).unwrap();
+    for start in ["```python\n# ", "```javascript\n// "] {
+        for block in PAGE.split(start).skip(1) {
+            let (name, code) = block.split_once("```").unwrap().0.split_once('\n').unwrap();
+            fs::write(project.join(name), code).unwrap();
+        }
+    }
+    let installed = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/programs");
+    let binaries = Path::new(BINARY).parent().unwrap().display();
+    let path = format!("{binaries}:{}", std::env::var("PATH").unwrap());
+    let jest = installed.join("node_modules/.bin/jest");
+    for (runner, passed) in [
+        (
+            "python3 -m pytest -q -p no:cacheprovider".to_owned(),
+            "1 passed",
+        ),
+        (
+            format!("'{}' --cacheDirectory cache", jest.display()),
+            "1 passed",
+        ),
+    ] {
+        let mut shell = Command::new("bash");
+        shell
+            .args(["-c", &format!("{runner} 2>&1")])
+            .current_dir(&project)
+            .env("PATH", &path)
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+            .env("PYTHONPATH", installed.join("python"))
+            .env("NODE_PATH", installed.join("node_modules"));
+        let printed = Output::of_command(shell).await.stdout;
+        assert!(
+            printed.contains(passed) && !printed.contains("failed"),
+            "{printed}"
+        );
+    }
+}

@@ -1,0 +1,42 @@
+//! New tables with indexes.
+
+use super::*;
+
+fn with_indexes(name: &str, count: usize) -> Value {
+    let indexes = (0..count).map(|number| index(&format!("index{number}"), "g", "", "ALL"));
+    json!({
+        "TableName": name,
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": definitions("pg"),
+        "KeySchema": index("", "p", "", "ALL")["KeySchema"],
+        "GlobalSecondaryIndexes": indexes.collect::<Value>(),
+    })
+}
+
+/// Elections by timeout would take an hour, so only early ones can create the table.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_and_its_indexes_are_active_when_create_table_returns() {
+    let cluster = Cluster::tuned(3, |tuning| tuning.election_ticks = 360_000).await;
+    let router = cluster.router().await;
+    let things = Things { cluster, router };
+    let created = things.call("CreateTable", with_indexes(TABLE, 2)).await;
+    assert_eq!(created["TableDescription"]["TableStatus"], "CREATING");
+    let table = things.describe().await;
+    assert_eq!(table["TableStatus"], "ACTIVE");
+    assert!(!table.to_string().contains("CREATING"), "{table}");
+    things.put("p=1 g=x").await;
+    things.until_index("index1", &["g=x p=1"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_of_shards_counts_the_nodes_that_are_down() {
+    let mut cluster = Cluster::start(4).await;
+    cluster.nodes[0].stop().await;
+    let router = cluster.router().await;
+    let things = Things { cluster, router };
+    things.call("CreateTable", with_indexes(TABLE, 1)).await;
+    let tables = coordination::registry::read_tables(&*things.cluster.store.session()).await;
+    let tables = tables.unwrap().entries.into_values();
+    let shards: Vec<_> = tables.map(|table| table.value.shards.len()).collect();
+    assert_eq!(shards, [16, 16]);
+}
