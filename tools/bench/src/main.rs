@@ -25,7 +25,7 @@ struct Arguments {
     quick: bool,
     /// Compare DynamoDB's protocol instead: with the emulator Dynoxide, and with our gRPC calls and
     /// etcd's puts
-    #[arg(long, conflicts_with = "svg")]
+    #[arg(long)]
     dynamodb: bool,
     /// Output file of the JSON result [default: bench/results/full.json, quick.json or
     /// dynamodb.json]
@@ -145,12 +145,15 @@ async fn compare_systems(arguments: &Arguments, options: &Options) -> Result<(),
             .map_err(|error| Failure::new(format!("can't write JSON: {error}")))?;
         write(&path, &(json + "\n"))?;
         eprintln!("wrote {}", path.display());
-        if !arguments.dynamodb {
-            let svg = arguments.svg.clone();
-            let svg = svg.unwrap_or_else(|| path.with_extension("svg"));
-            write(&svg, &plot::svg(&comparison))?;
-            eprintln!("wrote {}", svg.display());
-        }
+        let svg = arguments.svg.clone();
+        let svg = svg.unwrap_or_else(|| path.with_extension("svg"));
+        let chart = if arguments.dynamodb {
+            plot::DYNAMODB
+        } else {
+            plot::GRPC
+        };
+        write(&svg, &plot::svg(&comparison, &chart))?;
+        eprintln!("wrote {}", svg.display());
     }
     print!("\n{}", report::text(&document));
     Ok(())

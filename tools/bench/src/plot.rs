@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use crate::measurements::{Run, Spread};
-use crate::points::{LARGE, Point, System, Work};
+use crate::points::{ITEM_BYTES, LARGE, Point, SMALL, System, Work};
 use crate::report::Comparison;
 
 const WIDTH: f64 = 980.0;
@@ -44,18 +44,56 @@ const PANELS: [Panel; 2] = [
     },
 ];
 
+/// What a chart shows.
+pub struct Chart {
+    systems: &'static [(System, &'static str)],
+    /// Each kind of work, with the size of its values.
+    works: &'static [(Work, usize)],
+}
+
+/// The chart of gRPC.
+pub const GRPC: Chart = Chart {
+    systems: &[
+        (System::Ours, "Mini-DynamoDB"),
+        (System::Calls, "… by a call for each operation"),
+        (System::Etcd, "etcd"),
+        (System::Ceiling, "two hops of gRPC and nothing else"),
+    ],
+    works: &[
+        (Work::EventualGet, SMALL),
+        (Work::ConsistentGet, SMALL),
+        (Work::Put, SMALL),
+        (Work::Put, LARGE),
+    ],
+};
+
+/// The chart of DynamoDB's protocol.
+pub const DYNAMODB: Chart = Chart {
+    systems: &[
+        (System::DynamoDb, "Mini-DynamoDB, 3 replicas on disk"),
+        (System::Emulator, "Dynoxide, 1 copy in memory"),
+        (System::Etcd, "etcd, 3 replicas on disk"),
+    ],
+    works: &[
+        (Work::GetItem, ITEM_BYTES),
+        (Work::Query, ITEM_BYTES),
+        (Work::PutItem, ITEM_BYTES),
+        (Work::TransactWriteItems, ITEM_BYTES),
+    ],
+};
+
 /// The chart of a comparison.
-pub fn svg(comparison: &Comparison) -> String {
+pub fn svg(comparison: &Comparison, chart: &Chart) -> String {
     let mut svg = document(WIDTH, HEIGHT);
-    head(&mut svg, comparison);
+    head(&mut svg, comparison, chart);
     for panel in &PANELS {
-        let groups = groups(comparison, panel.value);
+        let groups = groups(comparison, chart, panel.value);
         panel.draw(&mut svg, &groups);
     }
     svg + "</svg>\n"
 }
 
-fn head(svg: &mut String, comparison: &Comparison) {
+fn head(svg: &mut String, comparison: &Comparison, chart: &Chart) {
     let conditions = &comparison.setting.conditions;
     let title = format!(
         "256 clients, {} runs of {} s in turn, {} cores: median and spread",
@@ -70,12 +108,7 @@ fn head(svg: &mut String, comparison: &Comparison) {
         &title,
     );
     let mut left = 16.0;
-    for (system, label) in [
-        (System::Ours, "Mini-DynamoDB"),
-        (System::Calls, "… by a call for each operation"),
-        (System::Etcd, "etcd"),
-        (System::Ceiling, "two hops of gRPC and nothing else"),
-    ] {
+    for &(system, label) in chart.systems {
         rectangle(svg, left, 40.0, 12.0, 12.0, color(system));
         text(svg, left + 18.0, 50.0, "start", "", label);
         left += 44.0 + 6.6 * label.len() as f64;
@@ -84,25 +117,18 @@ fn head(svg: &mut String, comparison: &Comparison) {
 
 fn color(system: System) -> &'static str {
     match system {
-        System::Ours => "#2563a8",
-        System::Calls | System::DynamoDb => "#8fb4dc",
+        System::Ours | System::DynamoDb => "#2563a8",
+        System::Calls => "#8fb4dc",
         System::Etcd => "#e08a2c",
         System::Ceiling | System::Emulator => "#b9bec6",
     }
 }
 
 /// The groups to show, as far as they were measured.
-fn groups(comparison: &Comparison, value: fn(&Run) -> f64) -> Vec<Group> {
-    let shown = [
-        Point::new(Work::EventualGet, 256),
-        Point::new(Work::ConsistentGet, 256),
-        Point::new(Work::Put, 256),
-        Point::new(Work::Put, 256).of_size(LARGE),
-    ];
-    let groups = shown.map(|point| {
-        let systems = [System::Ours, System::Calls, System::Etcd, System::Ceiling];
-        let bars = systems.into_iter();
-        let bars = bars.filter_map(|system| {
+fn groups(comparison: &Comparison, chart: &Chart, value: fn(&Run) -> f64) -> Vec<Group> {
+    let groups = chart.works.iter().map(|&(work, size)| {
+        let point = Point::new(work, 256).of_size(size);
+        let bars = chart.systems.iter().filter_map(|&(system, _)| {
             let spread = comparison.measurements.spread(point, system, value)?;
             Some((system, spread))
         });
@@ -114,10 +140,7 @@ fn groups(comparison: &Comparison, value: fn(&Run) -> f64) -> Vec<Group> {
             bars: bars.collect(),
         }
     });
-    groups
-        .into_iter()
-        .filter(|group| !group.bars.is_empty())
-        .collect()
+    groups.filter(|group| !group.bars.is_empty()).collect()
 }
 
 impl Panel {
@@ -275,7 +298,7 @@ mod tests {
 
     #[test]
     fn bars_are_as_high_as_what_they_show() {
-        let svg = svg(&comparison());
+        let svg = svg(&comparison(), &GRPC);
         let bars: Vec<_> = svg
             .lines()
             .filter(|line| line.contains("height=\"1"))
@@ -300,7 +323,7 @@ mod tests {
 
     #[test]
     fn everything_is_within_the_picture_and_every_element_is_closed() {
-        let svg = svg(&comparison());
+        let svg = svg(&comparison(), &GRPC);
         for (name, limit) in [
             ("x", WIDTH),
             ("x1", WIDTH),
