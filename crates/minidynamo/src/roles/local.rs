@@ -1,4 +1,4 @@
-//! `minidynamo local`: a preset of [`dev`](super::dev) that replaces DynamoDB Local.
+//! `minidynamo local`: a preset of [`dev`] that replaces DynamoDB Local.
 //!
 //! It has one data node, one shard for each table, and small files and buffers. Items expire at
 //! once, because one machine has no clocks that could differ.
