@@ -70,12 +70,11 @@ fn described(operation: OperationName, settings: &TableSettings) -> Value {
         table: (7, 1234),
         ..Sizes::default()
     };
-    let response = response(
-        operation,
-        &table(settings.clone()),
-        &Features::default(),
-        &sizes,
-    );
+    let mut table = table(settings.clone());
+    if operation == OperationName::CreateTable {
+        table.state = TableState::Creating;
+    }
+    let response = response(operation, &table, &Features::default(), &sizes);
     serde_json::from_str(&response).unwrap()
 }
 

@@ -142,7 +142,7 @@ mod tests {
             ),
             (
                 "minidynamo local -inmemory",
-                "A similar argument exists: '--inMemory'",
+                "A similar argument exists: '--in-memory'",
             ),
             ("minidynamo local -port 80000", "65535"),
             (
