@@ -31,8 +31,9 @@ pub const SHARDS: u64 = 4 * 2;
 /// How long the indexes, the stream and the expiry may take once nothing fails any more.
 const PATIENCE: Duration = Duration::from_secs(50);
 
-/// A router waits for an index for at least this long, in microseconds: most of the caller's second.
-const INDEX_WAIT: u64 = 700_000;
+/// A router waits for an index for at least this long, in microseconds. Of the caller's second, the
+/// client and the router each keep a tenth, and a fifth of the rest is left for an eventual read.
+const INDEX_WAIT: u64 = 600_000;
 
 /// Items by their keys.
 type Items = BTreeMap<String, Value>;
