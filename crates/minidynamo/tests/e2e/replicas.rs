@@ -80,15 +80,16 @@ async fn every_replica_takes_a_put_and_no_other_node_does() {
                 let value = format!("from node {node}");
                 let put = direct.put(shard, &key, &value).await;
                 let read = direct.get(shard, &key, true).await;
-                let eventual = direct.get(shard, &key, false).await;
+                let eventual = || direct.get(shard, &key, false);
                 if replicas.contains(&node) {
                     put.unwrap();
                     assert_eq!(read.unwrap().as_deref(), Some(&*value));
-                    eventual.unwrap();
+                    // A new table serves before all its followers have heard from their leader.
+                    eventually("the replica answers", Duration::from_secs(30), eventual).await;
                     let seen = cluster.kv(0).get(name, key.as_str()).await.unwrap();
                     assert_eq!(seen.as_deref(), Some(&*value));
                 } else {
-                    for refused in [put.map(|_| None), read, eventual] {
+                    for refused in [put.map(|_| None), read, eventual().await] {
                         assert_eq!(refused.unwrap_err().reason, Reason::ShardNotHosted);
                     }
                 }
