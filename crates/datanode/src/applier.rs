@@ -155,7 +155,7 @@ impl Applier {
             ApplyJob::Serve { shard, serving } => match self.machines.get(&shard) {
                 Some(machine) if serving => self.readers.serve(machine.reader()),
                 None if self.stopped.contains_key(&shard) => {}
-                _ => self.readers.remove(shard),
+                _ => self.readers.withdraw(shard),
             },
             ApplyJob::Close { shard, answer } => {
                 self.readers.remove(shard);

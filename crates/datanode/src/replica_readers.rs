@@ -47,6 +47,9 @@ struct Shared {
 #[derive(Clone)]
 enum Replica {
     Serving(ReadHandle, DataAge),
+    /// Not opened yet, or in quarantine. The worker reports each age once, and may be ahead of the
+    /// applier. So the age is kept until the replica serves.
+    Unserved(DataAge),
     Stopped(Arc<str>),
 }
 
@@ -75,17 +78,28 @@ pub struct Checkpoint {
 impl ReplicaReaders {
     /// Makes a replica readable. Its data counts as old until its worker says otherwise.
     pub fn serve(&self, reader: ReadHandle) {
-        let age = DataAge::Behind { applied: Index(0) };
-        self.shared
-            .replicas
-            .write()
-            .insert(reader.shard(), Replica::Serving(reader, age));
+        let mut replicas = self.shared.replicas.write();
+        let age = match replicas.get(&reader.shard()) {
+            Some(Replica::Unserved(age)) => *age,
+            _ => DataAge::Behind { applied: Index(0) },
+        };
+        replicas.insert(reader.shard(), Replica::Serving(reader, age));
+    }
+
+    /// Makes a replica unreadable until it is served again.
+    pub(crate) fn withdraw(&self, shard: ShardId) {
+        let mut replicas = self.shared.replicas.write();
+        if let Some(&Replica::Serving(_, age)) = replicas.get(&shard) {
+            replicas.insert(shard, Replica::Unserved(age));
+        }
     }
 
     /// Sets whether a replica's data counts as old.
     pub fn set_age(&self, shard: ShardId, age: DataAge) {
-        if let Some(Replica::Serving(_, known)) = self.shared.replicas.write().get_mut(&shard) {
-            *known = age;
+        let mut replicas = self.shared.replicas.write();
+        match replicas.entry(shard).or_insert(Replica::Unserved(age)) {
+            Replica::Serving(_, known) | Replica::Unserved(known) => *known = age,
+            Replica::Stopped(_) => {}
         }
     }
 
@@ -156,7 +170,7 @@ impl ReplicaReaders {
         let replica = self.shared.replicas.read().get(&shard).cloned();
         let ages_hold = now_millis < self.shared.ages_until.load(Ordering::Relaxed);
         EventualRead::Answered(match replica {
-            None => Err(not_hosted()),
+            None | Some(Replica::Unserved(_)) => Err(not_hosted()),
             Some(Replica::Stopped(detail)) => Err(stopped(&detail)),
             Some(Replica::Serving(_, DataAge::Behind { applied })) if !even_if_behind => {
                 Ok(behind(applied))
@@ -176,7 +190,7 @@ impl ReplicaReaders {
     pub fn sealed(&self, shard: ShardId) -> bool {
         match self.shared.replicas.read().get(&shard) {
             Some(Replica::Serving(reader, _)) => reader.sealed(),
-            None | Some(Replica::Stopped(_)) => false,
+            None | Some(Replica::Unserved(_) | Replica::Stopped(_)) => false,
         }
     }
 
@@ -228,7 +242,7 @@ impl ReplicaReaders {
         let found = shards.iter().filter_map(|shard| replicas.get(shard));
         let serving = found.filter_map(|replica| match replica {
             Replica::Serving(reader, _) => Some(reader.clone()),
-            Replica::Stopped(_) => None,
+            Replica::Unserved(_) | Replica::Stopped(_) => None,
         });
         serving.collect()
     }
@@ -388,6 +402,25 @@ mod tests {
             machine.apply(&[entry]).unwrap();
         }
         machine
+    }
+
+    #[test]
+    fn an_age_that_is_reported_before_its_replica_serves_is_kept() {
+        let readers = ReplicaReaders::default();
+        let serve = || readers.serve(machine(0, 0..1, 100).reader());
+        readers.set_age(shard(0), DataAge::Current);
+        assert!(readers.all().is_empty());
+        serve();
+        assert!(readers.behind().is_empty());
+
+        readers.withdraw(shard(0));
+        assert!(readers.all().is_empty());
+        serve();
+        assert!(readers.behind().is_empty());
+
+        readers.remove(shard(0));
+        serve();
+        assert_eq!(readers.behind(), [shard(0)], "a new replica has no age yet");
     }
 
     #[test]

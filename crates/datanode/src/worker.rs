@@ -192,9 +192,12 @@ impl Worker {
             Input::Quarantine { shard, quarantined } => {
                 let set = |group: &mut Running| {
                     group.quarantined = quarantined;
+                    group.freshness.restart();
                     group.replica.wake();
                 };
                 if self.with_running(shard, turn, set) {
+                    let applied = raft::Index(0);
+                    turn.outputs.ages.push((shard, DataAge::Behind { applied }));
                     let serving = !quarantined;
                     turn.outputs.apply.push(ApplyJob::Serve { shard, serving });
                 }
@@ -203,6 +206,8 @@ impl Worker {
                 self.forget_backlog(shard);
                 self.groups.remove(&shard);
                 self.relied.set(shard, &[]);
+                // An age that arrives after the close would count for the shard's next replica.
+                turn.outputs.ages.retain(|(aged, _)| *aged != shard);
                 turn.outputs.apply.push(ApplyJob::Close { shard, answer });
             }
             Input::Describe { table, answer } => answer(self.describe(table)),

@@ -73,6 +73,12 @@ impl Freshness {
         silence < tuning.behind_after_silence_millis / tuning.tick_millis.max(1)
     }
 
+    /// For a replica that gets no ticks for a while. It counts as paused, and its next age is
+    /// reported in any case.
+    pub(super) fn restart(&mut self) {
+        (self.told, self.resumed) = (None, Some(0));
+    }
+
     /// Whether this replica knows that its data is old.
     pub(super) fn is_behind(&self, is_quiesced: bool) -> bool {
         !is_quiesced && self.behind.unwrap_or(true)
