@@ -106,7 +106,11 @@ pub enum DataDirError {
         needed: u32,
     },
     /// Its identity can't be read.
-    #[error("the data directory {} is damaged: {detail}; restore it from a backup, or start with an empty one", path.display())]
+    #[error(
+        "the data directory {} is damaged: {detail}; start with an empty directory to create a \
+         new node. Never use a backup, which lacks confirmed writes",
+        path.display()
+    )]
     Damaged { path: PathBuf, detail: String },
     /// It belongs to a node of another cluster.
     #[error(
