@@ -125,21 +125,14 @@ impl ReadHandle {
 
     /// The current state of all items. Later writes don't change it. May read from disk.
     pub fn items(&self) -> Result<Items, ReadError> {
-        self.items_later()()
+        items_in(self.shared.store.atomic_view(), self.shared.shard)
     }
 
-    /// The same in two steps. This call fixes the state and is cheap. The returned function may
-    /// read from disk.
+    /// The same in two steps, only for the thread that applies the shard's entries. This call fixes
+    /// the state and is cheap. The returned function may read from disk.
     pub fn items_later(&self) -> impl FnOnce() -> Result<Items, ReadError> + Send + use<> {
         let (view, shard) = (self.shared.store.view(), self.shared.shard);
-        move || {
-            let generation = current_generation(&*view, shard)?;
-            Ok(Items {
-                generation: generation.ok_or(ReadError::NotThere(shard))?,
-                view,
-                shard,
-            })
-        }
+        move || items_in(view, shard)
     }
 
     /// The number of prepared, undecided transactions. Cheap.
@@ -325,4 +318,14 @@ impl StateMachine {
         let unchanged = known > Lsn(0) && self.meta.deletes.none_since(key.whole_hash(), known);
         if unchanged { known } else { self.meta.last_lsn }
     }
+}
+
+/// The items of a shard's current generation in a view.
+fn items_in(view: Arc<dyn storage::state::StateView>, shard: ShardId) -> Result<Items, ReadError> {
+    let generation = current_generation(&*view, shard)?;
+    Ok(Items {
+        generation: generation.ok_or(ReadError::NotThere(shard))?,
+        view,
+        shard,
+    })
 }

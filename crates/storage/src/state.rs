@@ -99,8 +99,14 @@ pub trait StateStore: Send + Sync + 'static {
     /// The current state of the whole store. Later writes don't change the view, and the view
     /// doesn't block them.
     ///
-    /// Cheap. Contains each batch completely or not at all.
+    /// Cheap, and never waits. It may contain a part of a batch that another thread is writing. To
+    /// read keys that other threads write, use [`StateStore::atomic_view`].
     fn view(&self) -> Arc<dyn StateView>;
+
+    /// A view that contains each batch completely or not at all. May wait for a write in progress.
+    fn atomic_view(&self) -> Arc<dyn StateView> {
+        self.view()
+    }
 
     /// Frees the space of a range, as far as that needs no additional space. Which of the range's
     /// keys still exist afterwards, or after a crash, is undefined. So use it only for keys that

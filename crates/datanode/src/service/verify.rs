@@ -21,8 +21,9 @@ impl Service {
         let Some(checkpoint) = self.readers.checkpoint(shard, request.verify_id) else {
             return Ok(VerifyResponse::default());
         };
-        let view = self.store.view();
-        let verified = self.offload.run(move || verify_shard(view, shard)).await;
+        let store = self.store.clone();
+        let verify = move || verify_shard(store.atomic_view(), shard);
+        let verified = self.offload.run(verify).await;
         let verified = match verified {
             Ok(Ok(verified)) => verified,
             Ok(Err(error)) => return Err(corrupt(error)),

@@ -268,6 +268,13 @@ impl StateStore for FjallStore {
         })
     }
 
+    /// When a flush or a compaction ends, fjall makes everything visible that is in the memtable.
+    /// That includes the first keys of a batch that is still being inserted.
+    fn atomic_view(&self) -> Arc<dyn StateView> {
+        let _between_batches = self.writing.lock();
+        self.view()
+    }
+
     /// Removes the tables that contain only keys of this range. Older values may reappear, and
     /// after a crash also values from a journal.
     fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
