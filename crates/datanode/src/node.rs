@@ -539,6 +539,8 @@ async fn serve(
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(2)))
         .http2_keepalive_timeout(Some(Duration::from_secs(2)))
+        // After a pause, many calls have timed out. By default, 20 of them close the connection.
+        .http2_max_pending_accept_reset_streams(Some(4096))
         .initial_stream_window_size(4 * 1024 * 1024)
         .initial_connection_window_size(16 * 1024 * 1024)
         .accept_http1(true)

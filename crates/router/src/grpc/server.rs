@@ -28,6 +28,9 @@ const STREAM_WINDOW: u32 = 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 /// Limit on concurrent calls per connection. The transport's default is 200.
 const MAX_CONCURRENT_STREAMS: u32 = 4096;
+/// A client may cancel all its calls before the server has begun them. Beyond this number the
+/// transport closes the connection. Its default is 20.
+const MAX_CANCELLED_STREAMS: usize = MAX_CONCURRENT_STREAMS as usize;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -75,6 +78,7 @@ pub(crate) fn serve(
     );
     let server = Server::builder()
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
+        .http2_max_pending_accept_reset_streams(Some(MAX_CANCELLED_STREAMS))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))

@@ -8,6 +8,7 @@ use h2::SendStream;
 use h2::client::{ResponseFuture, SendRequest};
 use http::Request;
 use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::Code;
 
@@ -157,4 +158,47 @@ async fn answers_that_are_not_fetched_take_a_bounded_part_and_give_it_back() {
         other.get(get("large")).await.is_ok()
     })
     .await;
+}
+
+/// Writes frames itself, so that each cancellation arrives together with its call.
+#[tokio::test]
+async fn a_client_that_cancels_many_calls_keeps_its_connection() {
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const SETTINGS: u8 = 4;
+    const PING: u8 = 6;
+    const GOAWAY: u8 = 7;
+    const END_HEADERS: u8 = 4;
+    const CANCEL: u32 = 8;
+    /// `POST http://x/` in HPACK.
+    const REQUEST: &[u8] = b"\x83\x86\x84\x01\x01x";
+
+    let mut frames = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    let mut add = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
+        frames.extend([0, 0, payload.len() as u8, kind, flags]);
+        frames.extend(stream.to_be_bytes());
+        frames.extend_from_slice(payload);
+    };
+    add(SETTINGS, 0, 0, &[]);
+    for call in 0..500 {
+        add(HEADERS, END_HEADERS, 2 * call + 1, REQUEST);
+        add(RST_STREAM, 0, 2 * call + 1, &CANCEL.to_be_bytes());
+    }
+    add(PING, 0, 0, &[0; 8]);
+
+    let cluster = Cluster::start(1).await;
+    let client = cluster.router().await;
+    let mut socket = TcpStream::connect(client.router.address()).await.unwrap();
+    socket.write_all(&frames).await.unwrap();
+    loop {
+        let mut header = [0_u8; 9];
+        socket.read_exact(&mut header).await.unwrap();
+        let [_, high, low, kind, ..] = header;
+        let mut payload = vec![0_u8; usize::from(u16::from_be_bytes([high, low]))];
+        socket.read_exact(&mut payload).await.unwrap();
+        assert_ne!(kind, GOAWAY, "{}", payload.escape_ascii());
+        if kind == PING {
+            break;
+        }
+    }
 }
