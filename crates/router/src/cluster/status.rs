@@ -63,7 +63,6 @@ pub(crate) async fn status(
     notices.extend(held_back(&tables, &cluster));
     notices.extend(upgrade(&cluster));
     notices.extend(repairs(&placed));
-    notices.extend(draining(&placed));
     notices.extend(without_room(&placed));
     notices.extend(unlisted(&snapshot, &answers));
     let nodes = cluster.members.into_iter().map(|member| NodeReport {
@@ -115,13 +114,14 @@ fn upgrade(cluster: &Processes) -> Option<String> {
     })
 }
 
-/// The progress of repairs and moves.
+/// The progress of repairs, moves and drains.
 fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
     let Snapshot { members, live, .. } = cluster.snapshot;
     let stays = |node: &&NodeId| {
         live.contains(node) && members.get(node).is_some_and(|member| !member.draining)
     };
     let (mut moving, mut waiting, mut stuck) = (0, 0, 0);
+    let mut needed = BTreeSet::new();
     for table in cluster.tables() {
         for (id, shard) in table.shard_ids() {
             let Some((_, group)) = cluster.group(id) else {
@@ -130,9 +130,13 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
             if shard.incoming.is_some() || group.learner.is_some() {
                 moving += 1;
             } else if shard.nodes.iter().filter(stays).count() < table.replicas as usize {
-                match cluster.takers(id, shard).next() {
-                    Some(_) => waiting += 1,
-                    None => stuck += 1,
+                if cluster.takers(id, shard).next().is_some() {
+                    waiting += 1;
+                } else {
+                    stuck += 1;
+                    let could_hold =
+                        |node: &NodeId| shard.nodes.contains(node) || cluster.has_room(id, *node);
+                    needed.extend(live.iter().copied().filter(could_hold));
                 }
             }
         }
@@ -150,15 +154,23 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
             "without a data node that has room for a new replica: add a node",
         ),
     ];
-    all.into_iter().filter_map(say).collect()
+    let mut notices: Vec<String> = all.into_iter().filter_map(say).collect();
+    notices.extend(draining(cluster, &needed));
+    notices
 }
 
-/// Names the nodes that are being drained, and says when they are empty.
-fn draining(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
+/// Names the nodes that are being drained, and says when they are empty. `needed` are the nodes
+/// that could hold a replica for which there is no other place.
+fn draining(cluster: &Cluster<'_>, needed: &BTreeSet<NodeId>) -> impl Iterator<Item = String> {
     let members = cluster.snapshot.members.values();
     members.filter(|node| node.draining).map(|node| {
         let MemberRecord { id, address, .. } = node;
-        if cluster.tables().any(|table| nodes_of(table).contains(id)) {
+        if needed.contains(id) {
+            format!(
+                "Data node {address} is being drained, but shards need it: run drain-node {id} \
+                 --undo, or add a node."
+            )
+        } else if cluster.tables().any(|table| nodes_of(table).contains(id)) {
             format!("Data node {address} is being drained.")
         } else {
             format!("Data node {address} is empty: stop it, then run forget-node {id}.")

@@ -290,3 +290,21 @@ async fn two_drains_at_the_same_time_leave_enough_nodes() {
     let draining = listed.iter().filter(|node| node.draining).count();
     assert_eq!(draining, usize::from(accepted.0 || accepted.1));
 }
+
+#[tokio::test]
+async fn status_advises_to_undo_the_draining_of_the_only_spare_node() {
+    let mut cluster = Cluster::start(4).await;
+    let client = cluster.router().await;
+    let request = DrainNodeRequest {
+        node: cluster.nodes[3].id.to_string(),
+        undo: false,
+    };
+    client.operator().drain_node(request).await.unwrap();
+    client.create("people", 1).await.unwrap();
+    cluster.nodes[0].stop().await;
+    eventually("status names the cure", async || {
+        let notices = client.status().await.unwrap().notices.concat();
+        notices.contains("--undo") && !notices.contains("stop it")
+    })
+    .await;
+}
