@@ -91,13 +91,9 @@ impl Attempts<'_> {
             zk::Error::BadArguments(reason) => Error::InvalidOptions {
                 reason: format!("`{}`: {reason}", self.hosts),
             },
-            zk::Error::AuthFailed => Error::Refused {
-                reason: format!(
-                    "ZooKeeper at {} does not allow the authentication scheme `digest` \
-                     (AuthFailed): enable it, or remove --zookeeper-auth-file",
-                    self.hosts
-                ),
-            },
+            zk::Error::AuthFailed => {
+                errors::of_authentication(self.hosts, self.options.credentials.is_some())
+            }
             error => Error::Unavailable {
                 reason: error.to_string(),
             },

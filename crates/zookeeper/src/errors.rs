@@ -39,6 +39,24 @@ pub(super) fn of_operation(error: &zk::Error, path: &str, operation: Option<usiz
     }
 }
 
+/// The error for a session that ended with `AuthFailed`. The client reports a scheme that is
+/// disabled and a demand for SASL alike.
+pub(super) fn of_authentication(hosts: &str, has_password: bool) -> Error {
+    let reason = if has_password {
+        format!(
+            "ZooKeeper at {hosts} demands SASL, or does not allow the scheme `digest` \
+             (AuthFailed): SASL is not supported, so let it accept `digest` alone"
+        )
+    } else {
+        format!(
+            "ZooKeeper at {hosts} demands authentication (AuthFailed): SASL is not supported, so \
+             let it accept clients without SASL. If it demands a password, use \
+             --zookeeper-auth-file"
+        )
+    };
+    Error::Refused { reason }
+}
+
 /// Whether a retry with a new session can't help.
 pub(super) fn is_definite(error: &Error) -> bool {
     !error.is_transient() && *error != Error::SessionExpired
@@ -47,6 +65,15 @@ pub(super) fn is_definite(error: &Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_authentication_names_sasl_and_blames_digest_only_if_it_was_used() {
+        for has_password in [false, true] {
+            let message = of_authentication("zk:2181", has_password).to_string();
+            assert!(message.contains("SASL"), "{message}");
+            assert_eq!(message.contains("digest"), has_password, "{message}");
+        }
+    }
 
     #[test]
     fn what_is_not_known_to_be_a_refusal_leaves_the_outcome_open() {
