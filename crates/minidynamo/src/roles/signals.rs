@@ -1,4 +1,4 @@
-//! Handles SIGTERM and SIGINT.
+//! Handles SIGTERM and SIGINT, which end a server, and SIGHUP, which is only logged.
 
 use std::time::Duration;
 
@@ -26,6 +26,13 @@ impl Signals {
         let install = |kind| {
             signal(kind).map_err(|error| Failure::new(format!("can't handle signals: {error}")))
         };
+        // Closing a terminal sends it, and so do tools that rotate logs or ask for a reload.
+        let mut hangup = install(SignalKind::hangup())?;
+        tokio::spawn(async move {
+            while hangup.recv().await.is_some() {
+                tracing::warn!("ignoring SIGHUP: to change settings, restart the process");
+            }
+        });
         Ok(Self {
             terminate: install(SignalKind::terminate())?,
             interrupt: install(SignalKind::interrupt())?,

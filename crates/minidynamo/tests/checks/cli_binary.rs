@@ -364,6 +364,8 @@ fn a_router_without_zookeeper_lives_is_not_ready_and_ends_on_sigterm() {
         stream.read_to_string(&mut answer).unwrap();
         answer
     };
+    process.signal(rustix::process::Signal::HUP);
+    assert!(log.any(|line| line.unwrap().contains("ignoring SIGHUP")));
     assert!(ask("/health/live").starts_with("HTTP/1.1 200 "));
     let ready = ask("/health/ready");
     assert!(ready.starts_with("HTTP/1.1 503 "), "{ready}");
