@@ -59,7 +59,7 @@ impl Cli {
     /// Every command accepts the client options, so that they can also precede the command. The
     /// servers' help hides them.
     fn definition() -> clap::Command {
-        let command = Self::command();
+        let command = without_empty_variables(Self::command());
         let options = command.get_arguments().filter(|arg| arg.is_global_set());
         let hidden: Vec<_> = options.map(|arg| arg.clone().hide(true)).collect();
         let hide = |command: clap::Command, server: &str| {
@@ -69,6 +69,22 @@ impl Cli {
             .into_iter()
             .fold(command, hide)
     }
+}
+
+/// An empty environment variable counts as not set. Compose files and units often have such
+/// variables.
+fn without_empty_variables(command: clap::Command) -> clap::Command {
+    let unset_if_empty = |arg: clap::Arg| {
+        let value = arg.get_env().and_then(std::env::var_os);
+        if value.is_some_and(|value| value.is_empty()) {
+            arg.env(None::<&'static str>)
+        } else {
+            arg
+        }
+    };
+    command
+        .mut_args(unset_if_empty)
+        .mut_subcommands(without_empty_variables)
 }
 
 /// Whether an invalid command line asks for JSON output.

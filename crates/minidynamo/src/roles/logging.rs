@@ -34,7 +34,8 @@ fn filter(level: &str) -> Result<EnvFilter, Failure> {
 /// Starts logging. It can't be stopped.
 pub(super) fn start(settings: &Settings) -> Result<(), Failure> {
     let filter = filter(settings.level.as_deref().unwrap_or("info"))?;
-    let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    let allows_colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let colours = std::io::stderr().is_terminal() && allows_colours;
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(LogWriter::of_process)

@@ -69,6 +69,16 @@ impl Process {
 }
 
 #[test]
+fn an_empty_variable_counts_as_not_set() {
+    let arguments = ["dev", "--print-config"];
+    let names = ["PORT", "CONFIG", "DATA_DIR", "ZOOKEEPER", "INSECURE_LISTEN"];
+    let empty = names.map(|name| (format!("MINIDYNAMO_{name}"), ""));
+    let output = command(&arguments).envs(empty).output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert_eq!(text(&output.stdout), text(&run(&arguments).stdout));
+}
+
+#[test]
 fn help_and_version_go_to_standard_output() {
     for arguments in [&["--help"][..], &["get", "--help"], &["--version"]] {
         let output = run(arguments);
