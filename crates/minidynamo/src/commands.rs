@@ -15,6 +15,7 @@ pub mod import;
 pub mod list_nodes;
 pub mod list_tables;
 pub mod move_replica;
+mod node;
 pub mod put;
 pub mod recover_shard;
 pub mod scan;

@@ -1,12 +1,13 @@
 //! `drain-node NODE`
 
 use super::Context;
+use super::node::id_of;
 use crate::failure::Failure;
 use crate::output;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Node id from list-nodes
+    /// Id or address of the node, from list-nodes
     pub node: String,
     /// Stop moving its replicas away, and let it get new ones again
     #[arg(long)]
@@ -15,10 +16,11 @@ pub struct Args {
 
 /// Starts or ends draining the node, and prints how many replicas it has.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let drained = context.client.drain_node(&args.node, args.undo).await?;
+    let node = id_of(&args.node, context).await?;
+    let drained = context.client.drain_node(&node, args.undo).await?;
     output::print(&if context.json() {
-        output::json::drained(&args.node, !args.undo, drained.replicas)
+        output::json::drained(&node, !args.undo, drained.replicas)
     } else {
-        output::nodes::drained(&args.node, !args.undo, drained.replicas)
+        output::nodes::drained(&node, !args.undo, drained.replicas)
     })
 }

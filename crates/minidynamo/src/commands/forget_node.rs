@@ -1,22 +1,24 @@
 //! `forget-node NODE`
 
 use super::Context;
+use super::node::id_of;
 use crate::failure::Failure;
 use crate::output;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Node id from list-nodes
+    /// Id or address of the node, from list-nodes
     pub node: String,
 }
 
 /// Forgets the node and prints the consequences. There is no confirmation, because the router
 /// refuses to forget a live node.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let forgotten = context.client.forget_node(&args.node).await?;
+    let node = id_of(&args.node, context).await?;
+    let forgotten = context.client.forget_node(&node).await?;
     output::print(&if context.json() {
-        output::json::forgotten(&args.node, &forgotten)
+        output::json::forgotten(&node, &forgotten)
     } else {
-        output::nodes::forgotten(&args.node, &forgotten)
+        output::nodes::forgotten(&node, &forgotten)
     })
 }

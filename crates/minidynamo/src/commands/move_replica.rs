@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::Context;
+use super::node::id_of;
 use crate::failure::Failure;
 use crate::{number, output};
 
@@ -13,10 +14,10 @@ pub struct Args {
     /// Number of the shard, from describe-table
     #[arg(value_parser = number::any::<u32>)]
     pub shard: u32,
-    /// Id of the node that has the replica, from list-nodes
+    /// Id or address of the node that has the replica, from list-nodes
     #[arg(long, value_name = "NODE")]
     pub from: String,
-    /// Id of the node that gets it
+    /// Id or address of the node that gets it
     #[arg(long, value_name = "NODE")]
     pub to: String,
 }
@@ -29,6 +30,8 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         from,
         to,
     } = args;
+    let from = &id_of(from, context).await?;
+    let to = &id_of(to, context).await?;
     context.client.move_replica(table, *shard, from, to).await?;
     output::print(&if context.json() {
         json!({"table": table, "shard": shard, "from": from, "to": to}).to_string()

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::Context;
 use super::confirm::confirm;
+use super::node::id_of;
 use crate::failure::Failure;
 use crate::{number, output};
 
@@ -14,7 +15,7 @@ pub struct Args {
     /// Number of the shard, from describe-table
     #[arg(value_parser = number::any::<u32>)]
     pub shard: u32,
-    /// Id of the node that has the replica, from list-nodes
+    /// Id or address of the node that has the replica, from list-nodes
     #[arg(long, value_name = "NODE")]
     pub from: String,
     /// Don't ask for confirmation. The command only asks on a terminal
@@ -30,6 +31,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         from,
         yes,
     } = args;
+    let from = &id_of(from, context).await?;
     if !yes
         && !confirm("Writes that this replica lacks will be lost. Are the others gone for good?")?
     {

@@ -152,6 +152,11 @@ async fn a_node_is_forgotten_by_command_and_may_return_all_the_same() {
     run(&cluster, &["forget-node", &first])
         .await
         .assert_failed(4, "is alive");
+    let row = text.lines().find(|line| line.starts_with(first.as_str()));
+    let address = row.unwrap().split_whitespace().nth(1).unwrap();
+    run(&cluster, &["forget-node", address])
+        .await
+        .assert_failed(4, "is alive");
     run(&cluster, &["forget-node", "0123456789abcdef"])
         .await
         .assert_failed(2, "there is no data node 0123456789abcdef");
