@@ -5,6 +5,8 @@ use std::io::{self, Write};
 use api::Reason;
 use serde::Serialize;
 
+use crate::output::terminal;
+
 /// An exit code and one line that says what happened and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
@@ -99,8 +101,9 @@ impl Failure {
             return;
         }
         let line = if json { self.json() } else { self.line() };
+        let shown = terminal::safe_for(&io::stderr(), line.as_bytes(), &[]);
         // Fails if standard error is closed.
-        let _ = io::stderr().write_all(line.as_bytes());
+        let _ = io::stderr().write_all(&shown);
     }
 }
 

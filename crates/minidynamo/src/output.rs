@@ -10,6 +10,7 @@ pub mod list;
 pub mod nodes;
 pub mod status;
 mod table;
+pub(crate) mod terminal;
 pub(crate) mod units;
 
 use std::collections::BTreeMap;
@@ -25,9 +26,10 @@ fn outdated(reason: &str) -> String {
     format!("OUTDATED, this is what the router remembers: {reason}\n\n")
 }
 
-/// Prints a text, with a newline at its end. Prints nothing if the text is empty.
+/// Prints a text, with a newline at its end. Prints nothing if the text is empty. The styles of
+/// tables are the only escape codes that reach a terminal.
 pub fn print(text: &str) -> Result<(), Failure> {
-    print_bytes(lines(text).as_bytes())
+    print_with(lines(text).as_bytes(), terminal::STYLES)
 }
 
 fn lines(text: &str) -> String {
@@ -39,13 +41,21 @@ fn lines(text: &str) -> String {
 /// Prints a remark and a newline on standard error. Ignores errors, because standard error may be
 /// closed.
 pub fn remark(text: &str) {
-    let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
+    let line = format!("{text}\n");
+    let shown = terminal::safe_for(&io::stderr(), line.as_bytes(), &[]);
+    let _ = io::stderr().write_all(&shown);
 }
 
-/// Prints bytes unchanged. A pipe that was closed by its reader (`| head`) is no error.
+/// Prints stored bytes: unchanged, but with control characters escaped on a terminal.
 pub fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
+    print_with(bytes, &[])
+}
+
+/// A pipe that was closed by its reader (`| head`) is no error.
+fn print_with(bytes: &[u8], styles: &[&str]) -> Result<(), Failure> {
+    let shown = terminal::safe_for(&io::stdout(), bytes, styles);
     let mut out = io::stdout().lock();
-    match out.write_all(bytes).and_then(|()| out.flush()) {
+    match out.write_all(&shown).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(format!(
             "can't write to standard output: {error}"
         ))),

@@ -34,9 +34,11 @@ pub(super) fn render(table: &Table) -> String {
     lines.join("\n") + "\n"
 }
 
-/// A cell without a style.
+/// A cell without a style, whatever codes its text contains.
 pub(super) fn cell(text: impl ToString) -> Cell {
-    Cell::new(text)
+    let text = Cell::new(text).content();
+    let shown = super::terminal::safe_for(&std::io::stdout(), text.as_bytes(), &[]);
+    Cell::new(String::from_utf8_lossy(&shown))
 }
 
 /// A highlighted cell. The text must also say that there is a problem, because some terminals have

@@ -16,6 +16,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::output::terminal;
+
 /// Maximum size of the queue.
 const MAX_WAITING_BYTES: usize = 4 * 1024 * 1024;
 /// Pause before a blocked descriptor is tried again.
@@ -114,9 +116,10 @@ impl Counters {
         while let Ok(item) = items.recv() {
             match item {
                 Item::Log(text) => {
+                    let shown = terminal::safe_for(&io::stderr(), &text, terminal::STYLES);
                     let written = self
                         .tell_of_lost(errors)
-                        .and_then(|()| write(&mut errors(), &text));
+                        .and_then(|()| write(&mut errors(), &shown));
                     if written.is_err() {
                         self.lost.fetch_add(1, Ordering::Relaxed);
                     }
