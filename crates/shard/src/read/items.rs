@@ -154,6 +154,9 @@ impl Items {
 
     /// Reads a page of a stream. If this replica does not have the stream or the position yet, the
     /// page is empty.
+    ///
+    /// Even an empty page names the position at which the next one begins. A reader that asked for
+    /// the oldest change again would not notice what was trimmed in between.
     pub fn stream(
         &self,
         id: u64,
@@ -161,7 +164,7 @@ impl Items {
         limit: usize,
     ) -> Result<ChangePage, ReadError> {
         let mut page = ChangePage {
-            after,
+            after: Some(after.unwrap_or(0)),
             ..ChangePage::default()
         };
         let progress = self.configured()?.map(|it| it.progress).unwrap_or_default();
@@ -177,8 +180,9 @@ impl Items {
         }
         let most = usize::try_from(end.saturating_sub(start)).unwrap_or(usize::MAX);
         page.changes = self.changes(start, limit.min(most))?;
-        page.after = page.changes.last().map(|(position, _)| *position).or(after);
-        page.is_last = page.after.unwrap_or(start) >= end;
+        let reached = page.changes.last().map_or(start, |(position, _)| *position);
+        page.after = Some(reached);
+        page.is_last = reached >= end;
         page.changes
             .retain(|(_, change)| !matches!(change.cause, Cause::Backfill(_)));
         Ok(page)

@@ -199,6 +199,31 @@ fn a_change_stays_until_the_index_has_it_and_the_stream_is_over_with_it() {
 }
 
 #[test]
+fn a_reader_that_began_with_an_empty_page_hears_of_trimmed_changes() {
+    let read = |replica: &Replica, after| {
+        replica
+            .machine
+            .reader()
+            .items()
+            .unwrap()
+            .stream(1, after, 9)
+            .unwrap()
+    };
+    let mut replica = Replica::new();
+    let without_stream = read(&replica, None).after;
+    replica.configure(streamed(global()));
+    let without_changes = read(&replica, None).after;
+    replica.put_item("a", &[("g", s("x"))]);
+    for after in [without_stream, without_changes] {
+        assert_eq!(read(&replica, after).changes.len(), 1);
+    }
+    assert_eq!(replica.settle(1, u64::MAX, u64::MAX).trimmed, 1);
+    for after in [without_stream, without_changes] {
+        assert!(read(&replica, after).is_trimmed);
+    }
+}
+
+#[test]
 fn a_backfill_takes_each_step_once_and_leaves_out_items_that_do_not_fit() {
     let mut replica = Replica::new();
     for (name, g) in [("a", s("x")), ("b", s("")), ("c", n(1)), ("d", s("y"))] {
