@@ -196,6 +196,14 @@ fn sequence_number(shard: u32, position: u64) -> String {
     format!("{position:020}{shard:010}")
 }
 
+/// Added to a shard's number, it gives a value that no shard has.
+const BETWEEN: u64 = 5_000_000_000;
+
+/// A sequence number between those of this position and the next. No record has it.
+fn number_after(shard: u32, position: u64) -> String {
+    format!("{position:020}{:010}", BETWEEN + u64::from(shard))
+}
+
 /// The member `name`, which is the id of a shard.
 fn shard_member(request: &Json<'_>, name: &str) -> Result<Option<String>, Error> {
     let id = member::text(request, name)?;

@@ -5,7 +5,7 @@ use model::{Cause, Change, ChangePage, Progress, Stream, Table};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{StreamName, sequence_number, shard_id, shard_member, view};
+use super::{StreamName, number_after, sequence_number, shard_id, shard_member, view};
 use crate::attribute::ItemJson;
 use crate::error::to_json;
 use crate::json::Json;
@@ -22,11 +22,15 @@ fn iterator(name: &StreamName, shard: u32, after: Option<u64>, now_millis: u64) 
     format!("{}|{shard}|{after}|{now_millis:020}", name.arn())
 }
 
-/// The position in a sequence number, if it is one of the shard with this id.
-fn position(number: &str, shard_id: &str) -> Option<u64> {
+/// The positions after which to read, for a start at a sequence number and for a start after it.
+/// `None`: the number does not belong to the shard with this id.
+fn positions(number: &str, shard_id: &str) -> Option<(u64, u64)> {
     let shard = u32::from_str_radix(shard_id.rsplit('-').next()?, 16).ok()?;
-    let position = number.get(..20)?.parse().ok()?;
-    (sequence_number(shard, position) == number).then_some(position)
+    let position: u64 = number.get(..20)?.parse().ok()?;
+    if sequence_number(shard, position) == number {
+        return Some((position.saturating_sub(1), position));
+    }
+    (number_after(shard, position) == number).then_some((position, position))
 }
 
 fn no_such_shard() -> Error {
@@ -71,11 +75,11 @@ impl GetShardIterator {
         ];
         let kind = member::choice(request, "ShardIteratorType", &types)?.unwrap_or_default();
         let number = member::text(request, "SequenceNumber")?;
-        let start = match (kind, number.map(|number| position(number, &shard))) {
+        let start = match (kind, number.map(|number| positions(number, &shard))) {
             ("TRIM_HORIZON", None) => Ok(Start::Oldest),
             ("LATEST", None) => Ok(Start::Latest),
-            ("AT_SEQUENCE_NUMBER", Some(Some(at))) => Ok(Start::After(at.saturating_sub(1))),
-            ("AFTER_SEQUENCE_NUMBER", Some(Some(after))) => Ok(Start::After(after)),
+            ("AT_SEQUENCE_NUMBER", Some(Some((before, _)))) => Ok(Start::After(before)),
+            ("AFTER_SEQUENCE_NUMBER", Some(Some((_, after)))) => Ok(Start::After(after)),
             (_, Some(None)) => Err(format!("Invalid SequenceNumber for the shard {shard}")),
             (_, Some(_)) => Err(format!("A SequenceNumber can't be used with {kind}")),
             (_, None) => Err(format!("A SequenceNumber is required with {kind}")),
@@ -269,6 +273,24 @@ impl GetRecords {
             event_source: "aws:dynamodb",
             event_version: "1.1",
             user_identity: (change.cause == Cause::Expiry).then(service),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shard_starts_between_two_records() {
+        for shard in [0, 7, u32::MAX] {
+            let id = format!("shardId-00000000000000000001-{shard:08x}");
+            let (start, first) = (number_after(shard, 4), sequence_number(shard, 5));
+            assert_eq!(start.len(), first.len());
+            assert!(sequence_number(shard, 4) < start && start < first);
+            assert_eq!(positions(&start, &id), Some((4, 4)));
+            assert_eq!(positions(&first, &id), Some((4, 5)));
+            assert_eq!(positions(&number_after(1, 4), &id), None);
         }
     }
 }

@@ -3,7 +3,7 @@
 use model::{Progress, Stream, Table, TableName};
 use serde_json::{Value, json};
 
-use super::{StreamName, sequence_number, shard_id, shard_member, view};
+use super::{StreamName, number_after, sequence_number, shard_id, shard_member, view};
 use crate::json::Json;
 use crate::{Error, member, table, table_name};
 
@@ -107,8 +107,10 @@ impl DescribeStream {
             let range = progress.stream(stream.id);
             let last = range.and_then(|range| range.last);
             let before = range.map_or(progress.last, |range| range.after.max(progress.trimmed));
-            let first = before.min(last.unwrap_or(u64::MAX)) + 1;
-            let mut range = json!({"StartingSequenceNumber": sequence_number(*number, first)});
+            let before = before.min(last.unwrap_or(u64::MAX));
+            let first = before + 1;
+            // As in DynamoDB, a consumer that begins after this number misses nothing.
+            let mut range = json!({"StartingSequenceNumber": number_after(*number, before)});
             if let Some(last) = last {
                 range["EndingSequenceNumber"] = sequence_number(*number, last.max(first)).into();
             }
