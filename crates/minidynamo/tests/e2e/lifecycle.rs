@@ -22,6 +22,7 @@ async fn cluster_with_data(options: ClusterOptions) -> Cluster {
         let key = format!("key{n}");
         cluster.kv(0).put("people", key, "value").await.unwrap();
     }
+    cluster.assert_replicas_equal("people").await;
     cluster
 }
 
@@ -135,6 +136,7 @@ async fn a_copy_is_refused_while_the_original_is_cut_off_from_zookeeper() {
     for n in 0..KEYS {
         kv.put("people", format!("key{n}"), "value").await.unwrap();
     }
+    cluster.assert_replicas_equal("people").await;
     // Copy the disk at one point in time, with everything that the node has stored about itself.
     let copied = cluster.directory.path().join("copied");
     cluster.nodes[original].pause();

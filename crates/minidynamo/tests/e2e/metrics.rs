@@ -49,6 +49,7 @@ async fn metrics_of_routers_and_data_nodes() {
     for n in 0..5 {
         kv.put("people", format!("key{n}"), "value").await.unwrap();
     }
+    cluster.assert_replicas_equal("people").await;
     kv.get("people", "key0").await.unwrap();
     kv.get("nobody", "key0").await.unwrap_err();
     let get = DynamodbRequest {

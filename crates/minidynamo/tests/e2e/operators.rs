@@ -97,6 +97,7 @@ async fn a_table_that_zookeeper_has_lost_is_listed_again_with_its_data() {
     cluster.tables(0).create("people", 4, 3).await.unwrap();
     cluster.tables(0).create("others", 1, 3).await.unwrap();
     fill(&cluster, "people").await;
+    cluster.assert_replicas_equal("people").await;
     let id = lose(&cluster, "people").await;
     listed(&cluster, "people", &id).await;
     is_whole(&cluster, "people").await;
@@ -144,6 +145,7 @@ async fn a_node_is_forgotten_by_command_and_may_return_all_the_same() {
     cluster.tables(0).create("people", 4, 3).await.unwrap();
     cluster.tables(0).create("gone", 2, 3).await.unwrap();
     fill(&cluster, "people").await;
+    cluster.assert_replicas_equal("people").await;
     let nodes = cluster.node_ids().await;
     let first = nodes.iter().find(|(_, index)| **index == 0);
     let first = first.unwrap().0.to_string();
@@ -209,6 +211,7 @@ async fn a_node_is_forgotten_by_command_and_may_return_all_the_same() {
 async fn deletion_that_waits(cluster: &mut Cluster) -> [String; 2] {
     cluster.tables(0).create("people", 2, 3).await.unwrap();
     fill(cluster, "people").await;
+    cluster.assert_replicas_equal("people").await;
     let ids = cluster.node_ids().await;
     let id = |index| {
         let found = ids.iter().find(|(_, i)| **i == index);
@@ -288,6 +291,7 @@ async fn a_table_with_items_is_sealed_although_an_old_backup_lists_it_as_being_c
     let mut cluster = ClusterOptions::new(3, 1).start().await;
     cluster.tables(0).create("people", 2, 3).await.unwrap();
     fill(&cluster, "people").await;
+    cluster.assert_replicas_equal("people").await;
     for node in [1, 2] {
         cluster.nodes[node].terminate().await;
     }

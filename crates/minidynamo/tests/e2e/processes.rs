@@ -44,6 +44,7 @@ async fn cluster_with_data() -> Cluster {
         let key = format!("key{n}");
         cluster.kv(0).put("people", key, "value").await.unwrap();
     }
+    cluster.assert_replicas_equal("people").await;
     cluster
 }
 

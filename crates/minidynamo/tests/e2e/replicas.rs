@@ -26,6 +26,7 @@ async fn a_shard_of_five_works_with_two_nodes_dead_and_refuses_with_three() {
     let kv = cluster.kv(0);
     let key = table.key_in(shard, 0);
     kv.put("five", key.as_str(), "all").await.unwrap();
+    cluster.assert_replicas_equal("five").await;
 
     for &node in &replicas[..2] {
         cluster.nodes[node].kill();
@@ -72,6 +73,7 @@ async fn every_replica_takes_a_put_and_no_other_node_does() {
         tables.create("five", 4, 5).await.unwrap(),
     ];
     for (table, name) in described.iter().zip(["three", "five"]) {
+        cluster.assert_replicas_equal(name).await;
         for shard in table.all() {
             let replicas = positions(&cluster, table, shard).await;
             let key = table.key_in(shard, 0);

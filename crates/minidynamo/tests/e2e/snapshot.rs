@@ -44,6 +44,7 @@ async fn a_follower_whose_log_is_gone_comes_back_by_snapshot_though_killed_twice
     let shard = table.all()[0];
     let kv = cluster.kv(0).within(Duration::from_secs(30));
     kv.put("large", "first", "value").await.unwrap();
+    cluster.assert_replicas_equal("large").await;
 
     let mut away = 0;
     while replica(&cluster, away, shard).await.unwrap().leader
