@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 use crate::support::{Cluster, ClusterOptions, Scale};
 
 /// Memory limit for a router in KiB, with a table of 1,024 shards and 1,000 other tables.
-const ROUTER_KIB: u64 = 50 * 1024;
+const ROUTER_KIB: u64 = 40 * 1024;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_of_1024_shards_is_available_within_a_minute() {
@@ -61,11 +61,13 @@ async fn many_tables_cost_a_router_and_zookeeper_little() {
     assert!(kib < ROUTER_KIB, "{kib}");
 }
 
-/// The router's memory in KiB.
+/// The router's memory in KiB, without the pages of its binary, which depend on the build.
 fn router_kib(cluster: &Cluster) -> u64 {
     let path = format!("/proc/{}/status", cluster.routers[0].id());
     let status = std::fs::read_to_string(path).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("RssAnon:"));
     let kib = line.unwrap().trim().trim_end_matches(" kB");
     kib.parse().unwrap()
 }
