@@ -1,11 +1,9 @@
 //! The error type of all commands.
 
-use std::io::{self, Write};
-
 use api::Reason;
 use serde::Serialize;
 
-use crate::output::terminal;
+use crate::output;
 
 /// An exit code and one line that says what happened and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,9 +99,7 @@ impl Failure {
             return;
         }
         let line = if json { self.json() } else { self.line() };
-        let shown = terminal::safe_for(&io::stderr(), line.as_bytes(), &[]);
-        // Fails if standard error is closed.
-        let _ = io::stderr().write_all(&shown);
+        output::print_to_stderr(&line);
     }
 }
 

@@ -38,11 +38,14 @@ fn lines(text: &str) -> String {
     format!("{text}{newline}")
 }
 
-/// Prints a remark and a newline on standard error. Ignores errors, because standard error may be
-/// closed.
+/// Prints a remark and a newline on standard error.
 pub fn remark(text: &str) {
-    let line = format!("{text}\n");
-    let shown = terminal::safe_for(&io::stderr(), line.as_bytes(), &[]);
+    print_to_stderr(&format!("{text}\n"));
+}
+
+/// Escapes control characters on a terminal. Ignores errors, because standard error may be closed.
+pub(crate) fn print_to_stderr(text: &str) {
+    let shown = terminal::safe_for(&io::stderr(), text.as_bytes(), &[]);
     let _ = io::stderr().write_all(&shown);
 }
 
