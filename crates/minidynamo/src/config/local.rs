@@ -43,8 +43,8 @@ pub struct Args {
     /// Web pages that are let in besides those of this machine: origins with commas, or `*`
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
     pub cors: Vec<WebPage>,
-    /// Listen on all addresses and under any host name, for containers. Whoever reaches the port
-    /// can delete every table
+    /// Listen on all addresses and under any host name, for containers. Any client that reaches
+    /// the port can delete every table
     #[arg(long)]
     pub insecure_listen: bool,
     /// Flags that are only accepted.
