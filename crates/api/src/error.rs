@@ -77,7 +77,7 @@ reasons! {
     /// The table is being created or deleted.
     TableNotReady = "TABLE_NOT_READY", FailedPrecondition, 1,
         "Send it again in a moment.";
-    /// The table needs more replicas than there are live data nodes.
+    /// The table has more replicas than there are data nodes, or no majority of them is live.
     TooFewNodes = "TOO_FEW_NODES", FailedPrecondition, 1,
         "Start more data nodes.";
     /// The condition of a write is not true, or something is in the way of a command.

@@ -19,6 +19,10 @@
 //! the preferred leader of the fewest shards of this table so far. Ties are broken at random. If
 //! all nodes are equal, each node gets an equal number of shards to lead, plus or minus one.
 //!
+//! Nodes that are down get replicas only if there are fewer live nodes than a shard has replicas.
+//! The live ones must then be a majority, and one of them is the preferred leader. The others
+//! create their replicas when they return (decision 21).
+//!
 //! # Caveats
 //!
 //! Only the new table counts. The balance over all tables is only statistical. If zones have
@@ -34,7 +38,7 @@ use model::NodeId;
 use rand::Rng;
 use rand::seq::SliceRandom as _;
 
-/// A live data node.
+/// A data node that may get replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
     pub node: NodeId,
@@ -42,49 +46,67 @@ pub struct Candidate {
     pub zone: Option<String>,
 }
 
-/// The table has more replicas than there are live nodes.
+/// The table has more replicas than there are nodes, or the live nodes are no majority of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{replicas} replicas need {replicas} live data nodes, there are {live}")]
+#[error(
+    "{replicas} replicas need {replicas} data nodes with a majority live, but there are {live} \
+     live and {down} down"
+)]
 pub struct TooFewNodes {
     /// Requested replicas per shard.
     pub replicas: u32,
     pub live: usize,
+    pub down: usize,
 }
 
 /// Chooses the nodes of each shard's replicas. The first one is the shard's preferred leader.
 pub fn place(
-    candidates: &[Candidate],
+    live: &[Candidate],
+    down: &[Candidate],
     shards: u32,
     replicas: u32,
     random: &mut impl Rng,
 ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
+    let needed = replicas as usize;
+    if needed == 0 || live.len() <= needed / 2 || live.len() + down.len() < needed {
+        return Err(TooFewNodes {
+            replicas,
+            live: live.len(),
+            down: down.len(),
+        });
+    }
+    let mut candidates: Vec<&Candidate> = live.iter().collect();
+    let mut in_every_shard: Vec<NodeId> = Vec::new();
+    if live.len() < needed {
+        candidates.extend(down);
+        in_every_shard.extend(live.iter().map(|candidate| candidate.node));
+    }
     let zones: BTreeMap<NodeId, Option<&str>> = candidates
-        .iter()
+        .into_iter()
         .map(|candidate| (candidate.node, candidate.zone.as_deref()))
         .collect();
-    if replicas == 0 || (replicas as usize) > zones.len() {
-        let live = zones.len();
-        return Err(TooFewNodes { replicas, live });
-    }
     let mut counts: BTreeMap<NodeId, u32> = zones.keys().map(|&node| (node, 0)).collect();
     let mut led_shards = counts.clone();
     let shards = (0..shards).map(|_| {
-        let mut nodes = choose(&counts, &zones, replicas as usize, random);
+        let mut nodes = choose(&counts, &zones, &in_every_shard, needed, random);
         for node in &nodes {
             *counts.entry(*node).or_default() += 1;
         }
-        nodes.shuffle(random);
-        preferred_leader_first(&mut nodes, &mut led_shards);
+        let live_nodes = &mut nodes[..needed.min(live.len())];
+        live_nodes.shuffle(random);
+        preferred_leader_first(live_nodes, &mut led_shards);
         nodes
     });
     Ok(shards.collect())
 }
 
-/// Chooses the nodes of the next shard, one after the other. The order of criteria: the zone that
-/// this shard uses least, the zone with the lowest average load, the node with the lowest load.
+/// Chooses the nodes of the next shard, one after the other, beginning with `first`. The order of
+/// criteria: the zone that this shard uses least, the zone with the lowest average load, the node
+/// with the lowest load.
 fn choose(
     counts: &BTreeMap<NodeId, u32>,
     zones: &BTreeMap<NodeId, Option<&str>>,
+    first: &[NodeId],
     replicas: usize,
     random: &mut impl Rng,
 ) -> Vec<NodeId> {
@@ -112,7 +134,7 @@ fn choose(
             (node, ((total << 32) / nodes.max(1), random.next_u64()))
         })
         .collect();
-    let mut chosen: Vec<NodeId> = Vec::with_capacity(replicas);
+    let mut chosen: Vec<NodeId> = first.to_vec();
     while chosen.len() < replicas {
         let left = counts.iter().filter(|(node, _)| !chosen.contains(node));
         let next = left.min_by_key(|(node, count)| {
@@ -205,7 +227,7 @@ mod tests {
         let replicas = if five && count >= 5 { 5 } else { 3 };
         let nodes = nodes(count, 0);
         let random = &mut StdRng::seed_from_u64(seed);
-        let placed = place(&nodes, shards, replicas, random).unwrap();
+        let placed = place(&nodes, &[], shards, replicas, random).unwrap();
         (nodes, replicas, placed)
     }
 
@@ -251,7 +273,8 @@ mod tests {
             let replicas = if five { 5 } else { 3 };
             let nodes = nodes(zones * per_zone_nodes, zones);
             prop_assume!(nodes.len() >= replicas as usize);
-            let placed = place(&nodes, shards, replicas, &mut StdRng::seed_from_u64(seed)).unwrap();
+            let random = &mut StdRng::seed_from_u64(seed);
+            let placed = place(&nodes, &[], shards, replicas, random).unwrap();
             for shard in &placed {
                 let used = per_zone(&nodes, shard);
                 prop_assert_eq!(used.len(), (replicas as usize).min(zones as usize));
@@ -278,7 +301,8 @@ mod tests {
                 .map(|(id, label)| Candidate { node: NodeId(id), zone: Some(label.to_string()) })
                 .collect();
             let zones: BTreeSet<_> = labels.iter().collect();
-            let placed = place(&nodes, shards, replicas, &mut StdRng::seed_from_u64(seed)).unwrap();
+            let random = &mut StdRng::seed_from_u64(seed);
+            let placed = place(&nodes, &[], shards, replicas, random).unwrap();
             for shard in &placed {
                 let used = per_zone(&nodes, shard);
                 prop_assert_eq!(used.len(), (replicas as usize).min(zones.len()));
@@ -292,7 +316,7 @@ mod tests {
             let random = &mut StdRng::seed_from_u64(seed);
             for (count, expected) in [(3, 4..=4), (5, 2..=3)] {
                 let nodes = nodes(count, 0);
-                let led_shards = led_shards(&nodes, &place(&nodes, 12, 3, random).unwrap());
+                let led_shards = led_shards(&nodes, &place(&nodes, &[], 12, 3, random).unwrap());
                 assert!(
                     led_shards.iter().all(|n| expected.contains(n)),
                     "{led_shards:?}"
@@ -303,23 +327,46 @@ mod tests {
 
     #[test]
     fn too_few_nodes_are_an_error_that_counts_them() {
-        let error = place(&nodes(2, 0), 1, 3, &mut StdRng::seed_from_u64(1)).unwrap_err();
+        let random = &mut StdRng::seed_from_u64(1);
+        for (replicas, live, down) in [(3, 2, 0), (3, 1, 2), (5, 2, 4), (5, 3, 1), (1, 0, 1)] {
+            let all = nodes(6, 0);
+            let error = place(&all[..live], &all[live..live + down], 1, replicas, random);
+            let expected = TooFewNodes {
+                replicas,
+                live,
+                down,
+            };
+            assert_eq!(error, Err(expected));
+        }
         assert_eq!(
-            error,
-            TooFewNodes {
-                replicas: 3,
-                live: 2
-            }
-        );
-        assert_eq!(
-            error.to_string(),
-            "3 replicas need 3 live data nodes, there are 2"
+            place(&nodes(2, 0), &[], 1, 3, random)
+                .unwrap_err()
+                .to_string(),
+            "3 replicas need 3 data nodes with a majority live, but there are 2 live and 0 down"
         );
     }
 
     #[test]
+    fn nodes_that_are_down_get_only_the_replicas_that_live_nodes_cannot_take() {
+        let random = &mut StdRng::seed_from_u64(1);
+        // The live nodes come first.
+        for (replicas, live, held, leads) in [
+            (3, 2, vec![12, 12, 12], vec![6, 6, 0]),
+            (3, 2, vec![12, 12, 6, 6], vec![6, 6, 0, 0]),
+            (3, 3, vec![12, 12, 12, 0], vec![4, 4, 4, 0]),
+            (5, 3, vec![12, 12, 12, 8, 8, 8], vec![4, 4, 4, 0, 0, 0]),
+        ] {
+            let all = nodes(held.len() as u64, 0);
+            let placed = place(&all[..live], &all[live..], 12, replicas, random).unwrap();
+            assert_eq!(counts(&all, &placed), held);
+            assert_eq!(led_shards(&all, &placed), leads);
+        }
+    }
+
+    #[test]
     fn the_same_seed_draws_the_same_placement_and_another_seed_another() {
-        let draw = |seed| place(&nodes(9, 0), 20, 3, &mut StdRng::seed_from_u64(seed)).unwrap();
+        let draw =
+            |seed| place(&nodes(9, 0), &[], 20, 3, &mut StdRng::seed_from_u64(seed)).unwrap();
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
     }

@@ -59,8 +59,8 @@ async fn a_node_that_was_down_destroys_its_replicas_when_it_returns() {
         },
     )
     .await;
-    cluster.nodes[0].start().await;
     cluster.tables(1).create("people", 4, 3).await.unwrap();
+    cluster.nodes[0].start().await;
     for n in 0..40 {
         for router in 0..2 {
             let kv = cluster.kv(router);

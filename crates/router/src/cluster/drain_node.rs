@@ -32,7 +32,7 @@ pub(crate) async fn drain_node(
             let Some(needed) = needed.filter(|_| !undo) else {
                 return Ok(None);
             };
-            let others = nodes(&session).await?.candidates;
+            let others = nodes(&session).await?.live;
             let others = others.iter().filter(|other| other.node != node).count() as u32;
             Ok::<_, Error>((others < needed).then(|| too_few(node, needed, others)))
         };

@@ -130,12 +130,13 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     } else {
         REPLICAS[0]
     };
-    let default = default_shape(nodes.members.max(fewest as usize));
+    let members = nodes.live.len() + nodes.down.len();
+    let default = default_shape(members.max(fewest as usize));
     let shards = table.shards.unwrap_or(default.0);
     let replicas = table.replicas.unwrap_or(default.1);
     let mut random = StdRng::seed_from_u64(rand::random());
     let mut place = |id, name| {
-        let placed = placement::place(&nodes.candidates, shards, replicas, &mut random);
+        let placed = placement::place(&nodes.live, &nodes.down, shards, replicas, &mut random);
         let placed = placed.map_err(|error| {
             let message = format!("{error}: start more data nodes");
             Error::new(Reason::TooFewNodes, message).with("table", &table.name)
@@ -190,10 +191,8 @@ fn taken(existing: &TableEntry) -> Error {
 
 /// The data nodes that are not drained.
 pub(crate) struct Nodes {
-    /// Their number, including those that are down.
-    members: usize,
-    /// The live ones, with their zones.
-    pub(crate) candidates: Vec<Candidate>,
+    pub(crate) live: Vec<Candidate>,
+    down: Vec<Candidate>,
 }
 
 /// Asks the store, because the directory of a router that is starting may know no node yet.
@@ -204,25 +203,17 @@ pub(crate) async fn nodes(session: &Session) -> Result<Nodes, Error> {
         registry::read_members(store)
     )
     .map_err(unavailable)?;
-    let candidates = live.entries.into_keys().filter_map(|node| {
-        // Without a member record, other processes can't find the node's address.
-        let member = members.entries.get(&node)?;
-        if member.value.draining {
-            return None;
-        }
-        Some(Candidate {
+    // Only members count: without their record, other processes can't find a node's address.
+    let (live, down): (Vec<Candidate>, Vec<Candidate>) = members
+        .entries
+        .iter()
+        .filter(|(_, member)| !member.value.draining)
+        .map(|(&node, member)| Candidate {
             node,
             zone: member.value.zone.clone(),
         })
-    });
-    Ok(Nodes {
-        candidates: candidates.collect(),
-        members: members
-            .entries
-            .values()
-            .filter(|it| !it.value.draining)
-            .count(),
-    })
+        .partition(|candidate| live.entries.contains_key(&candidate.node));
+    Ok(Nodes { live, down })
 }
 
 /// Waits until the table is available.

@@ -40,3 +40,26 @@ async fn the_default_of_shards_counts_the_nodes_that_are_down() {
     let shards: Vec<_> = tables.map(|table| table.value.shards.len()).collect();
     assert_eq!(shards, [16, 16]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_is_created_while_one_of_three_nodes_is_down_and_its_replicas_follow() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.nodes[0].stop().await;
+    let router = cluster.router().await;
+    let mut things = Things { cluster, router };
+    things.call("CreateTable", with_indexes(TABLE, 1)).await;
+    things.until_active(TABLE).await;
+    things.put("p=1 g=x").await;
+    things.until_index("index0", &["g=x p=1"]).await;
+
+    things.cluster.nodes[0].restart().await;
+    eventually("all nodes have the same replicas and items", async || {
+        let Ok(status) = things.router.status().await else {
+            return false;
+        };
+        let mut nodes = status.nodes.iter().map(|node| (node.replicas, node.items));
+        let first = nodes.next().unwrap();
+        first.1 > 0 && nodes.all(|other| other == first)
+    })
+    .await;
+}
