@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::{Error, Reason};
-use model::{Consistency, Key, NodeId, Read, Refusal, Response, ShardId, Undecided, limits};
+use model::{
+    Consistency, IndexSource, Key, NodeId, Read, Refusal, Response, ShardId, Undecided, limits,
+};
 use parking_lot::{Mutex, RwLock};
 use raft::Index;
 use storage::Fault;
@@ -184,6 +186,23 @@ impl ReplicaReaders {
                 }
             }
         })
+    }
+
+    /// Makes a read of a global index consistent if this replica may lack a part of the backfill.
+    /// The controller configures an index table only after its backfill, so that is the proof.
+    pub(crate) fn require_backfill(&self, shard: ShardId, read: &mut Read) {
+        if let Read::IndexScan {
+            source: IndexSource::Items,
+            consistency,
+            ..
+        } = read
+        {
+            let readers = self.readers(&[shard]);
+            let has_backfill = readers.iter().any(|it| it.configured().is_some());
+            if !has_backfill {
+                *consistency = Consistency::Strong;
+            }
+        }
     }
 
     /// Whether a replica refuses writes and consistent reads because its table is being deleted.
@@ -442,6 +461,48 @@ mod tests {
             1,
             "younger ones are left out"
         );
+    }
+
+    #[test]
+    fn a_replica_of_an_index_table_answers_alone_only_after_the_mark() {
+        let store = Arc::new(MemoryStore::new());
+        let mut machine = StateMachine::create(store, shard(0), vec![NodeId(1)]).unwrap();
+        let readers = ReplicaReaders::default();
+        readers.serve(machine.reader());
+        let eventual = [Consistency::Eventual, Consistency::Any];
+        let required = |consistency| {
+            let scan = Box::new(model::Scan {
+                hashes: model::HashRange::ALL,
+                partition: None,
+                backward: false,
+                after: None,
+                limit: 1,
+                max_bytes: 1,
+                filter: None,
+                select: model::Select::All,
+            });
+            let mut read = Read::IndexScan {
+                source: IndexSource::Items,
+                scan,
+                consistency,
+            };
+            readers.require_backfill(shard(0), &mut read);
+            read.consistency()
+        };
+        assert_eq!(eventual.map(required), [Consistency::Strong; 2]);
+
+        let mark = model::Upkeep::Configure(model::Schema {
+            keys: items::KeySchema::plain(),
+            features: model::Features {
+                version: 1,
+                ..model::Features::default()
+            },
+            max_collection_bytes: limits::MAX_COLLECTION_BYTES,
+        });
+        machine
+            .apply(&[entry(1, 0, vec![Command::from(mark)])])
+            .unwrap();
+        assert_eq!(eventual.map(required), eventual);
     }
 
     #[test]

@@ -18,6 +18,7 @@
 mod deletion;
 pub(crate) mod driver;
 mod features;
+mod index_marks;
 pub(crate) mod machine;
 mod pace;
 mod relist;

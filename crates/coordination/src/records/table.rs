@@ -16,7 +16,7 @@
 //! |---|---|
 //! | `nodes`, `shards` | always; the shards in the order of their hash ranges |
 //! | `settings` | only if they are not the default: the key attributes, protection, tags, … |
-//! | `features`, `configured` | only with indexes, streams or expiry: what is wanted, and which version of it all shards have |
+//! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
 //! | `starts` | only if the ranges are uneven: the first hash of each shard |
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |

@@ -265,7 +265,7 @@ impl Intake {
     ) -> Result<(), Error> {
         let shard = ShardId::new(operation.table, operation.shard);
         let (bytes, correlation) = (operation.content_bytes(), operation.correlation);
-        let decoded = convert::operation(operation.kind)?;
+        let mut decoded = convert::operation(operation.kind)?;
         if let Operation::Read(Read::Get {
             key,
             consistency: consistency @ (Consistency::Eventual | Consistency::Any),
@@ -279,6 +279,9 @@ impl Intake {
                 }
             }
             return Ok(());
+        }
+        if let Operation::Read(read) = &mut decoded {
+            self.readers.require_backfill(shard, read);
         }
         let board = self.readers.board();
         let is_behind = || {

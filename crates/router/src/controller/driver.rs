@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
-use super::{features, relist, repair};
+use super::{features, index_marks, relist, repair};
 use crate::data_nodes::policy::Limits;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::database::Database;
@@ -60,6 +60,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = sweep::run(&database.transactions, session) => {}
             () = relist::run(database, session, &doubted) => {}
             () = Box::pin(features::run(database, session, &doubted)) => {}
+            () = Box::pin(index_marks::run(database, session)) => {}
             () = Box::pin(repair::run(database, session)) => {}
         }
     }

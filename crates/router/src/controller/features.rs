@@ -11,7 +11,7 @@
 //!    usually recorded with it.
 //!
 //! It also deletes the index tables that no table names. That loses nothing: an index whose table
-//! is missing is built again.
+//! is missing is built again. [`super::index_marks`] configures the other index tables.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_s
 /// The time limit of one request.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How many tables, and how many shards of each, are asked at a time.
-const AT_ONCE: usize = 32;
+pub(super) const AT_ONCE: usize = 32;
 
 /// Tables that seem to be configured, but whose shards say otherwise.
 pub(super) type Doubted = Mutex<BTreeSet<TableId>>;
@@ -61,7 +61,8 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
             let table = &entry.value;
             let is_whole = table.features.index_tables().all(|(id, _)| is_there(id));
             let is_orphan = table.is_index() && !named.contains(&table.id);
-            if is_orphan || !is_whole || !table.is_configured() || doubted.contains(&table.id) {
+            let is_due = !is_whole || !table.is_configured() || doubted.contains(&table.id);
+            if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {
                     let done = if is_orphan {
                         database.delete_table(&table.name, Wait::No, soon()).await
@@ -83,12 +84,12 @@ fn is_alive(table: &Table) -> bool {
     table.state != TableState::Deleting
 }
 
-fn soon() -> Instant {
+pub(super) fn soon() -> Instant {
     Instant::now() + PATIENCE
 }
 
 /// Takes the next step for a table.
-async fn configure(
+pub(super) async fn configure(
     database: &Database,
     session: &Session,
     entry: &TableEntry,

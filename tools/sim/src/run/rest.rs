@@ -41,6 +41,9 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
         if table.is_index() && !tables.iter().any(names_it) {
             return Some(format!("no index has the table {}", table.name));
         }
+        if table.is_index() && table.configured == 0 {
+            return Some(format!("the index table {} is not marked", table.name));
+        }
         if !table.former.is_empty() {
             let (former, name) = (&table.former, &table.name);
             return Some(format!("{former:?} may have old replicas of {name}"));

@@ -69,6 +69,20 @@ async fn an_index_table_is_hidden_from_clients_and_lives_as_long_as_its_index() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_marked_index_answers_without_a_majority() {
+    let things = Things::indexed(|_| {}).await;
+    let id = things.serving().await.unwrap();
+    let session = things.cluster.store.session();
+    eventually("the index table is marked", async || {
+        let table = registry::read_table(&*session, id).await.unwrap().unwrap();
+        table.value.configured > 0
+    })
+    .await;
+    things.cluster.peers.cut(true);
+    things.until_index("by-g", &ENTRIES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_index_that_differs_from_its_table_is_built_again() {
     let things = Things::indexed(|tuning| tuning.index_comparison_millis = 100).await;
     let table = things.serving().await.unwrap();
