@@ -107,6 +107,21 @@ fn report<'a>(links: &Links, shards: impl Iterator<Item = (ShardId, &'a Configur
     });
     board.set_doubted(doubted.map(|(shard, _)| shard.table).collect());
 
+    let is_abandoned = |feed: &model::Feed| feed.fault == Some(IndexFault::Abandoned);
+    let abandoned = shards
+        .clone()
+        .find(|(_, it)| it.progress.feeds.iter().any(is_abandoned));
+    let abandoned = abandoned.and_then(|(shard, _)| tables.get(&shard.table));
+    let abandoned = abandoned.map(|table| {
+        let name = &table.name;
+        format!(
+            "an index of table {name} was too far behind: it gets no writes until it is built again"
+        )
+    });
+    links
+        .readers
+        .set_trouble("abandoned indexes", abandoned.unwrap_or_default());
+
     let has_log = |it: &Configured| it.progress.trimmed < it.progress.last;
     let logs = links
         .readers

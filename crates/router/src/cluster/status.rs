@@ -64,6 +64,7 @@ pub(crate) async fn status(
     notices.extend(upgrade(&cluster));
     notices.extend(repairs(&placed));
     notices.extend(without_room(&placed));
+    notices.extend(unreadable_indexes(&tables));
     notices.extend(unlisted(&snapshot, &answers));
     let nodes = cluster.members.into_iter().map(|member| NodeReport {
         is_live: cluster.live.contains(&member.id),
@@ -195,6 +196,22 @@ fn without_room(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
                 node.address
             )
         })
+}
+
+/// Names the global indexes that are new or were given up.
+fn unreadable_indexes(tables: &[&Table]) -> Vec<String> {
+    let mut notices = Vec::new();
+    for table in tables {
+        for global in &table.features.global {
+            if table.state == TableState::Available && global.serving.is_none() {
+                notices.push(format!(
+                    "Index {} of table {} can't be read until it is built.",
+                    global.index.name, table.name
+                ));
+            }
+        }
+    }
+    notices
 }
 
 /// Says why tables with quarantined replicas are not listed again.

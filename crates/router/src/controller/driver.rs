@@ -59,6 +59,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = lead(database, session) => {}
             () = sweep::run(&database.transactions, session) => {}
             () = relist::run(database, session, &doubted) => {}
+            () = Box::pin(features::collect_doubts(database, &doubted)) => {}
             () = Box::pin(features::run(database, session, &doubted)) => {}
             () = Box::pin(index_marks::run(database, session)) => {}
             () = Box::pin(repair::run(database, session)) => {}

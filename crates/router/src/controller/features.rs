@@ -10,6 +10,8 @@
 //! 3. It creates an index table for each global index that needs one. Those of a new table are
 //!    usually recorded with it.
 //!
+//! Data nodes report the configured tables that need these steps again, see [`collect_doubts`].
+//!
 //! It also deletes the index tables that no table names. That loses nothing: an index whose table
 //! is missing is built again. [`super::index_marks`] configures the other index tables.
 
@@ -25,7 +27,7 @@ use model::{
     TableState, Upkeep, limits,
 };
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::pace::Pace;
@@ -37,6 +39,8 @@ use crate::tables::create::NewTable;
 
 /// The first and the longest pause between two checks.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(1));
+/// The pause before data nodes are asked again whether they have given up an index.
+const DOUBTS_PAUSE: Duration = Duration::from_secs(1);
 /// The time limit of one request.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How many tables, and how many shards of each, are asked at a time.
@@ -80,6 +84,30 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
     }
 }
 
+/// Asks the data nodes for doubted tables as long as there is a global index. An index that a shard
+/// has given up answers with old entries until the controller knows. Runs until it is dropped.
+pub(super) async fn collect_doubts(database: &Database, doubted: &Doubted) {
+    loop {
+        sleep(DOUBTS_PAUSE).await;
+        let snapshot = Arc::clone(&database.directory.snapshot());
+        let index = snapshot.tables().find(|it| it.value.is_index());
+        let Some(table) = index.map(|it| it.value.id) else {
+            continue;
+        };
+        let mut questions = Vec::new();
+        for &node in &snapshot.live {
+            questions.push(async move {
+                // Every answer has all doubted tables. Naming a table saves the node some work.
+                if let Ok(answer) = database.data_nodes.describe(node, Some(table), true).await {
+                    let tables = answer.doubted_tables.into_iter().map(TableId);
+                    doubted.lock().extend(tables);
+                }
+            });
+        }
+        futures::future::join_all(questions).await;
+    }
+}
+
 fn is_alive(table: &Table) -> bool {
     table.state != TableState::Deleting
 }
@@ -117,8 +145,8 @@ pub(super) async fn configure(
         Some(_) => {
             if shards.len() == table.shards.len() {
                 next.configured = table.features.version;
-                advance(&mut next, &shards, is_available);
             }
+            advance(&mut next, &shards, is_available);
             provide_index_tables(database, session, &mut next).await?;
             if !(next.features.index_tables()).eq(table.features.index_tables()) {
                 next.features.version = table.features.next_version(database.now_millis());
@@ -216,12 +244,14 @@ async fn configure_shard(
     progress().await
 }
 
-/// Updates a table's global indexes from what all its shards have reported.
+/// Updates a table's global indexes from what its shards have reported. One shard's fault is enough
+/// to give an index table up, but only all shards together show that it is complete.
 fn advance(
     table: &mut Table,
     shards: &[(Features, Progress)],
     is_available: impl Fn(TableId) -> bool,
 ) {
+    let has_all = shards.len() == table.shards.len();
     let (name, features) = (&table.name, &mut table.features);
     let feeds = |id| shards.iter().map(move |(_, progress)| progress.feed(id));
     let has_fault = |id, fault| feeds(id).flatten().any(|feed| feed.fault == Some(fault));
@@ -234,12 +264,65 @@ fn advance(
         }
         global.building.take_if(|id| is_lost(id) || differs(id));
         let is_filled = |id: &mut TableId| {
-            is_available(*id) && feeds(*id).all(|feed| feed.is_some_and(model::Feed::is_filled))
+            has_all
+                && is_available(*id)
+                && feeds(*id).all(|feed| feed.is_some_and(model::Feed::is_filled))
         };
         if let Some(id) = global.building.take_if(is_filled) {
             info!(table = %name, index, "the index is complete");
             global.serving = Some(id);
         }
-        global.is_damaged = global.serving.as_mut().is_some_and(differs);
+        let stays_damaged = global.is_damaged && !has_all;
+        let serving = global.serving.as_mut();
+        global.is_damaged = serving.is_some_and(|id| stays_damaged || differs(id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Backfill, Feed, GlobalIndex, Index, NodeId, Projected};
+
+    use super::*;
+
+    #[test]
+    fn one_shard_gives_an_index_up_but_only_all_complete_it() {
+        let id = TableId(2);
+        let state = |serving: bool, building: bool, is_damaged: bool| GlobalIndex {
+            index: Index {
+                name: "index".to_owned(),
+                partition: Vec::new(),
+                sort: Vec::new(),
+                projected: Projected::All,
+            },
+            serving: serving.then_some(id),
+            building: building.then_some(id),
+            is_damaged,
+        };
+        let (serving, damaged) = (state(true, false, false), state(true, false, true));
+        let (building, lost) = (state(false, true, false), state(false, false, false));
+        for (before, answers, fault, after) in [
+            (&serving, 1, Some(IndexFault::Abandoned), &lost),
+            (&serving, 1, Some(IndexFault::Differs), &damaged),
+            (&damaged, 1, None, &damaged),
+            (&building, 1, None, &building),
+            (&building, 2, None, &serving),
+        ] {
+            let nodes = vec![vec![NodeId(1)]; 2];
+            let mut table = Table::new(TableId(1), "table".parse().unwrap(), nodes);
+            table.features.global.push(before.clone());
+            let progress = Progress {
+                feeds: vec![Feed {
+                    table: id,
+                    settled: 0,
+                    backfill: Backfill::Logged(0),
+                    compared_millis: 0,
+                    fault,
+                }],
+                ..Progress::default()
+            };
+            let shards = vec![(Features::default(), progress); answers];
+            advance(&mut table, &shards, |_| true);
+            assert_eq!(&table.features.global[0], after, "{answers}, {fault:?}");
+        }
     }
 }

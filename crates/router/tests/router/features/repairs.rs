@@ -137,6 +137,41 @@ async fn an_unavailable_index_holds_up_no_write_and_is_built_again_when_it_is_to
     things.until_index("by-g", &ENTRIES).await;
 }
 
+/// This router looks for lost tables only once an hour, so that look can't find the index.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_controller_soon_hears_of_an_index_that_was_given_up() {
+    let cluster = Cluster::start(3).await;
+    let router = cluster.router().await;
+    let things = Things { cluster, router };
+    let indexes = json!({"GlobalSecondaryIndexes": [index("by-g", "g", "", "ALL")]});
+    things.create(TABLE, "g", &indexes).await;
+    let (owner, table) = (
+        things.record().await.value.id,
+        things.serving().await.unwrap(),
+    );
+    for number in 0..2 {
+        let shard = ShardId { table, number };
+        things.cluster.command(shard, Command::Seal).await;
+    }
+    things.put(ENTRIES[0]).await;
+    for number in 0..2 {
+        let trim = Upkeep::Settle {
+            settled: Vec::new(),
+            keep_from_millis: 0,
+            max_bytes: 0,
+        };
+        let shard = ShardId {
+            table: owner,
+            number,
+        };
+        things.cluster.command(shard, trim.into()).await;
+    }
+    eventually("the index table no longer serves", async || {
+        things.serving().await != Some(table)
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_index_that_falls_further_behind_throttles_writes() {
     let things = Things::indexed(|tuning| tuning.index_lag_millis = 0).await;
