@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -38,6 +39,9 @@ const COMPARISON_PAUSE: Duration = Duration::from_micros(62_500);
 const COMPARISON_PATIENCE: Duration = Duration::from_secs(10);
 /// One round throttles writes at most this long, also the one that waited for the end of an outage.
 const LONGEST_THROTTLE: Duration = Duration::from_secs(1);
+/// An index table that confirms nothing for this long is unavailable, in milliseconds. An election
+/// takes less.
+const UNAVAILABLE_MILLIS: u64 = 5_000;
 
 /// See the [module](self).
 pub(super) struct Feeder<'a> {
@@ -51,6 +55,10 @@ pub(super) struct Feeder<'a> {
     sent: watch::Sender<u64>,
     /// The last known leaders of these shards.
     leaders: Mutex<BTreeMap<ShardId, NodeId>>,
+    /// Since when changes have waited without any confirmation.
+    waiting_since: Mutex<Option<Instant>>,
+    /// The average size of the last round's changes, in bytes.
+    change_bytes: AtomicU64,
 }
 
 impl<'a> Feeder<'a> {
@@ -73,11 +81,32 @@ impl<'a> Feeder<'a> {
             projection: index.projection(&schema.keys),
             sent: watch::Sender::new(configured.progress.feed(table)?.settled),
             leaders: Mutex::default(),
+            waiting_since: Mutex::default(),
+            change_bytes: AtomicU64::new(0),
         })
     }
 
     pub(super) fn sent(&self) -> u64 {
         *self.sent.borrow()
+    }
+
+    /// Whether the index table has all changes, or has confirmed some lately.
+    pub(super) fn is_available(&self) -> bool {
+        let limit = UNAVAILABLE_MILLIS.min(self.links.tuning.index_lag_millis);
+        let since = *self.waiting_since.lock();
+        since.is_none_or(|since| since.elapsed() < Duration::from_millis(limit))
+    }
+
+    /// Estimates the size of the changes that the index table lacks. Old changes that a stream
+    /// keeps may be much smaller than those of a burst, so the last round counts too.
+    pub(super) fn backlog_bytes(&self) -> u64 {
+        let Some(Configured { progress, .. }) = self.reader.configured() else {
+            return 0;
+        };
+        let kept = progress.last.saturating_sub(progress.trimmed).max(1);
+        let each = (progress.bytes / kept).max(self.change_bytes.load(Ordering::Relaxed));
+        let count = progress.last.saturating_sub(self.sent());
+        count.saturating_mul(each).min(progress.bytes)
     }
 
     pub(super) async fn run(&self) -> Infallible {
@@ -115,22 +144,26 @@ impl<'a> Feeder<'a> {
             let (first, target) = (self.sent(), last());
             if target <= first {
                 board.set_oldest(shard, self.table, None);
+                *self.waiting_since.lock() = None;
                 if applied.changed().await.is_err() {
                     applied = board.subscribe(shard);
                 }
                 continue;
             }
             let begun = Instant::now();
+            self.waiting_since.lock().get_or_insert(begun);
             let Some(oldest_millis) = self.round(target).await else {
                 sleep(PAUSE).await;
                 continue;
             };
-            // Only a backlog that grows throttles writes. So they continue while an index catches
-            // up after an outage.
+            // Only a confirmed round throttles writes, so an unavailable index holds up none. They
+            // also continue while it catches up, as long as its backlog fits into the change log.
             let now = self.links.clock.now();
             let lag = now.wall_millis.saturating_sub(oldest_millis);
             let grows = last().saturating_sub(target) > self.sent() - first;
-            if grows && lag > self.links.tuning.index_lag_millis {
+            let (backlog, share) = (self.backlog_bytes(), self.links.change_log_share());
+            let is_far_behind = lag > self.links.tuning.index_lag_millis || backlog > share / 2;
+            if (grows && is_far_behind) || backlog > share {
                 let millis = (2 * begun.elapsed()).min(LONGEST_THROTTLE).as_millis();
                 board.throttle(shard, now.monotonic_millis, millis as u64);
             }
@@ -162,6 +195,9 @@ impl<'a> Feeder<'a> {
         if table.state != TableState::Available {
             return None;
         }
+        let bytes: usize = changes.iter().map(|(_, change)| size(change)).sum();
+        let each = bytes / changes.len();
+        self.change_bytes.store(each as u64, Ordering::Relaxed);
         let mut by_shard: BTreeMap<ShardId, Vec<IndexWrite>> = BTreeMap::new();
         for (position, change) in changes {
             for write in self.writes(position, change) {
@@ -172,6 +208,7 @@ impl<'a> Feeder<'a> {
         let (source, sends) = (self.reader.shard().number, by_shard.into_iter());
         join_all(sends.map(|(shard, writes)| self.send(source, shard, writes, last))).await;
         self.sent.send_replace(last);
+        *self.waiting_since.lock() = None;
         board.set_sent(self.reader.shard(), self.table, last);
         Some(oldest_millis)
     }
@@ -353,6 +390,12 @@ impl<'a> Feeder<'a> {
         }
         Some((items, sum))
     }
+}
+
+/// The size of a change's key and images, in bytes.
+fn size(change: &Change) -> usize {
+    let images = change.old.iter().chain(&change.new);
+    change.key.bytes() + images.map(bytes::Bytes::len).sum::<usize>()
 }
 
 impl Drop for Feeder<'_> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::internal::{self, DescribeRequest};
@@ -47,6 +48,12 @@ pub(crate) struct Links {
 }
 
 impl Links {
+    /// The space for the change log of one replica, in bytes.
+    pub(super) fn change_log_share(&self) -> u64 {
+        let logs = self.readers.board().change_logs.load(Ordering::Relaxed);
+        self.tuning.change_log_bytes / logs.max(1)
+    }
+
     /// The nodes of a shard. A shard of an index that was given up has a successor, which needs the
     /// same writes. No other command may go to a successor, because its log is another one.
     fn place(&self, shard: ShardId, or_successor: bool) -> Option<(ShardId, Vec<NodeId>)> {

@@ -1,7 +1,6 @@
 //! Records in a shard's log what its index tables have confirmed, and trims its change log.
 
 use std::convert::Infallible;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use model::Upkeep;
@@ -15,6 +14,9 @@ use super::links::Links;
 const PAUSE: Duration = Duration::from_millis(500);
 /// The same while more can be trimmed than one command does.
 const SHORT_PAUSE: Duration = Duration::from_millis(20);
+/// For an available index, a change log may exceed its share by this many bytes. They hold the
+/// writes that were accepted before the throttling began.
+const BURST_BYTES: u64 = 32 << 20;
 
 pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_>]) -> Infallible {
     let (shard, mut pause) = (reader.shard(), PAUSE);
@@ -39,8 +41,13 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
         if !depends_on_clock || !links.clocks_agree(shard, now).await {
             keep_from_millis = 0;
         }
-        let logs = links.readers.board().change_logs.load(Ordering::Relaxed);
-        let max_bytes = links.tuning.change_log_bytes / logs.max(1);
+        let backlog = if feeders.iter().all(Feeder::is_available) {
+            feeders.iter().map(Feeder::backlog_bytes).max()
+        } else {
+            None
+        };
+        let has_stream = !before.streams.is_empty();
+        let max_bytes = size_limit(links.change_log_share(), backlog, has_stream);
 
         if !settled.is_empty() || before.can_trim(keep_from_millis, max_bytes) {
             let settle = Upkeep::Settle {
@@ -55,5 +62,36 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
         let far_above = max_bytes.saturating_add(max_bytes / 8);
         let goes_on = after.trimmed > before.trimmed && after.can_trim(keep_from_millis, far_above);
         pause = if goes_on { SHORT_PAUSE } else { PAUSE };
+    }
+}
+
+/// The size beyond which a change log loses changes that are still needed. `backlog` is the size of
+/// those that its index tables lack. It is `None` if there are none, or one is unavailable.
+fn size_limit(share: u64, backlog: Option<u64>, has_stream: bool) -> u64 {
+    let most = share.saturating_add(BURST_BYTES);
+    match backlog {
+        None => share,
+        // A stream fills all space that it gets, so the limit rises only with the backlog.
+        Some(backlog) if has_stream => backlog.saturating_mul(2).clamp(share, most),
+        Some(_) => most,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_available_index_gets_more_than_the_share() {
+        for (backlog, has_stream, expected) in [
+            (None, false, 1000),
+            (None, true, 1000),
+            (Some(0), false, 1000 + BURST_BYTES),
+            (Some(500), true, 1000),
+            (Some(3000), true, 6000),
+            (Some(u64::MAX), true, 1000 + BURST_BYTES),
+        ] {
+            assert_eq!(size_limit(1000, backlog, has_stream), expected);
+        }
     }
 }

@@ -192,6 +192,32 @@ async fn an_index_that_falls_further_behind_throttles_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_burst_that_outgrows_the_change_log_is_throttled_and_costs_no_index() {
+    let things = Things::indexed(|tuning| tuning.change_log_bytes = 1_000).await;
+    let table = things.serving().await;
+    let mut round = 0;
+    eventually("a write is throttled", async || {
+        round += 1;
+        let put = |s| {
+            let item = item(&format!("p=3 s={s} g={round} v={}", "v".repeat(1_000)));
+            things.attempt("PutItem", json!({"Item": item}))
+        };
+        let puts = futures::future::join_all((0..100).map(put)).await;
+        puts.into_iter()
+            .any(|put| put.is_err_and(|error| error.contains("can't keep up")))
+    })
+    .await;
+    eventually("the index shows a later write", async || {
+        let put = json!({"Item": item("g=last p=3 s=last")});
+        let is_written = things.attempt("PutItem", put).await.is_ok();
+        let found = things.read("Scan", json!({"IndexName": "by-g"})).await;
+        is_written && found.is_ok_and(|found| found.iter().any(|it| it.starts_with("g=last")))
+    })
+    .await;
+    assert_eq!(things.serving().await, table);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_index_that_zookeeper_has_forgotten_comes_back_from_the_shards() {
     let things = Things::indexed(|_| {}).await;
     let record = things.record().await;
