@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use api::Error;
 use coordination::registry;
+use coordination::tree::Node;
 use futures::{StreamExt as _, stream};
 use model::{
     Command, Consistency, Features, IndexFault, Progress, Schema, Table, TableId, TableSettings,
@@ -32,7 +33,7 @@ use tracing::{debug, info, warn};
 
 use super::pace::Pace;
 use crate::database::Database;
-use crate::directory::{TableEntry, read, unavailable};
+use crate::directory::{Snapshot, TableEntry, read, unavailable};
 use crate::session::Session;
 use crate::tables::Wait;
 use crate::tables::create::NewTable;
@@ -55,16 +56,23 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
     loop {
         pace.wait().await;
         let snapshot = Arc::clone(&database.directory.snapshot());
+        if !snapshot.complete {
+            pace.rest(false);
+            continue;
+        }
         let doubted = std::mem::take(&mut *doubted.lock());
         let is_there = |id| snapshot.by_id(id).is_some_and(|it| is_alive(&it.value));
         let tables = || snapshot.tables().filter(|table| is_alive(&table.value));
         let named = tables().flat_map(|table| table.value.features.index_tables());
         let named: BTreeSet<_> = named.map(|(id, _)| id).collect();
+        let is_unnamed = |table: &Table| table.is_index() && !named.contains(&table.id);
+        let has_orphans = tables().any(|entry| is_unnamed(&entry.value));
+        let deletes_orphans = has_orphans && has_all_tables(session, &snapshot).await;
         let mut work = Vec::new();
         for entry in tables() {
             let table = &entry.value;
             let is_whole = table.features.index_tables().all(|(id, _)| is_there(id));
-            let is_orphan = table.is_index() && !named.contains(&table.id);
+            let is_orphan = deletes_orphans && is_unnamed(table);
             let is_due = !is_whole || !table.is_configured() || doubted.contains(&table.id);
             if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {
@@ -106,6 +114,22 @@ pub(super) async fn collect_doubts(database: &Database, doubted: &Doubted) {
         }
         futures::future::join_all(questions).await;
     }
+}
+
+/// Whether the snapshot has every table in ZooKeeper. It lacks those whose records can't be read,
+/// and such a record may name any index table.
+async fn has_all_tables(session: &Session, snapshot: &Snapshot) -> bool {
+    let parent = Node::Tables.path();
+    let names = tokio::time::timeout(PATIENCE, session.store.children(&parent)).await;
+    let Ok(Ok(Some(names))) = names else {
+        return false;
+    };
+    names
+        .iter()
+        .all(|name| match Node::parse(&format!("{parent}/{name}")) {
+            Ok(Node::Table(id)) => snapshot.by_id(id).is_some(),
+            Ok(_) | Err(_) => true,
+        })
 }
 
 fn is_alive(table: &Table) -> bool {

@@ -69,6 +69,22 @@ async fn an_index_table_is_hidden_from_clients_and_lives_as_long_as_its_index() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_table_whose_record_is_unreadable_keeps_its_index_table() {
+    let things = Things::indexed(|_| {}).await;
+    let id = things.serving().await.unwrap();
+    let path = coordination::tree::Node::Table(things.record().await.value.id).path();
+    let session = things.cluster.store.session();
+    let store: &dyn coordination::Coordination = &*session;
+    let damaged = store.set(&path, "garbage".into(), coordination::ANY_VERSION);
+    damaged.await.unwrap();
+    // The controller checks all tables while it sets up this one.
+    let indexes = json!({"GlobalSecondaryIndexes": [index("by-g", "g", "", "ALL")]});
+    things.create("others", "g", &indexes).await;
+    let kept = registry::read_table(store, id).await.unwrap().unwrap();
+    assert_eq!(kept.value.state, model::TableState::Available);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_marked_index_answers_without_a_majority() {
     let things = Things::indexed(|_| {}).await;
     let id = things.serving().await.unwrap();
