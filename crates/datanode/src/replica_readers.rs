@@ -199,7 +199,7 @@ impl ReplicaReaders {
         {
             let readers = self.readers(&[shard]);
             let has_backfill = readers.iter().any(|it| it.configured().is_some());
-            if !has_backfill {
+            if !has_backfill && !mutant!(BackfillNotRequired) {
                 *consistency = Consistency::Strong;
             }
         }

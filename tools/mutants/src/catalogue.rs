@@ -1021,7 +1021,13 @@ catalogue! {
         mistake: "A backfill counts as complete after its first step.",
         violates: "an index equals its table once writes have stopped",
         needs: "an index that is created on a table with items",
-        caught_by: Clients("indexes", "index-equals-table"),
+        caught_by: Clients("indexes", "index-has-old-items"),
+    }
+    BackfillNotRequired "backfill-not-required" {
+        mistake: "A replica of an index table answers eventual reads although it has missed the backfill.",
+        violates: "an index that answers has the items that are older than it",
+        needs: "a replica that is cut off or slow while an index is filled, and then an eventual read from it",
+        caught_by: Soak("indexes"),
     }
     CursorIgnored "cursor-ignored" {
         mistake: "An index applies changes again that are before its cursor.",

@@ -3,7 +3,7 @@
 //! | client | does |
 //! |---|---|
 //! | writers | put, update and delete items, also in transactions. Some items expire within seconds, others in half an hour |
-//! | the owner | creates and deletes the index `passing` again and again |
+//! | the owner | creates and deletes the index `passing` again and again, and reads it |
 //! | a consumer | reads the stream, and builds its own copy of the table from it |
 //!
 //! | property | meaning |
@@ -13,6 +13,7 @@
 //! | `expired-items-go` | in the end no expired item is left |
 //! | `writes-go-on` | while only an index is unavailable, each single write succeeds in time |
 //! | `index-shows-own-writes` | a read of a global index that did not give up waiting has the write that its router confirmed before |
+//! | `index-has-old-items` | whenever the index `passing` answers, it has the items that are older than it |
 //! | `index-equals-table` | in the end each index has exactly the entries of the table's items |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,9 @@ const PATIENCE: Duration = Duration::from_secs(50);
 /// A router waits for an index for at least this long, in microseconds. Of the caller's second, the
 /// client and the router each keep a tenth, and a fifth of the rest is left for an eventual read.
 const INDEX_WAIT: u64 = 600_000;
+
+/// The number of items that are older than the index `passing`, and never change.
+const OLD_ITEMS: u64 = 4;
 
 /// Items by their keys.
 type Items = BTreeMap<String, Value>;
@@ -108,6 +112,14 @@ impl Worker {
         while self.call("UpdateTimeToLive", &request).await.is_err() {
             let _ = self.call("CreateTable", &create).await;
             sleep(Duration::from_millis(200)).await;
+        }
+        for number in 0..OLD_ITEMS {
+            let (name, old) = (json!({"S": format!("old-{number}")}), json!({"S": "old"}));
+            let put =
+                json!({"TableName": TABLE, "Item": {"p": name, "s": old, "g": old, "l": old}});
+            while self.call("PutItem", &put).await.is_err() {
+                sleep(Duration::from_millis(200)).await;
+            }
         }
     }
 
@@ -187,6 +199,21 @@ impl Worker {
         Some(())
     }
 
+    /// Queries the index `passing` for the items that only its backfill can have brought.
+    async fn look_up_old_things(&self) -> Option<()> {
+        let query = json!({
+            "TableName": TABLE,
+            "IndexName": "passing",
+            "KeyConditionExpression": "l = :l",
+            "ExpressionAttributeValues": {":l": {"S": "old"}},
+        });
+        let page = self.call("Query", &query).await.ok()?;
+        if page["Count"] != OLD_ITEMS {
+            self.complain("index-has-old-items", format!("the index has only {page}"));
+        }
+        Some(())
+    }
+
     /// Leaves the index `passing` in place.
     pub async fn own_things(mut self) {
         let update = |change: Value| {
@@ -199,7 +226,11 @@ impl Worker {
         let create = update(json!({"Create": index("passing", ["l", "g"], "KEYS_ONLY")}));
         let delete = update(json!({"Delete": {"IndexName": "passing"}}));
         while !self.record.stopped() {
-            sleep(Duration::from_millis(self.rng.around(8_000))).await;
+            let until = Instant::now() + Duration::from_millis(self.rng.around(8_000));
+            while Instant::now() < until {
+                self.look_up_old_things().await;
+                sleep(Duration::from_millis(self.rng.around(400))).await;
+            }
             let _ = self.call("UpdateTable", &delete).await;
             sleep(Duration::from_millis(self.rng.around(500))).await;
             let _ = self.call("UpdateTable", &create).await;
