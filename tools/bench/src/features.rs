@@ -109,8 +109,11 @@ impl Cluster {
                 let mut puts = json!({ table: (0..25).map(put).collect::<Value>() });
                 while puts != json!({}) {
                     let request = json!({ "RequestItems": puts });
-                    puts =
-                        call(client, "BatchWriteItem", &request).await?["UnprocessedItems"].take();
+                    match call(client, "BatchWriteItem", &request).await {
+                        Ok(mut response) => puts = response["UnprocessedItems"].take(),
+                        Err(failure) if failure.0.contains("Throttling") => {}
+                        Err(failure) => return Err(failure),
+                    }
                 }
             }
             Ok(())

@@ -202,8 +202,12 @@ async fn write(client: &Client, table: &str, items: Vec<Value>) -> Result<(), Fa
     let mut pause = PAUSE.0;
     loop {
         let request = json!({ "RequestItems": requests });
-        let mut response = execute(client, "BatchWriteItem", &request).await?;
-        requests = response["UnprocessedItems"].take();
+        match execute(client, "BatchWriteItem", &request).await {
+            Ok(mut response) => requests = response["UnprocessedItems"].take(),
+            // The cluster could take none of the items.
+            Err(failure) if failure.reason == Reason::Overloaded.as_str() => {}
+            Err(failure) => return Err(failure),
+        }
         if requests.as_object().is_none_or(serde_json::Map::is_empty) {
             return Ok(());
         }

@@ -1,7 +1,8 @@
 //! `BatchGetItem` and `BatchWriteItem`: many single operations at once, with a result for each.
 //!
 //! What could not be done, for example because a shard is overloaded, is returned as unprocessed.
-//! SDKs then send it again.
+//! The program must send it again. If nothing could be done, the request fails, as in DynamoDB.
+//! Otherwise a program would repeat it at once and for ever, without learning the reason.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -21,6 +22,14 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// it.
 const CONCURRENT_READS: usize = 16;
 
+/// The result of one part of a batch.
+enum Part<T> {
+    Done(T),
+    /// The response is full.
+    NoRoom,
+    Failed(Error),
+}
+
 impl Service {
     pub(super) async fn batch_get(
         &self,
@@ -32,9 +41,11 @@ impl Service {
         let keys = batch.keys(|name| schema_of(&tables, name))?;
         let used = AtomicUsize::new(0);
         let reads = keys.iter().map(|key| async {
-            let table = tables.get(key.table).ok_or_else(Error::table_not_found)?;
+            let Some(table) = tables.get(key.table) else {
+                return Part::Failed(Error::table_not_found());
+            };
             if used.load(Ordering::Relaxed) >= MAX_RESPONSE_BYTES {
-                return Ok(Err(Unprocessed));
+                return Part::NoRoom;
             }
             let read = || {
                 let table = reference(table);
@@ -43,14 +54,17 @@ impl Service {
             };
             let item = match patiently(deadline, read).await.map_err(translate) {
                 Ok(item) => item.map(|item| EncodedItem::from_bytes(item.value)),
-                Err(error) => return unprocessed(error).map(Err),
+                Err(error) => return Part::Failed(error),
             };
             let size = item.as_ref().map_or(0, EncodedItem::size);
             let has_room = used.fetch_add(size, Ordering::Relaxed) + size <= MAX_RESPONSE_BYTES;
-            Ok(has_room.then_some(item).ok_or(Unprocessed))
+            if has_room {
+                Part::Done(item)
+            } else {
+                Part::NoRoom
+            }
         });
-        let results = some_at_a_time(reads).await;
-        let results = results.into_iter().collect::<Result<Vec<_>, Error>>()?;
+        let results = outcome(some_at_a_time(reads).await)?;
         Ok(batch.response(&results))
     }
 
@@ -69,13 +83,9 @@ impl Service {
         let costs = self.costs(&writes, batch.wanted, false, deadline).await;
         let writes = writes.iter().map(|&(table, write)| async move {
             let written = self.write_one(reference(table), write.clone(), None, deadline);
-            match written.await {
-                Ok(written) => Ok(Ok(written)),
-                Err(error) => unprocessed(error).map(Err),
-            }
+            written.await.map_or_else(Part::Failed, Part::Done)
         });
-        let results = futures::future::join_all(writes).await;
-        let results = results.into_iter().collect::<Result<Vec<_>, Error>>()?;
+        let results = outcome(futures::future::join_all(writes).await)?;
         Ok(batch.response(&results, &costs))
     }
 }
@@ -87,12 +97,59 @@ pub(super) async fn some_at_a_time<F: Future>(reads: impl Iterator<Item = F>) ->
     results.collect().await
 }
 
-/// Whether a part of a batch may succeed later. Other errors end the whole request.
-fn unprocessed(error: Error) -> Result<Unprocessed, Error> {
-    match error.exception {
-        Exception::Throttling | Exception::InternalServer | Exception::TransactionConflict => {
-            Ok(Unprocessed)
+/// The result of each part, or the error of the whole request.
+fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Error> {
+    let mut results = Vec::with_capacity(parts.len());
+    let (mut unknown, mut refused) = (None, None);
+    for part in parts {
+        results.push(match part {
+            Part::Done(value) => Ok(value),
+            Part::NoRoom => Err(Unprocessed),
+            Part::Failed(error) => {
+                match error.exception {
+                    Exception::InternalServer => unknown = unknown.or(Some(error)),
+                    // Batches have no error for conflicts, and SDKs repeat this one.
+                    Exception::Throttling | Exception::TransactionConflict => {
+                        let error = Error::new(Exception::Throttling, error.message);
+                        refused = refused.or(Some(error));
+                    }
+                    _ => return Err(error),
+                }
+                Err(Unprocessed)
+            }
+        });
+    }
+    // Throttling promises that nothing was written, so an unknown outcome comes first.
+    match unknown.or(refused) {
+        Some(error) if results.iter().all(Result::is_err) => Err(error),
+        _ => Ok(results),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed(exception: Exception) -> Part<u8> {
+        Part::Failed(Error::new(exception, "why"))
+    }
+
+    #[test]
+    fn a_batch_fails_if_no_part_was_done_or_one_is_invalid() {
+        use Exception::{InternalServer, Throttling, TransactionConflict, Validation};
+        for (parts, expected) in [
+            (vec![failed(Throttling)], Throttling),
+            (vec![failed(TransactionConflict)], Throttling),
+            (
+                vec![failed(Throttling), failed(InternalServer)],
+                InternalServer,
+            ),
+            (vec![Part::Done(1), failed(Validation)], Validation),
+        ] {
+            assert_eq!(outcome(parts), Err(Error::new(expected, "why")));
         }
-        _ => Err(error),
+        let parts = vec![failed(InternalServer), Part::Done(1), Part::NoRoom];
+        let expected = vec![Err(Unprocessed), Ok(1), Err(Unprocessed)];
+        assert_eq!(outcome(parts), Ok(expected));
     }
 }
