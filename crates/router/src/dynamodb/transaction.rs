@@ -32,7 +32,8 @@ impl Service {
         let keys = keys.filter_map(|(name, key)| Some((reference(tables.get(name)?), key)));
         let keys: Vec<_> = keys.collect();
         let read = || self.database.transact_get(&keys, deadline);
-        let items = patiently(deadline, read).await.map_err(translate)?;
+        let items = patiently(deadline, read).await;
+        let items = items.map_err(|error| not_read(error, keys.len()))?;
         let items = items.into_iter();
         let items = items.map(|item| item.map(|item| EncodedItem::from_bytes(item.value)));
         Ok(transaction.response(&items.collect::<Vec<_>>()))
@@ -94,6 +95,16 @@ impl Service {
     }
 }
 
+/// The error for a `TransactGetItems` of this many items. A conflict cancels it, as in DynamoDB. The
+/// router does not know which items kept changing, so it names all.
+fn not_read(error: api::Error, items: usize) -> Error {
+    if error.reason == Reason::TransactionConflict {
+        let reasons = vec![Some(CancellationReason::TransactionConflict); items];
+        return canceled(Rejected::from(reasons));
+    }
+    translate(error)
+}
+
 fn only_conflicts(rejected: &Rejected) -> bool {
     let mut reasons = rejected.reasons.iter().flatten().peekable();
     reasons.peek().is_some()
@@ -108,5 +119,23 @@ fn not_refused(error: api::Error) -> Error {
             Error::new(Exception::TransactionInProgress, error.message)
         }
         _ => translate(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_conflict_cancels_a_read_with_a_reason_for_each_item() {
+        let error = not_read(api::Error::new(Reason::TransactionConflict, "why"), 2);
+        assert!(matches!(error.exception, Exception::TransactionCanceled(_)));
+        assert!(
+            error
+                .message
+                .ends_with("[TransactionConflict, TransactionConflict]")
+        );
+        let error = not_read(api::Error::new(Reason::NoQuorum, "why"), 2);
+        assert_eq!(error.exception, Exception::InternalServer);
     }
 }
