@@ -152,6 +152,31 @@ impl Service {
         operation: OperationName,
         request: &Json<'_>,
     ) -> Result<Option<&AccessKey>, Error> {
+        let Some(key) = self.signer(head, body)? else {
+            return Ok(None);
+        };
+        let denied = |table: Option<&str>| {
+            server::count_refusal(self, Reason::PermissionDenied);
+            key.denied(operation.name(), table)
+        };
+        let tables = tables(request);
+        if tables.is_empty() && !key.allows(operation.right(), None) {
+            return Err(denied(None));
+        }
+        for table in tables {
+            if !key.allows(operation.right(), Some(&table)) {
+                return Err(denied(Some(&table)));
+            }
+        }
+        Ok(Some(key))
+    }
+
+    /// The access key that has signed a request with this body. `None`: every key is accepted.
+    fn signer(
+        &self,
+        head: &http::request::Parts,
+        body: &[u8],
+    ) -> Result<Option<&AccessKey>, Error> {
         let Some(verifier) = &self.verifier else {
             return Ok(None);
         };
@@ -162,17 +187,11 @@ impl Service {
             headers: &head.headers,
             body,
         };
-        let key = verifier.verify(&signed, self.database.now_millis() / 1000)?;
-        let tables = tables(request);
-        if tables.is_empty() && !key.allows(operation.right(), None) {
-            return Err(key.denied(operation.name(), None));
+        let key = verifier.verify(&signed, self.database.now_millis() / 1000);
+        if key.is_err() {
+            server::count_refusal(self, Reason::Unauthenticated);
         }
-        for table in tables {
-            if !key.allows(operation.right(), Some(&table)) {
-                return Err(key.denied(operation.name(), Some(&table)));
-            }
-        }
-        Ok(Some(key))
+        key.map(Some)
     }
 
     /// Looks up a table for an operation on its items.

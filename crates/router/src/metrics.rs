@@ -53,10 +53,12 @@ pub(crate) enum Kind {
     ReadStream,
     TransactGet,
     TransactWrite,
+    /// The HTTP server has refused it, for example for lack of memory or for its signature.
+    Refused,
 }
 
 impl Kind {
-    const NAMES: [&str; 9] = [
+    const NAMES: [&str; 10] = [
         "get",
         "put",
         "update",
@@ -66,6 +68,7 @@ impl Kind {
         "read_stream",
         "transact_get",
         "transact_write",
+        "refused",
     ];
 
     pub(crate) fn of_page(scan: &Scan) -> Self {

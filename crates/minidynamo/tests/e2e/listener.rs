@@ -94,8 +94,8 @@ async fn refused_requests_have_no_effect(http: &Http) {
     let put = post("PutItem", &format!("{put} "));
     // The part that arrives is valid JSON.
     let truncated = Response::to(http, put.trim_end()).await.json(400);
-    let malformed = "com.amazon.coral.service#SerializationException";
-    assert_eq!(truncated["__type"], malformed);
+    let repeated_by_sdks = "com.amazonaws.dynamodb.v20120810#ThrottlingException";
+    assert_eq!(truncated["__type"], repeated_by_sdks);
     let text = put.replace("application/x-amz-json-1.0", "text/plain");
     assert_eq!(Response::to(http, &text).await.status, 404);
     for (valid, invalid, status, advice) in [

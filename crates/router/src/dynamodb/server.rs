@@ -3,8 +3,11 @@
 //! | request | response |
 //! |---|---|
 //! | `POST /` with `X-Amz-Target` | the result of the operation |
-//! | `GET /`, `HEAD /` | `healthy: …`, for load balancers and tools. In place of DynamoDB Local: status 400 |
+//! | `GET /`, `HEAD /` | `healthy: …`, or status 503 while the router is not ready. In place of DynamoDB Local: status 400 |
 //! | `OPTIONS /` | the headers that let a web page call this server |
+//!
+//! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
+//! depend on readiness.
 //!
 //! Without access keys it serves only some [sources](super::sources).
 
@@ -14,6 +17,7 @@ use std::time::Duration;
 
 use ::dynamodb::json::Json;
 use ::dynamodb::{Error, Exception};
+use api::Reason;
 use bytes::{Bytes, BytesMut};
 use environment::{CALL_BYTES, Connection, Held, Incoming, SLOWEST, Socket, WINDOW};
 use futures::StreamExt as _;
@@ -33,6 +37,7 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 
 use super::Service;
+use crate::metrics::Kind;
 use crate::options::DynamoDb;
 
 /// The longest body that DynamoDB accepts, in bytes.
@@ -47,6 +52,14 @@ const TOO_MANY_VALUES: &str =
     "The request has more values than the memory for one request can hold. Split it into several";
 
 const SEND_POST: &str = "This is Mini-DynamoDB. Send operations by POST, with an AWS SDK";
+
+const NOT_READY: &str = "not ready: the router is starting or shutting down. /health/ready at its \
+                         --admin-listen address has the reason\n";
+
+const NO_MEMORY: &str =
+    "The server has no free memory for this request. Send fewer or smaller requests at a time.";
+
+const INCOMPLETE: &str = "The body of the request arrived too slowly or ended early. Send it again";
 
 type HttpResponse = Response<Full<Bytes>>;
 
@@ -112,6 +125,7 @@ async fn respond(
         && let Err(refusal) = options.sources.check(request.headers(), request.uri())
     {
         let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
+        count_refusal(service, Reason::PermissionDenied);
         // Without the headers below, a web page can't even read the refusal.
         return refused(StatusCode::FORBIDDEN, &error);
     }
@@ -124,7 +138,7 @@ async fn respond(
             let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
             closing(refused(StatusCode::BAD_REQUEST, &error))
         }
-        Method::GET | Method::HEAD => healthy(request.headers()),
+        Method::GET | Method::HEAD => health(service, &request),
         Method::OPTIONS => preflight(),
         _ => {
             let error = Error::new(Exception::UnknownOperation, SEND_POST);
@@ -182,7 +196,18 @@ fn refused(status: StatusCode, error: &Error) -> HttpResponse {
     json(status, crc32fast::hash(&body), body.into())
 }
 
-fn healthy(headers: &HeaderMap) -> HttpResponse {
+/// Counts a request that did not reach the database, which counts all others.
+pub(super) fn count_refusal(service: &Service, reason: Reason) {
+    let requests = &service.database.requests;
+    requests.begin(Kind::Refused).end(Some(reason));
+}
+
+fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
+    let is_ready = service.database.health.borrow().ready;
+    if !is_ready && request.uri().path() != "/health/live" {
+        return plain(StatusCode::SERVICE_UNAVAILABLE, NOT_READY);
+    }
+    let headers = request.headers();
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
     let host = host.unwrap_or("dynamodb.local.amazonaws.com");
     plain(StatusCode::OK, format!("healthy: {host} "))
@@ -218,19 +243,21 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
             let tree = Json::memory(&body);
             if tree + 2 * body.len() > service.database.memory.share() {
                 // It would never fit, so the client must not repeat it.
+                count_refusal(service, Reason::InvalidRequest);
                 Err(Error::validation(TOO_MANY_VALUES))
             } else if held.grow(tree) {
                 let deadline = Instant::now() + TIMEOUT;
                 service.execute(&parts, &body, deadline).await
             } else {
-                Err(no_memory())
+                Err(overloaded(service, NO_MEMORY))
             }
         }
         Err(Unread::TooLong) => {
+            count_refusal(service, Reason::InvalidRequest);
             return closing(with_request_id(plain(StatusCode::PAYLOAD_TOO_LARGE, "")));
         }
-        Err(Unread::NoMemory) => Err(no_memory()),
-        Err(Unread::Broken) => Err(Error::malformed_json()),
+        Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY)),
+        Err(Unread::Broken) => Err(overloaded(service, INCOMPLETE)),
     };
     let (status, body) = match result {
         Ok(body) => (StatusCode::OK, body),
@@ -245,9 +272,9 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
     json(status, crc32fast::hash(&body), held.answer(body.into()))
 }
 
-fn no_memory() -> Error {
-    let message =
-        "The server has no free memory for this request. Send fewer or smaller requests at a time.";
+/// Refuses a request with an error that all SDKs repeat.
+fn overloaded(service: &Service, message: &str) -> Error {
+    count_refusal(service, Reason::Overloaded);
     Error::new(Exception::Throttling, message)
 }
 

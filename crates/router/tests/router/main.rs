@@ -1,4 +1,4 @@
-//! Tests routers with real data nodes, in one process and in memory. All tests use gRPC.
+//! Tests routers with real data nodes, in one process and in memory. Most tests use gRPC.
 
 #![allow(
     clippy::unwrap_used,
@@ -12,6 +12,7 @@ mod damage;
 mod data;
 mod features;
 mod life;
+mod listener;
 mod memory;
 mod operate;
 mod operators;

@@ -1,0 +1,62 @@
+//! The HTTP server for DynamoDB's protocol.
+
+use router::{DynamoDb, Options, RouterService};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use crate::support::cluster::Cluster;
+use crate::support::flaky::Flaky;
+
+async fn start(mut options: Options) -> RouterService {
+    options.dynamodb = Some(DynamoDb::new("127.0.0.1:0".parse().unwrap()));
+    router::start(options).await.unwrap()
+}
+
+/// Sends a request, closes its side of the connection, and returns the whole response.
+async fn send(router: &RouterService, request: &[u8]) -> String {
+    let address = router.dynamodb_address().unwrap();
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    stream.write_all(request).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+async fn health_checks_get(router: &RouterService, status: &str) {
+    for check in ["GET /", "HEAD /", "GET /health/ready"] {
+        let request = format!("{check} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        let response = send(router, request.as_bytes()).await;
+        assert_eq!(response.split(' ').nth(1), Some(status), "{response}");
+    }
+}
+
+#[tokio::test]
+async fn health_checks_fail_until_the_router_is_ready() {
+    let cluster = Cluster::start(3).await;
+    let way = Flaky::new(&cluster.store);
+    way.cut();
+    let router = start(cluster.options_through(&way)).await;
+    health_checks_get(&router, "503").await;
+    way.mend();
+    router.ready().await.unwrap();
+    health_checks_get(&router, "200").await;
+}
+
+#[tokio::test]
+async fn refusals_are_counted() {
+    let cluster = Cluster::start(0).await;
+    let router = start(cluster.options()).await;
+    let foreign = "GET / HTTP/1.1\r\nHost: example.com\r\n\r\n";
+    let cut_off = "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+                   Content-Length: 2\r\n\r\n{";
+    for request in [foreign, cut_off] {
+        send(&router, request.as_bytes()).await;
+    }
+    let requests = router.metrics()().requests;
+    let refused = requests.iter().find(|it| it.operation == "refused");
+    let outcomes = &refused.unwrap().outcomes;
+    for outcome in ["PERMISSION_DENIED", "OVERLOADED"] {
+        assert!(outcomes.contains(&(outcome, 1)), "{outcomes:?}");
+    }
+}
