@@ -7,6 +7,7 @@
 //! leader: it repeats the operation for up to [`PATIENCE`].
 
 mod batch;
+mod compression;
 mod cost;
 mod error;
 mod item;
@@ -75,10 +76,12 @@ impl Service {
         }
     }
 
-    /// Executes a request and returns the body of the response.
+    /// Executes a request and returns the body of the response. `sent` is the body before it was
+    /// unpacked, which the signature covers.
     async fn execute(
         &self,
         head: &http::request::Parts,
+        sent: &[u8],
         body: &[u8],
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
@@ -86,7 +89,7 @@ impl Service {
         let target = head.headers.get("x-amz-target");
         let target = target.and_then(|target| target.to_str().ok());
         let operation = OperationName::from_target(target.unwrap_or_default())?;
-        let key = self.check_access(head, body, operation, &request)?;
+        let key = self.check_access(head, sent, operation, &request)?;
         let host = head.headers.get(http::header::HOST);
         let now_millis = self.database.now_millis();
         let identity = || self.retries.identify(&head.headers, body, now_millis);

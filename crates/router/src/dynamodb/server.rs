@@ -37,11 +37,12 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 
 use super::Service;
+use super::compression::Compression;
 use crate::metrics::Kind;
 use crate::options::DynamoDb;
 
-/// The longest body that DynamoDB accepts, in bytes.
-const MAX_BODY_BYTES: usize = 16 << 20;
+/// The longest body that DynamoDB accepts, in bytes. It holds before and after unpacking.
+pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 /// How long an operation may take. The SDKs wait longer.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a connection may be idle, including the time for a request's headers. SDKs keep theirs
@@ -58,6 +59,8 @@ const NOT_READY: &str = "not ready: the router is starting or shutting down. /he
 
 const NO_MEMORY: &str =
     "The server has no free memory for this request. Send fewer or smaller requests at a time.";
+
+const DAMAGED: &str = "The body is not compressed as its Content-Encoding says";
 
 const INCOMPLETE: &str = "The body of the request arrived too slowly or ended early. Send it again";
 
@@ -238,16 +241,18 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         ));
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
-    let result = match read(body, &held).await {
-        Ok(body) => {
-            let tree = Json::memory(&body);
-            if tree + 2 * body.len() > service.database.memory.share() {
+    let result = match receive(service, &parts, body, &held).await {
+        Ok((sent, unpacked)) => {
+            let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
+            let tree = Json::memory(body);
+            let packed = unpacked.as_ref().map_or(0, |_| sent.len());
+            if tree + 2 * body.len() + packed > service.database.memory.share() {
                 // It would never fit, so the client must not repeat it.
                 count_refusal(service, Reason::InvalidRequest);
                 Err(Error::validation(TOO_MANY_VALUES))
             } else if held.grow(tree) {
                 let deadline = Instant::now() + TIMEOUT;
-                service.execute(&parts, &body, deadline).await
+                service.execute(&parts, &sent, body, deadline).await
             } else {
                 Err(overloaded(service, NO_MEMORY))
             }
@@ -258,6 +263,11 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         }
         Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY)),
         Err(Unread::Broken) => Err(overloaded(service, INCOMPLETE)),
+        Err(Unread::Damaged) => {
+            count_refusal(service, Reason::InvalidRequest);
+            Err(Error::serialization(DAMAGED))
+        }
+        Err(Unread::Unsigned(error)) => Err(error),
     };
     let (status, body) = match result {
         Ok(body) => (StatusCode::OK, body),
@@ -296,11 +306,35 @@ fn request_id() -> [u8; 52] {
 }
 
 /// Why a request's body was not read.
-enum Unread {
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Unread {
     TooLong,
     NoMemory,
     /// It ended early or arrived too slowly.
     Broken,
+    /// It can't be unpacked.
+    Damaged,
+    /// It is compressed, and its signature is refused with this error.
+    Unsigned(Error),
+}
+
+/// Returns a body as it was sent, and also unpacked if it is compressed.
+async fn receive(
+    service: &Service,
+    parts: &http::request::Parts,
+    body: Body,
+    held: &Held,
+) -> Result<(Bytes, Option<Bytes>), Unread> {
+    let sent = read(body, held).await?;
+    let Some(compression) = Compression::of(&parts.headers) else {
+        return Ok((sent, None));
+    };
+    // Unpacking can take long, so a client without a secret must not cause it.
+    service.signer(parts, &sent).map_err(Unread::Unsigned)?;
+    // The items are not in these bytes, but in the unpacked ones.
+    held.shrink(sent.len());
+    let unpacked = compression.unpack(&sent, held)?;
+    Ok((sent, Some(unpacked)))
 }
 
 /// Reads a body. Its memory is reserved before it arrives. Each [`WINDOW`] must bring [`SLOWEST`]

@@ -1,5 +1,9 @@
 //! The HTTP server for DynamoDB's protocol.
 
+use std::io::Write as _;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use router::{DynamoDb, Options, RouterService};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -59,4 +63,21 @@ async fn refusals_are_counted() {
     for outcome in ["PERMISSION_DENIED", "OVERLOADED"] {
         assert!(outcomes.contains(&(outcome, 1)), "{outcomes:?}");
     }
+}
+
+#[tokio::test]
+async fn a_compressed_request_is_executed() {
+    let cluster = Cluster::start(0).await;
+    let router = start(cluster.options()).await;
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(b"{}").unwrap();
+    let body = encoder.finish().unwrap();
+    let head = format!(
+        "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+         X-Amz-Target: DynamoDB_20120810.DescribeLimits\r\nContent-Encoding: gzip\r\n\
+         Content-Length: {}\r\n\r\n",
+        body.len()
+    );
+    let response = send(&router, &[head.into_bytes(), body].concat()).await;
+    assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
 }
