@@ -12,6 +12,7 @@ use items::{Attributes, EncodedItem, InvalidNumber, Number, UpdateError, Value, 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::Error;
+use crate::error::{MAX_QUOTED_BYTES, shortened};
 use crate::json::Json;
 
 /// Reads one attribute value.
@@ -108,7 +109,8 @@ fn parse_number(json: &Json<'_>) -> Result<Number, Error> {
     let text = json.as_str()?;
     text.parse().map_err(|error| match error {
         InvalidNumber::Malformed => Error::validation(format!(
-            "The parameter cannot be converted to a numeric value: {text}"
+            "The parameter cannot be converted to a numeric value: {}",
+            shortened(text, MAX_QUOTED_BYTES)
         )),
         // The texts are those for a number that an update computes.
         error => Error::update_failed(error.into()),

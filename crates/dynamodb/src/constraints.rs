@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use model::TableName;
 
+use crate::error::{MAX_QUOTED_BYTES, shortened};
 use crate::json::Json;
 use crate::{Error, table_name};
 
@@ -152,6 +153,7 @@ impl Constraints {
 
     /// Reports that the member's value breaks a rule.
     pub(crate) fn broken(&mut self, member: &Member<'_>, value: &str, rule: &str) {
+        let value = shortened(value, MAX_QUOTED_BYTES);
         self.report(&format!("'{value}'"), &member.path, rule);
     }
 

@@ -1,5 +1,7 @@
 //! DynamoDB's errors and their JSON.
 
+use std::borrow::Cow;
+
 use items::{EncodedItem, UpdateError};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
@@ -90,13 +92,29 @@ pub(crate) const CONFLICT: &str = "Transaction is ongoing for the item";
 /// The beginning of many messages.
 const ONE_ERROR: &str = "1 validation error detected: ";
 
+/// How many bytes of a bad value a message quotes.
+pub(crate) const MAX_QUOTED_BYTES: usize = 300;
+/// How many bytes of a message are kept, whatever it quotes. The reasons of 100 actions fit.
+const MAX_MESSAGE_BYTES: usize = 4096;
+
+/// The text, or only `max_bytes` from its beginning and its end.
+pub(crate) fn shortened(text: &str, max_bytes: usize) -> Cow<'_, str> {
+    if text.len() <= max_bytes {
+        return Cow::Borrowed(text);
+    }
+    let head = &text[..text.floor_char_boundary(max_bytes / 2)];
+    let tail = &text[text.ceil_char_boundary(text.len() - max_bytes / 2)..];
+    Cow::Owned(format!("{head}...{tail}"))
+}
+
 impl Error {
-    /// An error of this type.
+    /// An error of this type. A very long message loses its middle.
     pub fn new(exception: Exception, message: impl Into<String>) -> Self {
-        Self {
-            exception,
-            message: message.into(),
+        let mut message: String = message.into();
+        if message.len() > MAX_MESSAGE_BYTES {
+            message = shortened(&message, MAX_MESSAGE_BYTES).into_owned();
         }
+        Self { exception, message }
     }
 
     /// The request breaks a rule.
@@ -131,9 +149,9 @@ impl Error {
         Self::new(Exception::Serialization, message)
     }
 
-    /// The body is not JSON.
+    /// The body is not a JSON object.
     pub fn malformed_json() -> Self {
-        Self::new(Exception::MalformedJson, "")
+        Self::new(Exception::MalformedJson, "The body is not a JSON object")
     }
 
     /// There is no table with the name that an item operation gave.

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::Error;
+use crate::{Error, Exception};
 
 /// A JSON value. Strings without escapes are slices of the request.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,7 +30,7 @@ pub enum Json<'a> {
 impl<'a> Json<'a> {
     /// Parses a request. serde_json refuses more than 128 levels of nesting.
     pub fn parse(body: &'a [u8]) -> Result<Self, Error> {
-        let request = serde_json::from_slice(body).map_err(|_| Error::malformed_json())?;
+        let request = serde_json::from_slice(body).map_err(|error| unreadable(&error))?;
         match request {
             Self::Object(_) => Ok(request),
             _ => Err(Error::malformed_json()),
@@ -125,6 +125,17 @@ impl<'a> Json<'a> {
         };
         Error::serialization(format!("{found} cannot be converted to {type_name}"))
     }
+}
+
+/// The error for a body that can't be parsed.
+fn unreadable(error: &serde_json::Error) -> Error {
+    let reason = error.to_string();
+    // serde_json has no other way to tell this error from the others.
+    if reason.starts_with("recursion limit exceeded") {
+        return Error::update_failed(items::UpdateError::TooDeep);
+    }
+    let message = format!("The body is not valid JSON: {reason}");
+    Error::new(Exception::MalformedJson, message)
 }
 
 /// Skips the rest of a string whose first quotation mark was read.
@@ -265,6 +276,16 @@ mod tests {
             let needed = allocated(&Json::parse(body.as_bytes()).unwrap());
             assert!(Json::memory(body.as_bytes()) >= needed, "{value}");
         }
+    }
+
+    #[test]
+    fn a_body_that_is_refused_gets_a_reason() {
+        let deep = format!("{}1{}", r#"{"a":"#.repeat(200), "}".repeat(200));
+        let too_deep = Error::update_failed(items::UpdateError::TooDeep);
+        assert_eq!(Json::parse(deep.as_bytes()), Err(too_deep));
+        let error = Json::parse(b"{").unwrap_err();
+        assert_eq!(error.exception, Exception::MalformedJson);
+        assert!(error.message.contains("line 1"), "{error}");
     }
 
     #[test]

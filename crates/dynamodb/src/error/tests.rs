@@ -22,7 +22,7 @@ fn bodies_as_the_sdks_read_them() {
         ),
         (
             Error::malformed_json(),
-            r#"{"__type":"com.amazon.coral.service#SerializationException"}"#,
+            r#"{"__type":"com.amazon.coral.service#SerializationException","message":"The body is not a JSON object"}"#,
         ),
         (
             Error::new(Exception::UnknownOperation, ""),
@@ -61,4 +61,18 @@ fn logs_contain_no_items() {
     let error = Error::condition_failed(Some(item(r#"{"a":{"S":"secret"}}"#)));
     let text = "ConditionalCheckFailedException: The conditional request failed";
     assert_eq!(error.to_string(), text);
+}
+
+#[test]
+fn a_message_quotes_only_a_piece_of_a_long_value() {
+    assert_eq!(shortened("abcd", 4), "abcd");
+    assert_eq!(shortened("aébcéd", 4), "a...d");
+    let long = "x".repeat(100_000);
+    let error = Error::validation(format!("The value {long} is wrong"));
+    assert!(error.message.len() <= MAX_MESSAGE_BYTES + "...".len());
+    assert!(error.message.ends_with("x is wrong"));
+    let number = format!(r#"{{"N":"{long}"}}"#);
+    let number = crate::json::Json::parse(number.as_bytes()).unwrap();
+    let error = crate::attribute::parse(&number).unwrap_err();
+    assert!(error.message.len() < 2 * MAX_QUOTED_BYTES, "{error}");
 }
