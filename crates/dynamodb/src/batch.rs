@@ -15,7 +15,7 @@ use crate::error::to_json;
 use crate::expression::too_large;
 use crate::json::Json;
 use crate::write::{Change, WriteItem};
-use crate::{Error, key, legacy, member, read, table_name};
+use crate::{Error, echo, key, legacy, member, read, table_name};
 
 const MAX_KEYS: usize = 100;
 const MAX_WRITES: usize = 25;
@@ -59,6 +59,10 @@ pub struct BatchKey<'r> {
 impl<'r> BatchGetItem<'r> {
     /// Reads a request.
     pub fn parse(request: &'r Json<'r>) -> Result<Self, Error> {
+        Self::read(request).map_err(|error| echo::batch(request, error))
+    }
+
+    fn read(request: &'r Json<'r>) -> Result<Self, Error> {
         let mut tables = Vec::new();
         let (mut count, mut bytes) = (0, 0);
         for (name, request) in request_items(request)? {
@@ -201,6 +205,15 @@ struct BatchWrite<'r> {
 impl<'r> BatchWriteItem<'r> {
     /// Reads a request.
     pub fn parse(request: &'r Json<'r>) -> Result<Self, Error> {
+        Self::read(request).map_err(|error| echo::batch(request, error))
+    }
+
+    fn read(request: &'r Json<'r>) -> Result<Self, Error> {
+        let is_empty = |items: &Json<'_>| items.as_object().is_ok_and(<[_]>::is_empty);
+        if request.get("RequestItems").is_none_or(is_empty) {
+            let message = "The requestItems parameter is required for BatchWriteItem";
+            return Err(Error::validation(message));
+        }
         let wanted = Wanted::parse(request)?;
         let mut writes = Vec::new();
         for (name, requests) in request_items(request)? {
@@ -247,7 +260,9 @@ impl<'r> BatchWriteItem<'r> {
     ) -> Result<Vec<(&TableName, Write)>, Error> {
         let writes = self.writes.iter().map(|BatchWrite { write, .. }| {
             let schema = schema(&write.table).ok_or_else(Error::table_not_found)?;
-            Ok((&write.table, write.write(schema)?))
+            let planned = write.write(schema);
+            let planned = planned.map_err(|error| key::in_batch(&write.item, schema, error))?;
+            Ok((&write.table, planned))
         });
         let writes: Vec<_> = writes.collect::<Result<_, Error>>()?;
         let keys = writes.iter().map(|(table, write)| (*table, &write.key));

@@ -136,12 +136,21 @@ impl Error {
         ))
     }
 
-    /// PutItem, UpdateItem and DeleteItem begin all their validation messages alike.
+    /// PutItem, UpdateItem and DeleteItem begin their validation messages alike, except those about
+    /// the type of a value. So does Query for `Select`.
     pub(crate) fn counted(mut self) -> Self {
-        if self.exception == Exception::Validation && !self.message.starts_with(ONE_ERROR) {
+        let stays = self.message.starts_with(ONE_ERROR)
+            || self.message.starts_with("Supplied AttributeValue");
+        if self.exception == Exception::Validation && !stays {
             self.message.insert_str(0, ONE_ERROR);
         }
         self
+    }
+
+    /// Whether it comes from [`constraint`](Self::constraint).
+    pub(crate) fn is_constraint(&self) -> bool {
+        let rest = self.message.strip_prefix(ONE_ERROR);
+        rest.is_some_and(|rest| rest.starts_with("Value at '"))
     }
 
     /// A member has the wrong JSON type.

@@ -102,6 +102,17 @@ fn check_parts(
         let Some((key, problem)) = invalid.find(|(_, problem)| counts(*problem)) else {
             continue;
         };
+        // The attributes of a partition key count together, and so do those of a sort key.
+        let is_partition = index.partition.iter().any(|it| it.name == key.name);
+        let parts = if is_partition {
+            &index.partition
+        } else {
+            &index.sort
+        };
+        let lengths = parts
+            .iter()
+            .filter_map(|it| Some(item.get(&it.name)?.key_bytes()?.len()));
+        let size: usize = lengths.sum();
         let (name, index) = (&key.name, &index.name);
         let kind = if key.kind == Kind::B {
             "binary"
@@ -125,7 +136,8 @@ fn check_parts(
                  an empty {kind} value. IndexName: {index}, IndexKey: {name}"
             )),
             InvalidPart::TooLong(most) => Error::invalid_value(&format!(
-                "Size limit exceeded for Index Key {name} Max Size: {most} bytes IndexName: {index}"
+                "Size limit exceeded for Index Key {name} Actual Size: {size} bytes Max Size: \
+                 {most} bytes IndexName: {index}"
             )),
         });
     }

@@ -23,6 +23,11 @@ pub(crate) fn of_item(item: &EncodedItem, schema: &KeySchema) -> Result<Key, Err
     })
 }
 
+/// The error for an item of a batch, which has one text for all missing and mistyped keys.
+pub(crate) fn in_batch(item: &EncodedItem, schema: &KeySchema, error: Error) -> Error {
+    read(item, schema, |_, _| mismatch()).err().unwrap_or(error)
+}
+
 /// A key that a request names. It has no further attributes.
 pub(crate) fn named(key: &EncodedItem, schema: &KeySchema) -> Result<Key, Error> {
     if key.iter().count() > schema.attributes().count() {

@@ -98,6 +98,10 @@ pub(crate) fn projection(request: &Json<'_>) -> Result<Option<Projection>, Error
     let mut seen = BTreeSet::new();
     for name in names.as_array()? {
         let name = name.as_str()?;
+        // An empty name selects nothing.
+        if !name.is_empty() {
+            attribute::check_name(name)?;
+        }
         if !seen.insert(name) {
             return Err(Error::invalid_value(&format!(
                 "Duplicate value in attribute name: {name}"

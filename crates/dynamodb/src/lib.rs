@@ -12,6 +12,7 @@ mod capacity;
 pub mod constant;
 mod constraints;
 pub mod cost;
+mod echo;
 pub mod error;
 pub mod expiry;
 mod expression;

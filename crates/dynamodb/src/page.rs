@@ -1,5 +1,6 @@
 //! Reads of a page of items: Query and Scan.
 
+use std::collections::BTreeSet;
 use std::ops::RangeBounds;
 
 use items::{EncodedItem, KeyAttribute, KeySchema, Op, Program, Projection};
@@ -11,6 +12,7 @@ use serde::Serialize;
 
 use crate::attribute::{self, ItemJson};
 use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::constraints::{Constraints, Member};
 use crate::error::to_json;
 use crate::expression::{KeyCondition, Substitutions};
 use crate::index::{self, Found};
@@ -99,6 +101,13 @@ impl ReadPage {
             .map(attribute::parse_item)
             .transpose()?;
         let limit = member::integer(request, "Limit", 1..=u32::MAX)?;
+        let counted_in_query = |error: Error| {
+            if legacy_filter == "QueryFilter" {
+                error.counted()
+            } else {
+                error
+            }
+        };
         Ok(Self {
             table,
             consistency: member::consistency(request)?,
@@ -112,7 +121,7 @@ impl ReadPage {
                 limit: limit.unwrap_or(u32::MAX),
                 max_bytes: limits::MAX_PAGE_BYTES as u32,
                 filter,
-                select: parse_select(request, projection)?,
+                select: parse_select(request, projection).map_err(counted_in_query)?,
             },
             index: member::text(request, "IndexName")?
                 .map(index_name)
@@ -280,13 +289,13 @@ fn parse_segment(request: &Json<'_>) -> Result<HashRange, Error> {
     let required = |missing, present| {
         Error::validation(format!(
             "The {missing} parameter is required but was not present in the request when \
-             parameter {present} is present"
+             {present} is present"
         ))
     };
     match (segment, count) {
         (None, None) => Ok(HashRange::ALL),
-        (Some(_), None) => Err(required("TotalSegments", "Segment")),
-        (None, Some(_)) => Err(required("Segment", "TotalSegments")),
+        (Some(_), None) => Err(required("TotalSegments", "Segment parameter")),
+        (None, Some(_)) => Err(required("Segment", "parameter TotalSegments")),
         (Some(segment), Some(count)) => HashRange::part(segment, count).ok_or_else(|| {
             Error::validation(format!(
                 "The Segment parameter is zero-based and must be less than parameter \
@@ -303,7 +312,9 @@ fn parse_select(request: &Json<'_>, projection: Option<Projection>) -> Result<Se
         "SPECIFIC_ATTRIBUTES",
         "COUNT",
     ];
-    let selected = member::choice(request, "Select", &choices)?;
+    let mut constraints = Constraints::default();
+    let selected = constraints.choice(&Member::request(request), "Select", &choices)?;
+    constraints.check()?;
     let message = match (selected, projection) {
         (None | Some("SPECIFIC_ATTRIBUTES"), Some(projection)) => {
             return Ok(Select::Parts(projection));
@@ -323,6 +334,11 @@ fn parse_select(request: &Json<'_>, projection: Option<Projection>) -> Result<Se
                 "ProjectionExpression"
             } else {
                 "AttributesToGet"
+            };
+            let selected = if selected == "COUNT" {
+                "only the Count"
+            } else {
+                selected
             };
             format!("Cannot specify the {projection} when choosing to get {selected}")
         }
@@ -367,6 +383,13 @@ fn start(
     let invalid = |problem: &str| {
         Error::validation(format!("The provided starting key is invalid: {problem}"))
     };
+    // DynamoDB gives no reason if attributes are missing or extra, except in a Scan of a table.
+    let of_index = index.into_iter().flat_map(Index::attributes);
+    let keys = of_index.chain(schema.attributes());
+    let names: BTreeSet<&str> = keys.map(|key| key.name.as_str()).collect();
+    if (index.is_some() || scan.partition.is_some()) && after.iter().count() != names.len() {
+        return Err(Error::validation("The provided starting key is invalid"));
+    }
     let after = match index {
         Some(index) => key::of_entry(after, schema, index),
         None => key::named(after, schema),

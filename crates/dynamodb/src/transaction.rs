@@ -13,7 +13,7 @@ use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason, to_json};
 use crate::json::Json;
 use crate::read::GetItem;
 use crate::write::{Change, WriteItem};
-use crate::{Error, key, member};
+use crate::{Error, echo, key, member};
 
 const DUPLICATES: &str = "Transaction request cannot include multiple operations on one item";
 
@@ -30,6 +30,10 @@ pub struct TransactWriteItems {
 impl TransactWriteItems {
     /// Reads a request.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+        Self::read(request).map_err(|error| echo::transact_write(request, error))
+    }
+
+    fn read(request: &Json<'_>) -> Result<Self, Error> {
         let token = member::text(request, "ClientRequestToken")?;
         if let Some(token) = token {
             member::check_length("ClientRequestToken", token.len(), limits::MAX_TOKEN_BYTES)?;
@@ -125,6 +129,10 @@ pub struct TransactGetItems {
 impl TransactGetItems {
     /// Reads a request.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+        Self::read(request).map_err(|error| echo::transact_get(request, error))
+    }
+
+    fn read(request: &Json<'_>) -> Result<Self, Error> {
         let capacity = Detail::parse(request)?;
         let parse = |item: &Json<'_>| GetItem::action(member::required(item, "Get")?);
         let reads = transact_items(request, parse, GetItem::bytes)?;

@@ -225,28 +225,22 @@ fn one_bad_part_refuses_the_batch() {
         error.message,
         "Item size has exceeded the maximum allowed size"
     );
-    let wrong_key = json!({"DeleteRequest": {"Key": {"p": {"N": "1"}}}});
-    let error = write_error(&json!({"RequestItems": {"abc": [put("a"), wrong_key]}}));
-    assert_eq!(
-        error.message,
-        "The provided key element does not match the schema"
-    );
+    for wrong_key in [
+        json!({"DeleteRequest": {"Key": {"p": {"N": "1"}}}}),
+        json!({"PutRequest": {"Item": {"p": {"N": "1"}}}}),
+    ] {
+        let error = write_error(&json!({"RequestItems": {"abc": [put("a"), wrong_key]}}));
+        assert_eq!(
+            error.message,
+            "The provided key element does not match the schema"
+        );
+    }
 }
 
 #[test]
 fn wrong_requests() {
     for error in [get_error, write_error] {
         for (items, exception, message) in [
-            (
-                json!(null),
-                Exception::Validation,
-                "Member must not be null",
-            ),
-            (
-                json!({}),
-                Exception::Validation,
-                "length greater than or equal to 1",
-            ),
             (
                 json!({"a!b": []}),
                 Exception::Validation,
@@ -266,6 +260,15 @@ fn wrong_requests() {
             assert_eq!(error.exception, exception, "{items}: {error}");
             assert!(error.message.ends_with(message), "{items}: {error}");
         }
+    }
+    for (items, rule) in [
+        (json!(null), "Member must not be null"),
+        (json!({}), "length greater than or equal to 1"),
+    ] {
+        let request = json!({"RequestItems": items});
+        assert!(get_error(&request).message.ends_with(rule));
+        let message = "The requestItems parameter is required for BatchWriteItem";
+        assert_eq!(write_error(&request), Error::validation(message));
     }
     assert_eq!(get_error(&json!({"RequestItems": []})).message, "");
     for request in [

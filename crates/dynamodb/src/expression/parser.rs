@@ -83,11 +83,8 @@ impl<'a> Parser<'a> {
         if expression.is_empty() {
             return Err(parser.invalid("The expression can not be empty;"));
         }
-        let size = expression.len();
-        if size > MAX_EXPRESSION_BYTES {
-            return Err(parser.invalid(&format!(
-                "Expression size has exceeded the maximum allowed size; expression size: {size}"
-            )));
+        if expression.len() > MAX_EXPRESSION_BYTES {
+            return Err(parser.invalid("Expression size has exceeded the maximum allowed size;"));
         }
         let tokens = token::split(expression);
         Ok(Self { tokens, ..parser })

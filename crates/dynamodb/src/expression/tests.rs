@@ -438,7 +438,7 @@ fn limits_of_expressions() {
     assert!(condition(&format!("a = :n{spaces}")).is_ok());
     assert_eq!(
         condition(&format!("a = :n{spaces} ")).unwrap_err(),
-        "Expression size has exceeded the maximum allowed size; expression size: 4097"
+        "Expression size has exceeded the maximum allowed size;"
     );
 
     // 150 comparisons and 149 ANDs, and one or two NOTs.

@@ -333,6 +333,10 @@ fn attributes_to_get_are_names_and_not_paths() {
     };
     assert_eq!(many(MAX_OPS), Ok(()));
     assert_eq!(many(MAX_OPS + 1), Err(expression::too_large().message));
+    for (length, is_valid) in [(65_535, true), (65_536, false)] {
+        let request = format!(r#"{{"AttributesToGet":["{}"]}}"#, "n".repeat(length));
+        assert_eq!(with(&request, projection).is_ok(), is_valid);
+    }
     for request in [r#"{"AttributesToGet":[]}"#, r#"{"AttributesToGet":"a"}"#] {
         assert!(with(request, projection).is_err());
     }

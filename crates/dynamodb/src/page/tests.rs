@@ -130,13 +130,17 @@ fn limits_and_select() {
         ),
         (
             r#""Select":"COUNT","ProjectionExpression":"b""#,
-            "Cannot specify the ProjectionExpression when choosing to get COUNT",
+            "Cannot specify the ProjectionExpression when choosing to get only the Count",
         ),
     ] {
-        for page in both(members) {
-            let error = page.unwrap_err();
-            assert!(error.message.starts_with(message), "{members}: {error}");
-        }
+        let [of_query, of_scan] = both(members).map(Result::unwrap_err);
+        assert!(of_scan.message.starts_with(message), "{members}: {of_scan}");
+        let counted = format!("1 validation error detected: {}", of_scan.message);
+        assert_eq!(of_query.message, counted);
+    }
+    for page in both(r#""Select":"SOME""#) {
+        let message = "1 validation error detected: Value 'SOME' at 'select' failed";
+        assert!(page.unwrap_err().message.starts_with(message));
     }
     let error = scan(r#","Select":"ALL_ATTRIBUTES","AttributesToGet":["b"]"#).unwrap_err();
     let message = "Cannot specify the AttributesToGet when choosing to get ALL_ATTRIBUTES";
@@ -169,16 +173,19 @@ fn a_page_starts_after_any_key_that_the_request_reads() {
     for page in both(r#""ExclusiveStartKey":{"p":{"S":"a"},"c":{"S":"x"}}"#) {
         assert_eq!(page.unwrap().after, Some(key("a", "x")));
     }
-    for wrong in [
-        r#"{"p":{"S":"a"}}"#,
-        r#"{"p":{"S":"a"},"c":{"N":"1"}}"#,
-        "{}",
+    let short = "The provided starting key is invalid";
+    let long = "The provided starting key is invalid: The provided key element does not match the \
+        schema";
+    for (wrong, of_query) in [
+        (r#"{"p":{"S":"a"}}"#, short),
+        (r#"{"p":{"S":"a"},"c":{"N":"1"}}"#, long),
+        ("{}", short),
     ] {
-        for page in both(&format!(r#""ExclusiveStartKey":{wrong}"#)) {
-            let message = "The provided starting key is invalid: The provided key element does \
-                not match the schema";
-            assert_eq!(page.unwrap_err(), Error::validation(message));
-        }
+        let pages = both(&format!(r#""ExclusiveStartKey":{wrong}"#));
+        assert_eq!(
+            pages.map(|page| page.unwrap_err().message),
+            [of_query, long]
+        );
     }
     let outside = "The provided starting key is outside query boundaries based on provided \
         conditions";

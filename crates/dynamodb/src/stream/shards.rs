@@ -10,8 +10,9 @@ use crate::{Error, member, table, table_name};
 /// The most streams or shards in a response.
 const MAX_LISTED: u32 = 100;
 
-fn limit(request: &Json<'_>) -> Result<usize, Error> {
-    let limit = member::integer(request, "Limit", 1..=u32::MAX)?;
+/// The member `Limit`. A value above `max` is refused.
+fn limit(request: &Json<'_>, max: u32) -> Result<usize, Error> {
+    let limit = member::integer(request, "Limit", 1..=max)?;
     Ok(limit.map_or(MAX_LISTED, |limit| limit.min(MAX_LISTED)) as usize)
 }
 
@@ -35,7 +36,7 @@ impl ListStreams {
         Ok(Self {
             table: table.transpose()?,
             after: after.transpose()?,
-            limit: limit(request)?,
+            limit: limit(request, MAX_LISTED)?,
         })
     }
 
@@ -79,7 +80,7 @@ impl DescribeStream {
         Ok(Self {
             name: StreamName::of_request(request)?,
             after: shard_member(request, "ExclusiveStartShardId")?,
-            limit: limit(request)?,
+            limit: limit(request, u32::MAX)?,
             only_children: filter.is_some(),
         })
     }
@@ -137,5 +138,18 @@ impl DescribeStream {
             description["LastEvaluatedShardId"] = shard_id(stream, *last).into();
         }
         json!({ "StreamDescription": description }).to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn at_most_100_streams_can_be_requested() {
+        for (request, is_valid) in [(r#"{"Limit":100}"#, true), (r#"{"Limit":101}"#, false)] {
+            let request = Json::parse(request.as_bytes()).unwrap();
+            assert_eq!(ListStreams::parse(&request).is_ok(), is_valid);
+        }
     }
 }

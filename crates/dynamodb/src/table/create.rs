@@ -38,6 +38,11 @@ impl CreateTable {
     }
 
     fn parse_strictly(request: &Json<'_>, now_millis: u64) -> Result<Self, Error> {
+        if request.get("TableName").is_none() {
+            return Err(Error::validation(
+                "The parameter 'TableName' is required but was not present in the request",
+            ));
+        }
         let mut constraints = Constraints::default();
         let member = Member::request(request);
         constraints.required(&member, &["AttributeDefinitions"])?;
@@ -51,15 +56,13 @@ impl CreateTable {
         let name = constraints.table_name(&member)?;
 
         refuse_unsupported(request)?;
-        let mut settings = TableSettings {
-            schema: keys.of_table(&definitions)?,
-            ..TableSettings::default()
-        };
+        let mut settings = TableSettings::default();
+        changes.apply_to_new(&mut settings)?;
+        settings.schema = keys.of_table(&definitions)?;
         let mut features = Features::default();
         for index in indexes::listed(local, "LocalSecondaryIndexes")? {
             index.add_local(&definitions, &settings.schema, &mut features)?;
         }
-        changes.apply_to_new(&mut settings)?;
         for index in indexes::listed(global, "GlobalSecondaryIndexes")? {
             index.add_global(&definitions, &mut settings, &mut features)?;
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use items::KeySchema;
 use items::limits::MAX_KEY_NAME_BYTES;
-use model::{Features, GlobalIndex, Index, Projected, TableSettings, limits};
+use model::{Features, GlobalIndex, Index, Projected, TableName, TableSettings, limits};
 use serde_json::{Value, json};
 
 use super::keys::{Definitions, KeyElements};
@@ -281,6 +281,7 @@ impl IndexUpdate {
 
     pub(super) fn apply(
         &self,
+        table: &TableName,
         definitions: &Definitions,
         settings: &mut TableSettings,
         features: &mut Features,
@@ -292,7 +293,8 @@ impl IndexUpdate {
                 "Attempting to create an index which already exists",
             )),
             (Self::Create(_), None) if features.global.len() == limits::MAX_GLOBAL_INDEXES => {
-                let message = "Subscriber limit exceeded: A table has at most 20 global indexes";
+                let message = "Subscriber limit exceeded: Number of global secondary indexes \
+                               exceeds per-table limit of 20";
                 Err(Error::new(Exception::LimitExceeded, message))
             }
             (Self::Create(index), None) => index.add_global(definitions, settings, features),
@@ -302,7 +304,8 @@ impl IndexUpdate {
                 store(settings, name, &Value::Null)
             }
             (_, None) => {
-                let message = format!("Requested resource not found: Index: {name} not found");
+                let message =
+                    format!("Requested resource not found: Index {name} for table {table}");
                 Err(Error::new(Exception::ResourceNotFound, message))
             }
         }

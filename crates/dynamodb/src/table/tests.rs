@@ -356,6 +356,8 @@ fn the_billing_mode_and_the_throughput_must_match() {
     );
     assert_eq!(create_error(&json!({"BillingMode": "PROVISIONED"})), both);
     assert_eq!(create_error(&json!({"BillingMode": null})), both);
+    let also_no_keys = json!({"BillingMode": null, "KeySchema": []});
+    assert_eq!(create_error(&also_no_keys), both);
     let provisioned = json!({"BillingMode": null, "ProvisionedThroughput": throughput});
     let mut settings = create(&minimal(&provisioned)).unwrap().settings;
 
@@ -391,6 +393,20 @@ fn the_billing_mode_and_the_throughput_must_match() {
     assert_eq!(table["ProvisionedThroughput"]["ReadCapacityUnits"], 1);
     assert_eq!(table.get("OnDemandThroughput"), None);
     assert_eq!(table.get("BillingModeSummary"), None);
+}
+
+#[test]
+fn a_missing_index_is_named_with_its_table() {
+    let delete = json!([{"Delete": {"IndexName": "none"}}]);
+    let request = json!({"TableName": "people", "GlobalSecondaryIndexUpdates": delete});
+    let applied = update(&request)
+        .unwrap()
+        .apply_to(&mut TableSettings::default());
+    let message = "Requested resource not found: Index none for table people";
+    assert_eq!(
+        applied,
+        Err(Error::new(Exception::ResourceNotFound, message))
+    );
 }
 
 #[test]
@@ -435,8 +451,10 @@ fn one_error_reports_all_broken_constraints() {
         than or equal to 3";
     assert_eq!(error, expected);
     let error = create(&json!({})).unwrap_err().message;
+    assert!(error.starts_with("The parameter 'TableName' is required"));
+    let error = create(&json!({"TableName": "people"})).unwrap_err().message;
     assert!(
-        error.starts_with("3 validation errors detected: Value null at "),
+        error.starts_with("2 validation errors detected: Value null at "),
         "{error}"
     );
     let tags: Vec<_> = (0..1000)

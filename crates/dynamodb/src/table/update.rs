@@ -93,7 +93,12 @@ impl UpdateTable {
         let (before, features) = (table.features.clone(), &mut table.features);
         self.changes.apply(&mut table.settings)?;
         for index in &self.indexes {
-            index.apply(&self.definitions, &mut table.settings, features)?;
+            index.apply(
+                &table.name,
+                &self.definitions,
+                &mut table.settings,
+                features,
+            )?;
         }
         self.definitions
             .check_kinds(&table.settings.schema, features)?;

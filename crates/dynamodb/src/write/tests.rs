@@ -116,6 +116,12 @@ fn validation_errors_are_counted_once() {
 }
 
 #[test]
+fn a_value_without_a_type_is_not_counted() {
+    let error = with(0, r#""Item":{"p":{}}"#).unwrap_err();
+    assert!(error.message.starts_with("Supplied "), "{error}");
+}
+
+#[test]
 fn return_values() {
     let image = |operation, choice: &str| {
         let write = with(operation, &format!(r#""ReturnValues":"{choice}""#))?;

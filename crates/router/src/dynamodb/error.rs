@@ -7,7 +7,11 @@ use api::Reason;
 pub(super) fn translate(error: api::Error) -> Error {
     let exception = match error.reason {
         Reason::InvalidRequest => Exception::Validation,
-        Reason::IdempotencyMismatch => Exception::IdempotentParameterMismatch,
+        Reason::IdempotencyMismatch => {
+            let message = "Specified idempotent token was used with different request parameters \
+                           within the idempotency window";
+            return Error::new(Exception::IdempotentParameterMismatch, message);
+        }
         Reason::TableNotFound | Reason::TableNotReady => return Error::table_not_found(),
         Reason::TableAlreadyExists => Exception::ResourceInUse,
         Reason::TooFewNodes => Exception::LimitExceeded,

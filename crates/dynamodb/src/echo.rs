@@ -1,0 +1,141 @@
+//! The form in which batches and transactions report a broken constraint.
+//!
+//! They read their members like operations on single items (see [`member`](crate::member)). But
+//! DynamoDB's message repeats the value and its path, as for tables. Paths cost time, so only a
+//! request that is refused anyway is read again with [`Constraints`].
+
+use model::limits;
+
+use crate::constraints::{Constraints, Member, outside};
+use crate::json::Json;
+use crate::{Error, Exception};
+
+/// The actions of a transaction, with the members that each needs besides `TableName`.
+type Actions = [(&'static str, &'static [&'static str])];
+
+const READS: &Actions = &[("Get", &["Key"])];
+const WRITES: &Actions = &[
+    ("ConditionCheck", &["Key", "ConditionExpression"]),
+    ("Put", &["Item"]),
+    ("Delete", &["Key"]),
+    ("Update", &["Key", "UpdateExpression"]),
+];
+
+/// The error of a batch, in DynamoDB's form.
+pub(crate) fn batch(request: &Json<'_>, error: Error) -> Error {
+    reworded(request, error, |_, _| Ok(()))
+}
+
+/// The error of a `TransactGetItems`, in DynamoDB's form.
+pub(crate) fn transact_get(request: &Json<'_>, error: Error) -> Error {
+    reworded(request, error, |request, constraints| {
+        actions(request, READS, constraints)
+    })
+}
+
+/// The error of a `TransactWriteItems`, in DynamoDB's form.
+pub(crate) fn transact_write(request: &Json<'_>, error: Error) -> Error {
+    reworded(request, error, |request, constraints| {
+        let lengths = 1..=limits::MAX_TOKEN_BYTES;
+        constraints.text(request, "ClientRequestToken", lengths, str::len)?;
+        actions(request, WRITES, constraints)
+    })
+}
+
+fn reworded(
+    request: &Json<'_>,
+    error: Error,
+    check: impl FnOnce(&Member<'_>, &mut Constraints) -> Result<(), Error>,
+) -> Error {
+    if !error.is_constraint() {
+        return error;
+    }
+    let request = Member::request(request);
+    let mut constraints = Constraints::default();
+    let checked = check(&request, &mut constraints)
+        .and_then(|()| returned(&request, &mut constraints))
+        .and_then(|()| constraints.check());
+    match checked {
+        Err(echoed) if echoed.exception == Exception::Validation => echoed,
+        _ => error,
+    }
+}
+
+/// Checks the members that ask for more in the response.
+fn returned(request: &Member<'_>, constraints: &mut Constraints) -> Result<(), Error> {
+    constraints.choice(
+        request,
+        "ReturnConsumedCapacity",
+        &["INDEXES", "TOTAL", "NONE"],
+    )?;
+    constraints.choice(request, "ReturnItemCollectionMetrics", &["SIZE", "NONE"])?;
+    Ok(())
+}
+
+/// Checks the member `TransactItems`.
+fn actions(
+    request: &Member<'_>,
+    kinds: &Actions,
+    constraints: &mut Constraints,
+) -> Result<(), Error> {
+    constraints.required(request, &["TransactItems"])?;
+    let Some(list) = request.get("TransactItems")? else {
+        return Ok(());
+    };
+    let count = list.elements()?.take(limits::MAX_BATCH_ITEMS + 1).count();
+    if let Some(rule) = outside("length", count, &(1..=limits::MAX_BATCH_ITEMS)) {
+        constraints.broken(&list, if count == 0 { "[]" } else { "[...]" }, &rule);
+        return Ok(());
+    }
+    for element in list.elements()? {
+        if let [(only, _)] = kinds {
+            constraints.required(&element, &[*only])?;
+        }
+        for (kind, required) in kinds {
+            if let Some(action) = element.get(kind)? {
+                constraints.required(&action, required)?;
+                constraints.required(&action, &["TableName"])?;
+                constraints.name(&action, "TableName")?;
+                let failure = "ReturnValuesOnConditionCheckFailure";
+                constraints.choice(&action, failure, &["ALL_OLD", "NONE"])?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::{BatchGetItem, BatchWriteItem};
+    use crate::transaction::{TransactGetItems, TransactWriteItems};
+
+    #[test]
+    fn batches_and_transactions_repeat_the_value_and_its_path() {
+        let json = |text: &'static str| Json::parse(text.as_bytes()).unwrap();
+        let reads = json(r#"{"RequestItems":{"abc":{"Keys":[{}]}},"ReturnConsumedCapacity":"X"}"#);
+        let writes = json(r#"{"RequestItems":{"abc":[]},"ReturnItemCollectionMetrics":"X"}"#);
+        let gets = json(r#"{"TransactItems":[]}"#);
+        let puts = json(r#"{"TransactItems":[{"Put":{"TableName":"a","Item":{}}}]}"#);
+        for (error, expected) in [
+            (
+                BatchGetItem::parse(&reads).unwrap_err(),
+                "Value 'X' at 'returnConsumedCapacity'",
+            ),
+            (
+                BatchWriteItem::parse(&writes).unwrap_err(),
+                "Value 'X' at 'returnItemCollectionMetrics'",
+            ),
+            (
+                TransactGetItems::parse(&gets).unwrap_err(),
+                "Value '[]' at 'transactItems'",
+            ),
+            (
+                TransactWriteItems::parse(&puts).unwrap_err(),
+                "Value 'a' at 'transactItems.1.member.put.tableName'",
+            ),
+        ] {
+            assert!(error.message.contains(expected), "{error}");
+        }
+    }
+}
