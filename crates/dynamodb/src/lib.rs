@@ -24,6 +24,7 @@ mod member;
 pub mod operation;
 pub mod page;
 pub mod read;
+mod region;
 pub mod signature;
 pub mod stream;
 pub mod table;
@@ -35,3 +36,4 @@ pub mod write;
 
 pub use error::{Error, Exception};
 pub use operation::OperationName;
+pub use region::Region;

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Exception, member, table, table_name, time};
+use crate::{Error, Exception, Region, member, table, table_name, time};
 
 pub use records::{GetRecords, GetShardIterator};
 pub use shards::{DescribeStream, ListStreams};
@@ -115,13 +115,20 @@ pub struct StreamName {
     /// The stream's table.
     pub table: TableName,
     label: String,
+    /// It does not identify the stream. Responses repeat it.
+    region: String,
 }
 
 impl StreamName {
     fn parse(arn: &str) -> Option<Self> {
         let (table, label) = split_arn(arn)?;
         let (table, label) = (table.parse().ok()?, label.to_owned());
-        Some(Self { table, label })
+        let region = Region::of_arn(arn).name().to_owned();
+        Some(Self {
+            table,
+            label,
+            region,
+        })
     }
 
     fn of_request(request: &Json<'_>) -> Result<Self, Error> {
@@ -145,13 +152,19 @@ impl StreamName {
         Error::new(Exception::ResourceNotFound, message)
     }
 
-    fn of(table: &Table, stream: &Stream) -> Self {
+    fn of(table: &Table, stream: &Stream, region: Region<'_>) -> Self {
         let (table, label) = (table.name.clone(), label(stream));
-        Self { table, label }
+        let region = region.name().to_owned();
+        Self {
+            table,
+            label,
+            region,
+        }
     }
 
     fn arn(&self) -> String {
-        format!("{}/stream/{}", table::arn(&self.table), self.label)
+        let table = table::arn(&self.table, Region::new(&self.region));
+        format!("{table}/stream/{}", self.label)
     }
 }
 
@@ -161,11 +174,11 @@ pub(crate) fn split_arn(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The members of a table's description that are about its streams.
-pub(crate) fn of_table(table: &Table) -> Value {
+pub(crate) fn of_table(table: &Table, region: Region<'_>) -> Value {
     let Some(latest) = table.features.streams.last() else {
         return json!({});
     };
-    let name = StreamName::of(table, latest);
+    let name = StreamName::of(table, latest, region);
     let enabled = table.features.stream();
     let enabled = enabled.map(|it| json!({"StreamEnabled": true, "StreamViewType": view(it)}));
     json!({
@@ -216,6 +229,13 @@ fn shard_member(request: &Json<'_>, name: &str) -> Result<Option<String>, Error>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_keeps_the_region_of_its_arn() {
+        let arn =
+            "arn:aws:dynamodb:eu-west-1:000000000000:table/abc/stream/2026-01-01T00:00:00.000";
+        assert_eq!(StreamName::parse(arn).unwrap().arn(), arn);
+    }
 
     #[test]
     fn a_label_is_the_time_in_utc() {

@@ -9,7 +9,7 @@ use model::TableName;
 
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Exception};
+use crate::{Error, Exception, Region};
 
 mod create;
 mod description;
@@ -32,9 +32,10 @@ pub fn name(request: &Json<'_>) -> Result<TableName, Error> {
     Constraints::default().table_name(&Member::request(request))
 }
 
-/// The table's Amazon Resource Name. This server has one region and one account.
-pub fn arn(name: &TableName) -> String {
-    format!("arn:aws:dynamodb:local:000000000000:table/{name}")
+/// The table's Amazon Resource Name. This server has one account, and each table is in every region.
+pub fn arn(name: &TableName, region: Region<'_>) -> String {
+    let region = region.name();
+    format!("arn:aws:dynamodb:{region}:000000000000:table/{name}")
 }
 
 /// `CreateTable`: the name is taken.

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Exception, table, table_name};
+use crate::{Error, Exception, Region, table, table_name};
 
 #[cfg(test)]
 mod tests;
@@ -107,11 +107,11 @@ pub fn resource(request: &Json<'_>) -> Result<TableName, Error> {
 }
 
 /// There is no table with this name, in the words of the operations on tags.
-pub fn resource_not_found(name: &TableName) -> Error {
+pub fn resource_not_found(name: &TableName, region: Region<'_>) -> Error {
     // DynamoDB's spelling.
     let message = format!(
         "Requested resource not found: ResourcArn: {} not found",
-        table::arn(name)
+        table::arn(name, region)
     );
     Error::new(Exception::ResourceNotFound, message)
 }

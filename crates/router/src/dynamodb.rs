@@ -27,7 +27,7 @@ use ::dynamodb::access::{AccessKey, AccessKeys};
 use ::dynamodb::json::Json;
 use ::dynamodb::operation::tables;
 use ::dynamodb::signature::{SignedRequest, Verifier};
-use ::dynamodb::{Error, OperationName, constant};
+use ::dynamodb::{Error, OperationName, Region, constant};
 use api::Reason;
 use items::KeySchema;
 use model::{RequestId, TableName, Write};
@@ -62,6 +62,8 @@ pub(crate) struct Caller<'a> {
     key: Option<&'a AccessKey>,
     /// The name under which the client reaches this server.
     host: Option<&'a str>,
+    /// The region that the request was signed for.
+    region: Region<'a>,
 }
 
 /// The tables of a request, with their schemas.
@@ -97,6 +99,7 @@ impl Service {
             identity: operation.writes_one_item().then(identity).flatten(),
             key,
             host: host.and_then(|host| host.to_str().ok()),
+            region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
         };
         self.run(operation, &request, caller, deadline).await
     }
@@ -122,7 +125,7 @@ impl Service {
             OperationName::BatchWriteItem => self.batch_write(request, deadline).await,
             OperationName::TransactGetItems => self.transact_get(request, deadline).await,
             OperationName::TransactWriteItems => self.transact_write(request, deadline).await,
-            OperationName::ListStreams => self.list_streams(request, caller.key, deadline).await,
+            OperationName::ListStreams => self.list_streams(request, &caller, deadline).await,
             OperationName::DescribeStream => self.describe_stream(request, deadline).await,
             OperationName::GetShardIterator => self.shard_iterator(request, deadline).await,
             OperationName::GetRecords => self.records(request, deadline).await,
@@ -141,8 +144,7 @@ impl Service {
             | OperationName::UntagResource
             | OperationName::UpdateTable
             | OperationName::UpdateTimeToLive => {
-                self.administer(operation, request, caller.key, deadline)
-                    .await
+                self.administer(operation, request, &caller, deadline).await
             }
         }
     }

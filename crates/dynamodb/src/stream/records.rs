@@ -142,7 +142,7 @@ pub struct GetRecords {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Record {
-    aws_region: &'static str,
+    aws_region: String,
     dynamodb: StreamRecord,
     #[serde(rename = "eventID")]
     event_id: String,
@@ -258,7 +258,7 @@ impl GetRecords {
             .sum();
         let service = || json!({"PrincipalId": "dynamodb.amazonaws.com", "Type": "Service"});
         Record {
-            aws_region: "local",
+            aws_region: self.name.region.clone(),
             dynamodb: StreamRecord {
                 approximate_creation_date_time: change.millis / 1000,
                 keys: ItemJson(keys),

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{StreamName, number_after, sequence_number, shard_id, shard_member, view};
 use crate::json::Json;
-use crate::{Error, member, table, table_name};
+use crate::{Error, Region, member, table, table_name};
 
 /// The most streams or shards in a response.
 const MAX_LISTED: u32 = 100;
@@ -41,10 +41,15 @@ impl ListStreams {
     }
 
     /// The response. The tables are sorted by name.
-    pub fn response<'a>(&self, tables: impl Iterator<Item = &'a Table>, now_millis: u64) -> String {
+    pub fn response<'a>(
+        &self,
+        tables: impl Iterator<Item = &'a Table>,
+        region: Region<'_>,
+        now_millis: u64,
+    ) -> String {
         let names = tables.flat_map(|table| {
             let streams = table.features.readable_streams(now_millis);
-            streams.map(|stream| StreamName::of(table, stream))
+            streams.map(move |stream| StreamName::of(table, stream, region))
         });
         let after = self.after.as_ref().map(|it| (&it.table, &it.label));
         let mut names = names.filter(|name| Some((&name.table, &name.label)) > after);

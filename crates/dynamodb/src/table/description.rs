@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::settings::{merge, stored};
 use super::{arn, indexes, keys};
 use crate::operation::OperationName;
-use crate::stream;
+use crate::{Region, stream};
 
 /// The number of items and their size in bytes.
 #[derive(Debug, Clone, Default)]
@@ -27,6 +27,7 @@ pub fn response(
     table: &Table,
     before: &Features,
     sizes: &Sizes,
+    region: Region<'_>,
 ) -> String {
     let (member, status) = match operation {
         OperationName::CreateTable | OperationName::UpdateTable => {
@@ -35,7 +36,7 @@ pub fn response(
         OperationName::DeleteTable => ("TableDescription", "DELETING"),
         _ => ("Table", status(table)),
     };
-    json!({ member: description(table, before, status, sizes) }).to_string()
+    json!({ member: description(table, before, status, sizes, region) }).to_string()
 }
 
 fn status(table: &Table) -> &'static str {
@@ -64,12 +65,18 @@ fn default_throughputs() -> Value {
     })
 }
 
-fn description(table: &Table, before: &Features, status: &str, sizes: &Sizes) -> Value {
+fn description(
+    table: &Table,
+    before: &Features,
+    status: &str,
+    sizes: &Sizes,
+    region: Region<'_>,
+) -> Value {
     let (settings, features) = (&table.settings, &table.features);
     let mut description = json!({
         "DeletionProtectionEnabled": settings.protected,
         "ItemCount": sizes.table.0,
-        "TableArn": arn(&table.name),
+        "TableArn": arn(&table.name, region),
         "TableId": uuid(table.id),
         "TableName": table.name.as_str(),
         "TableSizeBytes": sizes.table.1,
@@ -83,13 +90,13 @@ fn description(table: &Table, before: &Features, status: &str, sizes: &Sizes) ->
     }
     merge(&mut description, &stored);
     merge(&mut description, &json!({ indexes::STORED: null }));
-    merge(&mut description, &stream::of_table(table));
+    merge(&mut description, &stream::of_table(table, region));
     if status == "DELETING" {
         return description;
     }
 
     let global = |global: &GlobalIndex, status: &str| {
-        let mut described = index(table, &global.index, sizes);
+        let mut described = index(table, &global.index, sizes, region);
         let mut own = stored[indexes::STORED][&global.index.name].clone();
         if is_on_demand {
             merge(&mut own, &json!({ "ProvisionedThroughput": null }));
@@ -112,7 +119,10 @@ fn description(table: &Table, before: &Features, status: &str, sizes: &Sizes) ->
     let global: Vec<_> = present
         .chain(deleted.map(|it| global(it, "DELETING")))
         .collect();
-    let local = features.local.iter().map(|it| index(table, it, sizes));
+    let local = features
+        .local
+        .iter()
+        .map(|it| index(table, it, sizes, region));
     let definitions = keys::all(&settings.schema, features).into_iter();
     let definitions =
         definitions.map(|key| json!({"AttributeName": key.name, "AttributeType": key.kind.name()}));
@@ -130,7 +140,7 @@ fn description(table: &Table, before: &Features, status: &str, sizes: &Sizes) ->
     description
 }
 
-fn index(table: &Table, index: &Index, sizes: &Sizes) -> Value {
+fn index(table: &Table, index: &Index, sizes: &Sizes, region: Region<'_>) -> Value {
     let (items, bytes) = sizes.indexes.get(&index.name).copied().unwrap_or_default();
     let projection = match &index.projected {
         Projected::All => json!({"ProjectionType": "ALL"}),
@@ -138,7 +148,7 @@ fn index(table: &Table, index: &Index, sizes: &Sizes) -> Value {
         Projected::Only(names) => json!({"NonKeyAttributes": names, "ProjectionType": "INCLUDE"}),
     };
     json!({
-        "IndexArn": format!("{}/index/{}", arn(&table.name), index.name),
+        "IndexArn": format!("{}/index/{}", arn(&table.name, region), index.name),
         "IndexName": index.name,
         "IndexSizeBytes": bytes,
         "ItemCount": items,

@@ -74,7 +74,13 @@ fn described(operation: OperationName, settings: &TableSettings) -> Value {
     if operation == OperationName::CreateTable {
         table.state = TableState::Creating;
     }
-    let response = response(operation, &table, &Features::default(), &sizes);
+    let response = response(
+        operation,
+        &table,
+        &Features::default(),
+        &sizes,
+        Region::default(),
+    );
     serde_json::from_str(&response).unwrap()
 }
 
@@ -225,6 +231,7 @@ fn the_time_of_creation_has_no_exponent() {
             &table,
             &table.features,
             &Sizes::default(),
+            Region::default(),
         );
         assert!(
             response.contains(&format!(r#""CreationDateTime":{text},"#)),
@@ -765,6 +772,7 @@ fn backfilling_is_false_then_true_then_absent() {
             &table,
             &table.features,
             &sizes,
+            Region::default(),
         );
         let response: Value = serde_json::from_str(&response).unwrap();
         let described = &response["Table"][LIST][0];

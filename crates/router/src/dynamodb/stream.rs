@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ::dynamodb::access::AccessKey;
 use ::dynamodb::json::Json;
 use ::dynamodb::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName};
 use ::dynamodb::{Error, table};
@@ -11,14 +10,14 @@ use tokio::time::Instant;
 
 use super::batch::some_at_a_time;
 use super::error::translate;
-use super::{Service, patiently};
+use super::{Caller, Service, patiently};
 use crate::directory::TableEntry;
 
 impl Service {
     pub(super) async fn list_streams(
         &self,
         request: &Json<'_>,
-        key: Option<&AccessKey>,
+        caller: &Caller<'_>,
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let list = ListStreams::parse(request)?;
@@ -28,10 +27,16 @@ impl Service {
                     .await?
                     .ok_or_else(|| table::not_found(name))?,
             ],
-            None => self.visible_tables("", usize::MAX, key, deadline).await?.0,
+            None => {
+                self.visible_tables("", usize::MAX, caller.key, deadline)
+                    .await?
+                    .0
+            }
         };
         let tables = tables.iter().map(|table| &table.value);
-        Ok(list.response(tables, self.database.now_millis()).into())
+        Ok(list
+            .response(tables, caller.region, self.database.now_millis())
+            .into())
     }
 
     pub(super) async fn describe_stream(

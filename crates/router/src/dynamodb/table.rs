@@ -7,12 +7,12 @@ use ::dynamodb::expiry::{self, UpdateTimeToLive};
 use ::dynamodb::json::Json;
 use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response};
 use ::dynamodb::tags::{self, TagResource, UntagResource};
-use ::dynamodb::{Error, Exception, OperationName, constant};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant};
 use model::{Consistency, Features, Level, Table, TableName, TableState};
 use tokio::time::Instant;
 
 use super::error::translate;
-use super::{Service, patiently};
+use super::{Caller, Service, patiently};
 use crate::directory::TableEntry;
 use crate::tables::Wait;
 use crate::tables::create::NewTable;
@@ -22,18 +22,19 @@ impl Service {
         &self,
         operation: OperationName,
         request: &Json<'_>,
-        key: Option<&AccessKey>,
+        caller: &Caller<'_>,
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
+        let (key, region) = (caller.key, caller.region);
         let body = match operation {
-            OperationName::CreateTable => self.create_table(request, deadline).await?,
-            OperationName::DeleteTable => self.delete_table(request, deadline).await?,
+            OperationName::CreateTable => self.create_table(request, region, deadline).await?,
+            OperationName::DeleteTable => self.delete_table(request, region, deadline).await?,
             OperationName::UpdateTable => {
                 let update = UpdateTable::parse(request)?;
                 let change = |table: &mut Table| update.apply(table, self.database.now_millis());
                 let changed = self.change(&update.name, change, table::not_found, deadline);
                 let (before, table) = changed.await?;
-                self.describe(operation, &table, &before.value.features, deadline)
+                self.describe(operation, &table, &before.value.features, region, deadline)
                     .await
             }
             OperationName::UpdateTimeToLive => {
@@ -57,7 +58,7 @@ impl Service {
             OperationName::TagResource => {
                 let tag = TagResource::parse(request)?;
                 let change = |table: &mut Table| tag.apply(&mut table.settings);
-                let not_found = tags::resource_not_found;
+                let not_found = |name: &TableName| tags::resource_not_found(name, region);
                 self.change(&tag.table, change, not_found, deadline).await?;
                 String::new()
             }
@@ -67,7 +68,7 @@ impl Service {
                     untag.apply(&mut table.settings);
                     Ok(())
                 };
-                let not_found = tags::resource_not_found;
+                let not_found = |name: &TableName| tags::resource_not_found(name, region);
                 self.change(&untag.table, change, not_found, deadline)
                     .await?;
                 String::new()
@@ -75,7 +76,7 @@ impl Service {
             OperationName::ListTagsOfResource => {
                 let name = tags::resource(request)?;
                 let table = self.find(&name, deadline).await?;
-                let table = table.ok_or_else(|| tags::resource_not_found(&name))?;
+                let table = table.ok_or_else(|| tags::resource_not_found(&name, region))?;
                 tags::list(&table.value.settings)
             }
             OperationName::DescribeContinuousBackups => {
@@ -91,7 +92,7 @@ impl Service {
                 if operation == OperationName::DescribeTimeToLive {
                     expiry::describe(&table.value.features)
                 } else {
-                    self.describe(operation, &table, &table.value.features, deadline)
+                    self.describe(operation, &table, &table.value.features, region, deadline)
                         .await
                 }
             }
@@ -101,7 +102,12 @@ impl Service {
 
     /// Usually returns when the table and its indexes are available. The response still says that
     /// they are being created, as in DynamoDB. DynamoDB Local says that they are active.
-    async fn create_table(&self, request: &Json<'_>, deadline: Instant) -> Result<String, Error> {
+    async fn create_table(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        deadline: Instant,
+    ) -> Result<String, Error> {
         let CreateTable {
             name,
             settings,
@@ -136,11 +142,17 @@ impl Service {
             &created,
             &created.features,
             &Sizes::default(),
+            region,
         ))
     }
 
     /// Usually returns when the table is gone.
-    async fn delete_table(&self, request: &Json<'_>, deadline: Instant) -> Result<String, Error> {
+    async fn delete_table(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        deadline: Instant,
+    ) -> Result<String, Error> {
         let name = table::name(request)?;
         let entry = self.find(&name, deadline).await?;
         let entry = entry.ok_or_else(|| table::not_found(&name))?;
@@ -157,6 +169,7 @@ impl Service {
                 OperationName::DeleteTable,
                 &entry,
                 &entry.value.features,
+                region,
                 deadline,
             )
             .await;
@@ -212,13 +225,14 @@ impl Service {
         operation: OperationName,
         table: &TableEntry,
         before: &Features,
+        region: Region<'_>,
         deadline: Instant,
     ) -> String {
         let mut sizes = Sizes::default();
         if table.value.state == TableState::Available {
             (sizes.table, sizes.indexes) = self.database.table_sizes(&table.value, deadline).await;
         }
-        response(operation, &table.value, before, &sizes)
+        response(operation, &table.value, before, &sizes, region)
     }
 
     async fn check_level(&self, deadline: Instant) -> Result<(), Error> {
