@@ -7,7 +7,7 @@ use items::KeyAttribute;
 use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState};
 use serde_json::{Value, json};
 
-use super::settings::{merge, stored};
+use super::settings::{decreases_today, merge, stored};
 use super::{arn, indexes, keys};
 use crate::operation::OperationName;
 use crate::{Region, stream};
@@ -28,6 +28,7 @@ pub fn response(
     before: &Features,
     sizes: &Sizes,
     region: Region<'_>,
+    now_millis: u64,
 ) -> String {
     let (member, status) = match operation {
         OperationName::CreateTable | OperationName::UpdateTable => {
@@ -36,7 +37,7 @@ pub fn response(
         OperationName::DeleteTable => ("TableDescription", "DELETING"),
         _ => ("Table", status(table)),
     };
-    json!({ member: description(table, before, status, sizes, region) }).to_string()
+    json!({ member: description(table, before, status, sizes, region, now_millis) }).to_string()
 }
 
 fn status(table: &Table) -> &'static str {
@@ -65,12 +66,22 @@ fn default_throughputs() -> Value {
     })
 }
 
+/// Brings `NumberOfDecreasesToday` of a table or an index up to date.
+fn count_decreases(described: &mut Value, now_millis: u64) {
+    let count = decreases_today(&described["ProvisionedThroughput"], now_millis);
+    merge(
+        described,
+        &json!({"ProvisionedThroughput": {"NumberOfDecreasesToday": count}}),
+    );
+}
+
 fn description(
     table: &Table,
     before: &Features,
     status: &str,
     sizes: &Sizes,
     region: Region<'_>,
+    now_millis: u64,
 ) -> Value {
     let (settings, features) = (&table.settings, &table.features);
     let mut description = json!({
@@ -85,10 +96,20 @@ fn description(
     merge(&mut description, &default_throughputs());
     let stored = stored(settings);
     let is_on_demand = stored["ProvisionedThroughput"].is_null();
-    if is_on_demand {
-        description["BillingModeSummary"] = json!({"BillingMode": "PAY_PER_REQUEST"});
-    }
     merge(&mut description, &stored);
+    count_decreases(&mut description, now_millis);
+    // A table that has always had provisioned throughput has no summary.
+    if is_on_demand || !stored["BillingModeSummary"].is_null() {
+        let mode = if is_on_demand {
+            "PAY_PER_REQUEST"
+        } else {
+            "PROVISIONED"
+        };
+        merge(
+            &mut description,
+            &json!({"BillingModeSummary": {"BillingMode": mode}}),
+        );
+    }
     merge(&mut description, &json!({ indexes::STORED: null }));
     merge(&mut description, &stream::of_table(table, region));
     if status == "DELETING" {
@@ -105,6 +126,7 @@ fn description(
         if own.is_object() {
             merge(&mut described, &own);
         }
+        count_decreases(&mut described, now_millis);
         described["IndexStatus"] = status.into();
         if status == "CREATING" && table.state == TableState::Available {
             let is_fed = global.building.is_some() && table.configured == features.version;

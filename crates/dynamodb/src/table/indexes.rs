@@ -11,7 +11,7 @@ use model::{Features, GlobalIndex, Index, Projected, TableName, TableSettings, l
 use serde_json::{Value, json};
 
 use super::keys::{Definitions, KeyElements};
-use super::settings::{merge, stored, throughputs};
+use super::settings::{merge, note_change, stored, throughputs};
 use crate::constraints::{Constraints, Member, outside};
 use crate::{Error, Exception, table_name};
 
@@ -285,6 +285,7 @@ impl IndexUpdate {
         definitions: &Definitions,
         settings: &mut TableSettings,
         features: &mut Features,
+        now_millis: u64,
     ) -> Result<(), Error> {
         let name = self.name();
         let position = features.global.iter().position(|it| it.index.name == *name);
@@ -298,7 +299,11 @@ impl IndexUpdate {
                 Err(Error::new(Exception::LimitExceeded, message))
             }
             (Self::Create(index), None) => index.add_global(definitions, settings, features),
-            (Self::Update(_, throughputs), Some(_)) => store(settings, name, throughputs),
+            (Self::Update(_, throughputs), Some(_)) => {
+                let mut changed = throughputs.clone();
+                note_change(&stored(settings)[STORED][name], &mut changed, now_millis);
+                store(settings, name, &changed)
+            }
             (Self::Delete(_), Some(position)) => {
                 features.global.remove(position);
                 store(settings, name, &Value::Null)

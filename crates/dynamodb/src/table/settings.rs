@@ -9,6 +9,10 @@ use serde_json::{Map, Value, json};
 use crate::Error;
 use crate::constraints::{Constraints, Member};
 
+/// The members of `ProvisionedThroughput` that a request sets.
+const UNITS: [&str; 2] = ["ReadCapacityUnits", "WriteCapacityUnits"];
+const DAY_MILLIS: u64 = 86_400_000;
+
 /// New values of settings.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Changes {
@@ -51,7 +55,33 @@ impl Changes {
         self.apply(settings)
     }
 
-    pub(super) fn apply(&self, settings: &mut TableSettings) -> Result<(), Error> {
+    /// Changes an existing table, whose description then says when that happened.
+    pub(super) fn apply_at(
+        &self,
+        settings: &mut TableSettings,
+        now_millis: u64,
+    ) -> Result<(), Error> {
+        let before = stored(settings);
+        self.apply(settings)?;
+        let mut after = stored(settings);
+        let was_on_demand = before["ProvisionedThroughput"].is_null();
+        let summary = match (was_on_demand, after["ProvisionedThroughput"].is_null()) {
+            (true, false) => Some(json!({"BillingMode": "PROVISIONED"})),
+            (false, true) => Some(json!({
+                "BillingMode": "PAY_PER_REQUEST",
+                "LastUpdateToPayPerRequestDateTime": now_millis as f64 / 1000.0,
+            })),
+            _ => None,
+        };
+        if let Some(summary) = summary {
+            merge(&mut after, &json!({ "BillingModeSummary": summary }));
+        }
+        note_change(&before, &mut after, now_millis);
+        settings.description = after.to_string();
+        Ok(())
+    }
+
+    fn apply(&self, settings: &mut TableSettings) -> Result<(), Error> {
         let mut description = stored(settings);
         let old = &description["ProvisionedThroughput"];
         let new = &self.description["ProvisionedThroughput"];
@@ -74,7 +104,7 @@ impl Changes {
                      BillingMode is PROVISIONED",
                 ));
             }
-            if new == old {
+            if UNITS.into_iter().all(|unit| new[unit] == old[unit]) {
                 return Err(Error::validation(
                     "The provisioned throughput for the table will not change. The requested \
                      value equals the current value.",
@@ -97,6 +127,34 @@ impl Changes {
     }
 }
 
+/// Adds to the members of a table or an index that its provisioned throughput has changed now, if
+/// it has.
+pub(super) fn note_change(before: &Value, after: &mut Value, now_millis: u64) {
+    let old = &before["ProvisionedThroughput"];
+    let new = &after["ProvisionedThroughput"];
+    let units = UNITS.map(|unit| old[unit].as_i64().zip(new[unit].as_i64()));
+    let seconds = now_millis as f64 / 1000.0;
+    if units.iter().flatten().any(|(from, to)| to > from) {
+        let patch = json!({"ProvisionedThroughput": {"LastIncreaseDateTime": seconds}});
+        merge(after, &patch);
+    }
+    if units.iter().flatten().any(|(from, to)| to < from) {
+        let count = decreases_today(old, now_millis) + 1;
+        let noted = json!({"LastDecreaseDateTime": seconds, "NumberOfDecreasesToday": count});
+        merge(after, &json!({ "ProvisionedThroughput": noted }));
+    }
+}
+
+/// The stored number of decreases holds only on the day of the last one, in UTC.
+pub(super) fn decreases_today(throughput: &Value, now_millis: u64) -> u64 {
+    let last = throughput["LastDecreaseDateTime"].as_f64();
+    let day = last.map(|seconds| (seconds * 1000.0) as u64 / DAY_MILLIS);
+    let count = throughput["NumberOfDecreasesToday"].as_u64();
+    count
+        .filter(|_| day == Some(now_millis / DAY_MILLIS))
+        .unwrap_or(0)
+}
+
 /// The throughputs of a table or an index, as members of its description.
 pub(super) fn throughputs(
     request: &Member<'_>,
@@ -104,9 +162,8 @@ pub(super) fn throughputs(
 ) -> Result<Map<String, Value>, Error> {
     let mut description = Map::new();
     if let Some(throughput) = request.get("ProvisionedThroughput")? {
-        let units = ["ReadCapacityUnits", "WriteCapacityUnits"];
-        constraints.required(&throughput, &units)?;
-        let units = numbers(&throughput, constraints, units, 1)?;
+        constraints.required(&throughput, &UNITS)?;
+        let units = numbers(&throughput, constraints, UNITS, 1)?;
         description.insert("ProvisionedThroughput".to_owned(), units);
     }
     if let Some(throughput) = request.get("OnDemandThroughput")? {

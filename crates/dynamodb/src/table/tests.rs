@@ -80,6 +80,7 @@ fn described(operation: OperationName, settings: &TableSettings) -> Value {
         &Features::default(),
         &sizes,
         Region::default(),
+        1,
     );
     serde_json::from_str(&response).unwrap()
 }
@@ -180,7 +181,10 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
     settings::merge(
         &mut expected,
         &json!({"Table": {
-            "BillingModeSummary": {"BillingMode": "PAY_PER_REQUEST"},
+            "BillingModeSummary": {
+                "BillingMode": "PAY_PER_REQUEST",
+                "LastUpdateToPayPerRequestDateTime": 0.001,
+            },
             "DeletionProtectionEnabled": false,
             "OnDemandThroughput": {"MaxReadRequestUnits": 10, "MaxWriteRequestUnits": -1},
             "ProvisionedThroughput": {"ReadCapacityUnits": 0, "WriteCapacityUnits": 0},
@@ -232,6 +236,7 @@ fn the_time_of_creation_has_no_exponent() {
             &table.features,
             &Sizes::default(),
             Region::default(),
+            1,
         );
         assert!(
             response.contains(&format!(r#""CreationDateTime":{text},"#)),
@@ -399,7 +404,47 @@ fn the_billing_mode_and_the_throughput_must_match() {
     let table = &described(OperationName::UpdateTable, &settings)["TableDescription"];
     assert_eq!(table["ProvisionedThroughput"]["ReadCapacityUnits"], 1);
     assert_eq!(table.get("OnDemandThroughput"), None);
-    assert_eq!(table.get("BillingModeSummary"), None);
+    assert_eq!(table["BillingModeSummary"]["BillingMode"], "PROVISIONED");
+}
+
+#[test]
+fn changes_of_throughput_are_dated_and_decreases_are_counted_for_a_day() {
+    const DAY: u64 = 86_400_000;
+    let units = |count: u32| {
+        json!({
+            "TableName": "people",
+            "BillingMode": "PROVISIONED",
+            "ProvisionedThroughput": {"ReadCapacityUnits": count, "WriteCapacityUnits": 1},
+        })
+    };
+    let mut people = table(create(&minimal(&units(5))).unwrap().settings);
+    for (count, millis) in [(4, 1000), (8, DAY), (3, DAY + 1000), (2, DAY + 2000)] {
+        update(&units(count))
+            .unwrap()
+            .apply(&mut people, millis)
+            .unwrap();
+    }
+    assert!(update(&units(2)).unwrap().apply(&mut people, DAY).is_err());
+    for (millis, decreases) in [(2 * DAY - 1, 2), (2 * DAY, 0)] {
+        let (operation, sizes) = (OperationName::DescribeTable, Sizes::default());
+        let text = response(
+            operation,
+            &people,
+            &people.features,
+            &sizes,
+            Region::default(),
+            millis,
+        );
+        let body: Value = serde_json::from_str(&text).unwrap();
+        let expected = json!({
+            "LastDecreaseDateTime": 86_402.0,
+            "LastIncreaseDateTime": 86_400.0,
+            "NumberOfDecreasesToday": decreases,
+            "ReadCapacityUnits": 2,
+            "WriteCapacityUnits": 1,
+        });
+        assert_eq!(body["Table"]["ProvisionedThroughput"], expected);
+    }
 }
 
 #[test]
@@ -773,6 +818,7 @@ fn backfilling_is_false_then_true_then_absent() {
             &table.features,
             &sizes,
             Region::default(),
+            1,
         );
         let response: Value = serde_json::from_str(&response).unwrap();
         let described = &response["Table"][LIST][0];

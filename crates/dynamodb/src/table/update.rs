@@ -91,13 +91,14 @@ impl UpdateTable {
     /// Changes the table's settings and features.
     pub fn apply(&self, table: &mut Table, now_millis: u64) -> Result<(), Error> {
         let (before, features) = (table.features.clone(), &mut table.features);
-        self.changes.apply(&mut table.settings)?;
+        self.changes.apply_at(&mut table.settings, now_millis)?;
         for index in &self.indexes {
             index.apply(
                 &table.name,
                 &self.definitions,
                 &mut table.settings,
                 features,
+                now_millis,
             )?;
         }
         self.definitions

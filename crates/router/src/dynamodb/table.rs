@@ -143,6 +143,7 @@ impl Service {
             &created.features,
             &Sizes::default(),
             region,
+            self.database.now_millis(),
         ))
     }
 
@@ -232,7 +233,14 @@ impl Service {
         if table.value.state == TableState::Available {
             (sizes.table, sizes.indexes) = self.database.table_sizes(&table.value, deadline).await;
         }
-        response(operation, &table.value, before, &sizes, region)
+        response(
+            operation,
+            &table.value,
+            before,
+            &sizes,
+            region,
+            self.database.now_millis(),
+        )
     }
 
     async fn check_level(&self, deadline: Instant) -> Result<(), Error> {
