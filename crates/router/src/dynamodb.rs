@@ -94,14 +94,24 @@ impl Service {
         let key = self.check_access(head, sent, operation, &request)?;
         let host = head.headers.get(http::header::HOST);
         let now_millis = self.database.now_millis();
-        let identity = || self.retries.identify(&head.headers, body, now_millis);
+        let identity = if operation.writes_one_item() {
+            let now = Instant::now();
+            self.retries
+                .identify(&head.headers, body, now, now_millis)?
+        } else {
+            None
+        };
         let caller = Caller {
-            identity: operation.writes_one_item().then(identity).flatten(),
+            identity,
             key,
             host: host.and_then(|host| host.to_str().ok()),
             region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
         };
-        self.run(operation, &request, caller, deadline).await
+        let result = self.run(operation, &request, caller, deadline).await;
+        if let (Some(identity), Err(error)) = (identity, &result) {
+            self.retries.failed(identity, error);
+        }
+        result
     }
 
     /// Executes an operation and returns the body of the response.

@@ -594,6 +594,18 @@ catalogue! {
         needs: "responses that are lost between router and SDK",
         caught_by: Ci("items", "repeated-updates"),
     }
+    InvocationsDisplaced "invocations-displaced" {
+        mistake: "A router forgets the oldest requests of SDKs to make room for new ones.",
+        violates: "an update that an SDK has repeated counts once",
+        needs: "a lost response, and more writes than a router can remember",
+        caught_by: Test("router"),
+    }
+    ThrottlingClearsDoubt "throttling-clears-doubt" {
+        mistake: "A router gives a write a new identity after a throttled attempt, although an earlier one may have been applied.",
+        violates: "an update that an SDK has repeated counts once",
+        needs: "a lost response, and a second attempt that is throttled",
+        caught_by: Test("router"),
+    }
     TokensNotInSnapshot "tokens-not-in-snapshot" {
         mistake: "A snapshot is received without the clients' tokens.",
         violates: "replicas are equal at the same index; a transaction counts twice",

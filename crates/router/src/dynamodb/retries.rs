@@ -1,78 +1,224 @@
 //! Recognises requests that an SDK sends again.
 //!
-//! SDKs repeat a request by themselves after a broken connection or a status of 500. All attempts
-//! have the same `amz-sdk-invocation-id`, and `amz-sdk-request` contains the number of the attempt.
-//! The router gives all attempts of a write the same [`RequestId`]. So the shard applies the write
-//! once and returns the result of the first attempt.
+//! SDKs repeat a request by themselves after a broken connection, a timeout or a status of 500. All
+//! attempts of such a *call* have the same invocation id and the same body. The router gives all
+//! attempts of a write the same [`RequestId`]. So the shard applies the write once and returns the
+//! result of the first attempt.
 //!
 //! A [`RequestId`] contains the time of the first attempt, which later attempts don't know. So the
 //! router remembers it. Another router does not know it: a write that is repeated there counts as a
 //! new one, as it does in DynamoDB.
+//!
+//! The router can't tell a call that it has forgotten from one that began at another router. So it
+//! never forgets a call to make room. If its memory is full, it throttles new calls instead.
 
-use model::RequestId;
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use ::dynamodb::{Error, Exception};
+use model::{RequestId, limits};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::recent::Recent;
+/// How long a call is remembered at least, after its last attempt.
+const KEPT: Duration = Duration::from_millis(limits::REQUEST_WINDOW_MILLIS);
+/// How long a generation takes new calls.
+const GENERATION_SPAN: Duration = Duration::from_secs(15);
+/// The most calls in a generation. They fill a hash table of 8.5 MiB.
+const GENERATION_CALLS: usize = (1 << 19) / 8 * 7;
+/// The most generations. They suffice for more than 100,000 calls a second.
+const GENERATIONS: usize = 32;
 
-/// How many writes are remembered at least.
-const REMEMBERED: usize = 1 << 16;
+const FULL: &str =
+    "This router can't remember more writes at the moment. Retry later, or use more routers";
 
-/// The known calls of SDKs, by invocation id.
-pub(super) struct Retries(Mutex<Recent<u128, Call>>);
-
-#[derive(Clone, Copy)]
-struct Call {
-    /// When an attempt arrived for the first time, in milliseconds since the Unix epoch.
-    issued_millis: u64,
-    /// Whether the attempt with the number 1 has arrived. On a slow connection it can be overtaken.
-    begun: bool,
-}
+/// The known calls of SDKs.
+pub(super) struct Retries(Mutex<Calls>);
 
 impl Default for Retries {
     fn default() -> Self {
-        Self(Mutex::new(Recent::new(REMEMBERED)))
+        Self::new(GENERATION_CALLS)
     }
 }
 
 impl Retries {
-    /// The identity of a write. `None` if the request has no invocation id.
+    fn new(per_generation: usize) -> Self {
+        Self(Mutex::new(Calls {
+            per_generation,
+            generations: VecDeque::new(),
+        }))
+    }
+
+    /// The identity of a write. `None` if the request has no invocation id. Fails if the call is
+    /// new and there is no room to remember it.
     pub(super) fn identify(
         &self,
         headers: &http::HeaderMap,
         body: &[u8],
+        now: Instant,
         now_millis: u64,
-    ) -> Option<RequestId> {
-        let text = |name| headers.get(name)?.to_str().ok();
-        // Some programs always send the same id, for example in tests. All attempts of a request
-        // have the same body.
-        let id = parse_uuid(text("amz-sdk-invocation-id")?)? ^ u128::from(xxh3_64(body));
-        let is_repeated = text("amz-sdk-request").is_some_and(is_repeated);
-        let mut recent = self.0.lock();
-        let known = recent.get(&id).filter(|call| is_repeated || !call.begun);
-        let known = known.filter(|_| !mutant!(InvocationForgotten));
-        let issued_millis = known.map_or(now_millis, |call| call.issued_millis);
-        let begun = !is_repeated || known.is_some_and(|call| call.begun);
-        let call = Call {
-            issued_millis,
-            begun,
+    ) -> Result<Option<RequestId>, Error> {
+        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        // The second name is that of the SDK for PHP.
+        let id = text("amz-sdk-invocation-id").or_else(|| text("aws-sdk-invocation-id"));
+        let Some(id) = id.and_then(parse_uuid) else {
+            return Ok(None);
         };
-        recent.insert(id, call);
-        Some(RequestId {
-            issued_millis,
-            client: (id >> 64) as u64,
-            sequence: id as u64,
-        })
+        // Some programs always send the same id, for example in tests. Their calls differ by the
+        // body, or else by a first attempt that arrives again.
+        let id = id ^ u128::from(xxh3_64(body));
+        let (client, sequence) = ((id >> 64) as u64, id as u64);
+        let first = text("amz-sdk-request").map_or(0, first_attempt_bit);
+        let key = key_of(client, sequence);
+
+        let mut calls = self.0.lock();
+        calls.forget_old(now);
+        let known = calls.find(key).copied();
+        let known = known.filter(|call| call.first_attempts & first == 0);
+        let known = known.filter(|_| !mutant!(InvocationForgotten));
+        let mut call = known.unwrap_or_default();
+        // A shard refuses an old identity, so a call gets a new one if that is safe.
+        if call.doubtful == 0 {
+            call.set_issued_millis(now_millis);
+        }
+        call.doubtful = call.doubtful.saturating_add(1);
+        call.first_attempts |= first;
+        if !calls.remember(key, call, now) {
+            return Err(Error::new(Exception::Throttling, FULL));
+        }
+        Ok(Some(RequestId {
+            issued_millis: call.issued_millis(),
+            client,
+            sequence,
+        }))
+    }
+
+    /// Notes that an attempt has failed. A throttled attempt was certainly not applied.
+    pub(super) fn failed(&self, identity: RequestId, error: &Error) {
+        if error.exception != Exception::Throttling {
+            return;
+        }
+        let mut calls = self.0.lock();
+        if let Some(call) = calls.find(key_of(identity.client, identity.sequence))
+            && call.issued_millis() == identity.issued_millis
+            && call.doubtful < u8::MAX
+        {
+            call.doubtful = if mutant!(ThrottlingClearsDoubt) {
+                0
+            } else {
+                call.doubtful.saturating_sub(1)
+            };
+        }
     }
 }
 
-/// Whether `attempt=2; max=3` or similar names an attempt after the first.
-fn is_repeated(request: &str) -> bool {
+/// What the router knows of a call. It has 8 bytes, because a router remembers millions.
+#[derive(Clone, Copy, Default)]
+struct Call {
+    /// The issue time of its identity: milliseconds since the Unix epoch, the lowest byte first.
+    issued: [u8; 6],
+    /// The [bits](first_attempt_bit) of the attempts that have arrived. On a slow connection, the
+    /// first attempt can be overtaken.
+    first_attempts: u8,
+    /// How many attempts may have been applied, or still may be. It stays at its maximum.
+    doubtful: u8,
+}
+
+impl Call {
+    fn issued_millis(self) -> u64 {
+        let mut bytes = [0; 8];
+        bytes[..6].copy_from_slice(&self.issued);
+        u64::from_le_bytes(bytes)
+    }
+
+    fn set_issued_millis(&mut self, millis: u64) {
+        self.issued.copy_from_slice(&millis.to_le_bytes()[..6]);
+    }
+}
+
+/// Calls by [their keys](key_of). The memory grows and shrinks with the rate of calls.
+struct Calls {
+    per_generation: usize,
+    /// The oldest first. A call's newest copy counts.
+    generations: VecDeque<Generation>,
+}
+
+/// Calls that are forgotten together, so that none needs an age or a place in a queue.
+struct Generation {
+    /// When it took its first call.
+    begun: Instant,
+    /// When it took its last call.
+    used: Instant,
+    calls: HashMap<u64, Call>,
+}
+
+impl Calls {
+    fn forget_old(&mut self, now: Instant) {
+        self.generations
+            .retain(|generation| now <= generation.used + KEPT);
+    }
+
+    fn find(&mut self, key: u64) -> Option<&mut Call> {
+        let mut newest_first = self.generations.iter_mut().rev();
+        newest_first.find_map(|generation| generation.calls.get_mut(&key))
+    }
+
+    /// Returns false if the call is unknown and there is no room for it. Without room, a known call
+    /// stays in its generation.
+    fn remember(&mut self, key: u64, call: Call, now: Instant) -> bool {
+        if let Some(newest) = self.with_room(now) {
+            newest.used = newest.used.max(now);
+            newest.calls.insert(key, call);
+            return true;
+        }
+        let Some(known) = self.find(key) else {
+            return false;
+        };
+        *known = call;
+        true
+    }
+
+    /// The generation that takes new calls, if there is room.
+    fn with_room(&mut self, now: Instant) -> Option<&mut Generation> {
+        let is_open = self.generations.back().is_some_and(|newest| {
+            newest.calls.len() < self.per_generation && now < newest.begun + GENERATION_SPAN
+        });
+        if !is_open {
+            if mutant!(InvocationsDisplaced) && self.generations.len() >= GENERATIONS {
+                self.generations.pop_front();
+            }
+            if self.generations.len() >= GENERATIONS {
+                return None;
+            }
+            self.generations.push_back(Generation {
+                begun: now,
+                used: now,
+                calls: HashMap::new(),
+            });
+        }
+        self.generations.back_mut()
+    }
+}
+
+/// The key under which a call is remembered. Two calls with the same key still have different
+/// identities.
+fn key_of(client: u64, sequence: u64) -> u64 {
+    let id = (u128::from(client) << 64) | u128::from(sequence);
+    xxh3_64(&id.to_le_bytes())
+}
+
+/// A bit for each number that a first attempt may have in `attempt=1; max=3` or similar: SDKs count
+/// from 0 or from 1. No bit for other attempts.
+fn first_attempt_bit(request: &str) -> u8 {
     let mut fields = request
         .split(';')
         .filter_map(|field| field.trim().split_once('='));
-    let attempt = fields.find(|(name, _)| *name == "attempt");
-    attempt.is_some_and(|(_, number)| number.parse::<u32>().is_ok_and(|number| number > 1))
+    match fields.find(|(name, _)| *name == "attempt") {
+        Some((_, "0")) => 0b01,
+        Some((_, "1")) => 0b10,
+        _ => 0,
+    }
 }
 
 fn parse_uuid(text: &str) -> Option<u128> {
@@ -87,64 +233,159 @@ fn parse_uuid(text: &str) -> Option<u128> {
 mod tests {
     use super::*;
 
-    fn headers(id: &str, request: &str) -> http::HeaderMap {
-        let mut headers = http::HeaderMap::new();
-        headers.insert("amz-sdk-invocation-id", id.parse().unwrap());
-        headers.insert("amz-sdk-request", request.parse().unwrap());
-        headers
+    const ID: &str = "01234567-89ab-cdef-0123-456789abcdef";
+    const KEPT_MILLIS: u64 = limits::REQUEST_WINDOW_MILLIS;
+
+    /// A router whose wall clock starts at 0.
+    struct Router {
+        retries: Retries,
+        start: Instant,
     }
 
-    const ID: &str = "01234567-89ab-cdef-0123-456789abcdef";
+    impl Router {
+        fn new(per_generation: usize) -> Self {
+            Self {
+                retries: Retries::new(per_generation),
+                start: Instant::now(),
+            }
+        }
+
+        fn identify(
+            &self,
+            pairs: &[(&'static str, &str)],
+            body: &str,
+            millis: u64,
+        ) -> Result<Option<RequestId>, Error> {
+            let mut headers = http::HeaderMap::new();
+            for &(name, value) in pairs {
+                headers.insert(name, value.parse().unwrap());
+            }
+            let now = self.start + Duration::from_millis(millis);
+            self.retries
+                .identify(&headers, body.as_bytes(), now, millis)
+        }
+
+        fn attempt(&self, number: u32, body: &str, millis: u64) -> Result<RequestId, Error> {
+            let request = format!("ttl=20261221T000000Z; attempt={number}; max=9");
+            let pairs = [
+                ("amz-sdk-invocation-id", ID),
+                ("amz-sdk-request", request.as_str()),
+            ];
+            Ok(self.identify(&pairs, body, millis)?.unwrap())
+        }
+
+        /// The issue time that an attempt of one call gets.
+        fn issued(&self, number: u32, millis: u64) -> u64 {
+            self.attempt(number, "a", millis).unwrap().issued_millis
+        }
+    }
 
     #[test]
     fn all_attempts_have_one_identity() {
-        let retries = Retries::default();
-        let first = retries
-            .identify(&headers(ID, "attempt=1"), b"a", 5)
-            .unwrap();
-        assert_eq!(first.issued_millis, 5);
+        let router = Router::new(9);
+        let now = 1_800_000_000_000;
+        let first = router.attempt(1, "a", now).unwrap();
+        assert_eq!(first.issued_millis, now);
         assert_eq!(first.client, 0x0123_4567_89ab_cdef);
-        let again = headers(ID, "ttl=20261221T000000Z; attempt=2; max=3");
-        assert_eq!(retries.identify(&again, b"a", 9), Some(first));
+        assert_eq!(router.attempt(2, "a", now + 4).unwrap(), first);
         // Another call of the SDK never has the same id, but some programs always send the same
         // one.
-        let other = retries
-            .identify(&headers(ID, "attempt=1"), b"b", 5)
-            .unwrap();
-        assert_ne!(other, first);
-        let new = retries
-            .identify(&headers(ID, "attempt=1"), b"a", 9)
-            .unwrap();
-        assert_eq!(new.issued_millis, 9);
+        assert_ne!(router.attempt(1, "b", now).unwrap(), first);
+        assert_eq!(router.issued(1, now + 9), now + 9);
     }
 
     #[test]
     fn the_first_attempt_may_arrive_last() {
-        let retries = Retries::default();
-        let arrives = |attempt, now| {
-            let headers = headers(ID, &format!("attempt={attempt}"));
-            retries.identify(&headers, b"a", now).unwrap().issued_millis
-        };
-        assert_eq!([arrives(2, 5), arrives(1, 6), arrives(3, 7)], [5, 5, 5]);
+        let router = Router::new(9);
+        let issued = [(2, 5), (1, 6), (3, 7)].map(|(number, at)| router.issued(number, at));
+        assert_eq!(issued, [5, 5, 5]);
         // A new call with the same id.
-        assert_eq!([arrives(1, 8), arrives(2, 9)], [8, 8]);
+        assert_eq!([router.issued(1, 8), router.issued(2, 9)], [8, 8]);
+    }
+
+    #[test]
+    fn attempts_may_count_from_zero() {
+        let router = Router::new(9);
+        let issued = [(0, 5), (1, 6), (2, 7), (0, 8)].map(|(number, at)| router.issued(number, at));
+        assert_eq!(issued, [5, 5, 5, 8]);
+    }
+
+    #[test]
+    fn attempts_need_no_number() {
+        for name in ["amz-sdk-invocation-id", "aws-sdk-invocation-id"] {
+            let router = Router::new(9);
+            let pairs = [(name, "0123456789abcdef0123456789abcdef")];
+            for millis in [5, 6] {
+                let identity = router.identify(&pairs, "a", millis).unwrap();
+                assert_eq!(identity.unwrap().issued_millis, 5, "{name}");
+            }
+        }
     }
 
     #[test]
     fn requests_without_a_proper_id_have_no_identity() {
-        let retries = Retries::default();
-        assert_eq!(retries.identify(&http::HeaderMap::new(), b"", 1), None);
+        let router = Router::new(9);
+        assert_eq!(router.identify(&[], "", 1).unwrap(), None);
         for id in ["", "x", "01234567-89ab-cdef-0123-456789abcdeg"] {
-            assert_eq!(retries.identify(&headers(id, "attempt=1"), b"", 1), None);
+            let pairs = [("amz-sdk-invocation-id", id)];
+            assert_eq!(router.identify(&pairs, "", 1).unwrap(), None);
         }
+    }
+
+    #[test]
+    fn a_call_is_remembered_for_two_minutes_after_its_last_attempt() {
+        let router = Router::new(9);
+        assert_eq!(router.issued(1, 0), 0);
+        assert_eq!(router.issued(2, KEPT_MILLIS), 0);
+        assert_eq!(router.issued(3, 2 * KEPT_MILLIS), 0);
+        let late = 3 * KEPT_MILLIS + 1;
+        assert_eq!(router.issued(4, late), late);
+        assert_eq!(router.retries.0.lock().generations.len(), 1);
+    }
+
+    #[test]
+    fn a_full_memory_throttles_new_calls_and_forgets_none() {
+        let router = Router::new(2);
+        assert_eq!(router.issued(1, 0), 0);
+        for other in 1..2 * GENERATIONS {
+            router.attempt(1, &other.to_string(), 1).unwrap();
+        }
+        let refused = router.attempt(1, "b", 2).unwrap_err();
+        assert_eq!(refused.exception, Exception::Throttling);
+        assert_eq!(router.issued(2, KEPT_MILLIS), 0);
+        router.attempt(2, "b", KEPT_MILLIS + 2).unwrap();
+    }
+
+    #[test]
+    fn a_call_gets_a_new_identity_only_if_all_attempts_were_throttled() {
+        let router = Router::new(9);
+        let fails = |number, millis, exception| {
+            let identity = router.attempt(number, "a", millis).unwrap();
+            let error = Error::new(exception, "why");
+            router.retries.failed(identity, &error);
+            identity.issued_millis
+        };
+        assert_eq!(fails(1, 5, Exception::Throttling), 5);
+        assert_eq!(fails(2, 6, Exception::InternalServer), 6);
+        assert_eq!(fails(3, 7, Exception::Throttling), 6);
+        assert_eq!(router.issued(4, 8), 6);
     }
 
     #[cfg(feature = "mutants")]
     #[test]
-    fn the_mutant_is_noticed() {
-        assert!(mutants::is_noticed(
-            mutants::Mutant::InvocationForgotten,
+    fn the_mutants_are_noticed() {
+        use mutants::{Mutant, is_noticed};
+        assert!(is_noticed(
+            Mutant::InvocationForgotten,
             all_attempts_have_one_identity
+        ));
+        assert!(is_noticed(
+            Mutant::InvocationsDisplaced,
+            a_full_memory_throttles_new_calls_and_forgets_none
+        ));
+        assert!(is_noticed(
+            Mutant::ThrottlingClearsDoubt,
+            a_call_gets_a_new_identity_only_if_all_attempts_were_throttled
         ));
     }
 }
