@@ -82,8 +82,8 @@ pub const MAX_TRANSACTION_WORK: u64 = 8 * MAX_ENTRY_WORK;
 /// How much the programs of one Raft entry may write, in items and stored responses.
 pub const MAX_ENTRY_WRITE_BYTES: u64 = 8 * MIB as u64;
 /// How long a shard stores responses that contain items, in milliseconds by the clocks of its
-/// leaders. Clients repeat a request for a few seconds at most.
-pub const RESPONSE_MILLIS: u64 = 30_000;
+/// leaders. SDKs wait up to a minute for a response before they repeat a request.
+pub const RESPONSE_MILLIS: u64 = 120_000;
 /// The maximum total size of these responses. The oldest are dropped first.
 pub const MAX_RESPONSE_BYTES: u64 = 64 * MIB as u64;
 /// Concurrent operations on a data node. Beyond this number it answers `OVERLOADED`.

@@ -257,6 +257,7 @@ impl Step<'_> {
         let CommandBatch {
             now_millis,
             commands,
+            response_millis,
         } = CommandBatch::decode(&entry.payload).map_err(|error| Broken::Commands {
             shard: self.shard,
             index: entry.index,
@@ -275,6 +276,7 @@ impl Step<'_> {
             responses.push(self.command(command, entry.index)?);
         }
         self.end_entry(entry.index);
+        self.end_responses(response_millis);
         self.end_derived()?;
         Ok(responses)
     }
@@ -297,15 +299,14 @@ impl Step<'_> {
             self.batch.delete(key(forgotten));
         }
         self.meta.request_floor_millis = self.window.floor_millis();
-        self.end_responses();
     }
 
-    /// Stores the current entry's responses, and deletes some old ones.
-    fn end_responses(&mut self) {
+    /// Stores the current entry's responses, and deletes some that are older than `kept_millis`.
+    fn end_responses(&mut self, kept_millis: u64) {
         if let Some(block) = self.responses.end_entry(self.index, self.now_millis) {
             self.batch.put(self.responses_key(self.index), block);
         }
-        for dropped in self.responses.drop_blocks(self.now_millis) {
+        for dropped in self.responses.drop_blocks(self.now_millis, kept_millis) {
             self.batch.delete(self.responses_key(dropped));
         }
     }

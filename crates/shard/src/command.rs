@@ -6,14 +6,21 @@
 //!
 //! The payload consists of a format number, the clock, the number of commands, and the commands as
 //! encoded by their routers.
+//!
+//! The format also says how long the shard keeps responses. So all replicas drop a response at the
+//! same entry, whichever version they run and whenever they apply it.
 
 use bytes::Bytes;
 use model::codec::{self, Malformed};
-use model::{Command, EncodedCommand};
+use model::{Command, EncodedCommand, Level, limits};
 use serde::Deserialize;
 
 /// The format number, the first byte of every payload.
-const FORMAT: u8 = 4;
+const FORMAT: u8 = 5;
+/// The format for groups below [`Level::WIDER_LIMITS`]. It has the same layout.
+const OLD_FORMAT: u8 = 4;
+/// How long entries of [`OLD_FORMAT`] keep responses, in milliseconds.
+const OLD_RESPONSE_MILLIS: u64 = 30_000;
 
 /// The maximum number of bytes before the first command.
 const HEAD_BYTES: usize = 16;
@@ -25,6 +32,10 @@ pub struct CommandBatch {
     pub now_millis: u64,
     /// The commands in the order of their application.
     pub commands: Vec<Command>,
+    /// The entry drops stored responses that are older than this, in milliseconds. It follows from
+    /// the format.
+    #[serde(skip)]
+    pub response_millis: u64,
 }
 
 /// The payload is not a [`CommandBatch`] in a known format.
@@ -42,11 +53,17 @@ pub enum CommandDecodeError {
 }
 
 impl CommandBatch {
-    /// Encodes the payload of a Raft entry.
+    /// Encodes the payload of a Raft entry for replicas of this version.
     pub fn encode(now_millis: u64, commands: &[EncodedCommand]) -> Bytes {
+        Self::encode_for(Level::CURRENT, now_millis, commands)
+    }
+
+    /// Encodes the payload of a Raft entry for replicas that know this level.
+    pub fn encode_for(level: Level, now_millis: u64, commands: &[EncodedCommand]) -> Bytes {
         let bytes: usize = commands.iter().map(|command| command.bytes().len()).sum();
         let mut buffer = Vec::with_capacity(HEAD_BYTES + bytes);
-        buffer.push(FORMAT);
+        let is_old = level < Level::WIDER_LIMITS;
+        buffer.push(if is_old { OLD_FORMAT } else { FORMAT });
         // The clock, the number of commands and the commands form the encoding of a `CommandBatch`.
         let mut buffer = codec::encode_to(&(now_millis, commands.len()), buffer);
         for command in commands {
@@ -57,11 +74,15 @@ impl CommandBatch {
 
     /// The inverse of [`CommandBatch::encode`]. Keys and values are slices of the payload.
     pub fn decode(payload: &Bytes) -> Result<Self, CommandDecodeError> {
-        match payload.first() {
-            None => Err(CommandDecodeError::Empty),
-            Some(&FORMAT) => Ok(codec::decode(&payload.slice(1..))?),
-            Some(&other) => Err(CommandDecodeError::UnknownFormat(other)),
-        }
+        let response_millis = match payload.first() {
+            None => return Err(CommandDecodeError::Empty),
+            Some(&FORMAT) => limits::RESPONSE_MILLIS,
+            Some(&OLD_FORMAT) => OLD_RESPONSE_MILLIS,
+            Some(&other) => return Err(CommandDecodeError::UnknownFormat(other)),
+        };
+        let mut batch: Self = codec::decode(&payload.slice(1..))?;
+        batch.response_millis = response_millis;
+        Ok(batch)
     }
 }
 
@@ -97,11 +118,21 @@ mod tests {
         let batch = CommandBatch {
             now_millis: 300,
             commands: commands.into(),
+            response_millis: 120_000,
         };
         assert_eq!(CommandBatch::decode(&payload), Ok(batch));
         for end in 0..payload.len() {
             assert!(CommandBatch::decode(&payload.slice(..end)).is_err());
         }
+    }
+
+    #[test]
+    fn a_batch_for_older_replicas_differs_only_by_its_format() {
+        let commands: [EncodedCommand; 1] = [put("v").into()];
+        let old = CommandBatch::encode_for(Level::FEATURES, 300, &commands);
+        let new = CommandBatch::encode_for(Level::WIDER_LIMITS, 300, &commands);
+        assert_eq!((old[0], new[0]), (4, 5));
+        assert_eq!(old.slice(1..), new.slice(1..));
     }
 
     #[test]

@@ -2,10 +2,10 @@
 //! an item.
 //!
 //! The [window](super::window) remembers only versions. A response with an item is stored under the
-//! index of its Raft entry for [`limits::RESPONSE_MILLIS`], which is longer than a client keeps
-//! repeating a request. Responses are dropped earlier if they take more than
-//! [`limits::MAX_RESPONSE_BYTES`]. A write that is repeated after that gets `Expired`: it may have
-//! been applied.
+//! index of its Raft entry for [`limits::RESPONSE_MILLIS`], as long as the window remembers its
+//! write. Responses are dropped earlier if they take more than [`limits::MAX_RESPONSE_BYTES`], or
+//! by an entry of the [old format](super::command). A write that is repeated after that gets
+//! `Expired`: it may have been applied.
 
 use std::collections::VecDeque;
 
@@ -85,8 +85,13 @@ impl Responses {
     }
 
     /// Removes some old blocks. Returns their indexes: the caller deletes them from the store.
-    pub(super) fn drop_blocks(&mut self, now_millis: u64) -> Vec<u64> {
-        let dropped = std::iter::from_fn(|| self.drop_block(now_millis));
+    pub(super) fn drop_blocks(&mut self, now_millis: u64, kept_millis: u64) -> Vec<u64> {
+        let kept_millis = if mutant!(OldEntryKeepsResponses) {
+            limits::RESPONSE_MILLIS
+        } else {
+            kept_millis
+        };
+        let dropped = std::iter::from_fn(|| self.drop_block(now_millis, kept_millis));
         dropped.take(DROPPED_BLOCKS_PER_ENTRY).collect()
     }
 
@@ -101,10 +106,10 @@ impl Responses {
     }
 
     /// Removes the next block that is too old or for which there is no room. Returns its index.
-    fn drop_block(&mut self, now_millis: u64) -> Option<u64> {
+    fn drop_block(&mut self, now_millis: u64, kept_millis: u64) -> Option<u64> {
         let oldest = self.blocks.front()?;
         // The difference works in both directions, because clocks may be set back.
-        let expired = now_millis.abs_diff(oldest.now_millis) > limits::RESPONSE_MILLIS;
+        let expired = now_millis.abs_diff(oldest.now_millis) > kept_millis;
         if !expired && self.bytes <= limits::MAX_RESPONSE_BYTES {
             return None;
         }

@@ -685,6 +685,12 @@ catalogue! {
         needs: "several updates in one log entry, and lost responses",
         caught_by: Soak("items"),
     }
+    OldEntryKeepsResponses "old-entry-keeps-responses" {
+        mistake: "A log entry of the old format keeps responses as long as one of the new format.",
+        violates: "replicas are equal at the same index",
+        needs: "replicas of two versions, and updates that return items",
+        caught_by: Test("shard"),
+    }
     PageRepeatsLast "page-repeats-last" {
         mistake: "A page begins with the last item of the page before.",
         violates: "a scan returns each item once",

@@ -6,10 +6,11 @@
 
 use api::Error;
 use bytes::Bytes;
-use model::{Command, limits};
+use model::{Command, Level, limits};
 use raft::{ReadToken, Refusal};
 
 use super::group::{Proposal, Running, Waiter, no_leader};
+use super::levels::Levels;
 use super::requests::cancelled;
 use crate::admission::overloaded;
 use environment::Now;
@@ -48,7 +49,7 @@ impl Running {
     }
 
     /// Combines the gathered commands into as few entries as their limits allow, and proposes them.
-    pub(super) fn flush_proposals(&mut self, now: Now) {
+    pub(super) fn flush_proposals(&mut self, now: Now, levels: &Levels) {
         let mut proposals = std::mem::take(&mut self.proposals).into_iter().peekable();
         while proposals.peek().is_some() {
             let (mut commands, mut waiters, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -60,7 +61,13 @@ impl Running {
                 commands.push(command);
                 waiters.push(waiter);
             }
-            let payload = CommandBatch::encode(now.wall_millis, &commands);
+            let members = self.replica.membership().members();
+            let level = if levels.check(Level::WIDER_LIMITS, members).is_ok() {
+                Level::WIDER_LIMITS
+            } else {
+                Level::FIRST
+            };
+            let payload = CommandBatch::encode_for(level, now.wall_millis, &commands);
             self.propose(payload, waiters);
         }
     }

@@ -84,6 +84,34 @@ fn stored_responses_expire_and_then_the_outcome_is_unknown() {
 }
 
 #[test]
+fn a_response_is_kept_as_long_as_its_write_is_remembered() {
+    let mut replica = Replica::new();
+    let first = replica.one(add("a", 5, Image::New, 1));
+    replica.now_millis = NOW + limits::REQUEST_WINDOW_MILLIS;
+    replica.one(Command::Checkpoint { verify_id: 0 });
+    assert_eq!(replica.one(add("a", 5, Image::New, 1)), first);
+}
+
+#[test]
+pub(super) fn an_entry_of_the_old_format_drops_responses_after_30_seconds() {
+    for (age, is_kept) in [(30_000, true), (30_001, false)] {
+        let mut replica = Replica::new();
+        let first = replica.one(add("a", 5, Image::New, 1));
+        replica.now_millis = NOW + age;
+        let old = Entry {
+            payload: CommandBatch::encode_for(model::Level::FEATURES, NOW + age, &[]),
+            ..entry(2, NOW + age, Vec::new())
+        };
+        replica.machine.apply(&[old]).unwrap();
+        let expected = if is_kept { first } else { EXPIRED };
+        assert_eq!(replica.one(add("a", 5, Image::New, 1)), expected);
+        // The repeat has added nothing.
+        let next = replica.one(add("a", 1, Image::New, 2));
+        assert_eq!(number_in(&next), Some(number(6)));
+    }
+}
+
+#[test]
 fn a_condition_on_attributes_is_checked_on_the_current_item() {
     let mut replica = Replica::new();
     replica.one(add("a", 5, Image::None, 1));

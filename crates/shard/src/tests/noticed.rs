@@ -53,6 +53,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
             attributes::a_committed_check_leaves_the_transactions_timestamp,
         ),
         (
+            Mutant::OldEntryKeepsResponses,
+            attributes::an_entry_of_the_old_format_drops_responses_after_30_seconds,
+        ),
+        (
             Mutant::ResponseNotStored,
             attributes::a_repeated_update_counts_once_and_returns_what_the_first_one_did,
         ),

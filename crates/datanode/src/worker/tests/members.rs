@@ -3,6 +3,7 @@
 use api::Reason;
 use model::{Level, NodeId};
 use raft::{Index, Learner, Member, ReplicaId};
+use shard::CommandBatch;
 
 use super::ELECTION;
 use super::harness::{Harness, SHARD, put};
@@ -56,6 +57,19 @@ pub(super) fn a_leader_uses_only_what_all_members_know() {
     assert!(moved.unwrap_err().contains("04 runs an older version"));
     harness.input(leader, levels([2, 2, 1, 1]));
     change(&mut harness, add(3), 0).unwrap();
+}
+
+#[test]
+pub(super) fn entries_keep_responses_longer_once_all_members_know_that() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    for (known, response_millis) in [([4, 4, 3], 30_000), ([4, 4, 4], 120_000)] {
+        let levels = (1..).map(NodeId).zip(known.map(Level)).collect();
+        harness.input(leader, Input::Levels(levels));
+        harness.settle_write(leader, "a", "1");
+        let batch = CommandBatch::decode(&harness.last_payload(leader)).unwrap();
+        assert_eq!(batch.response_millis, response_millis);
+    }
 }
 
 #[test]
