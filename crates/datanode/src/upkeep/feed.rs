@@ -161,9 +161,9 @@ impl<'a> Feeder<'a> {
             let now = self.links.clock.now();
             let lag = now.wall_millis.saturating_sub(oldest_millis);
             let grows = last().saturating_sub(target) > self.sent() - first;
-            let (backlog, share) = (self.backlog_bytes(), self.links.change_log_share());
-            let is_far_behind = lag > self.links.tuning.index_lag_millis || backlog > share / 2;
-            if (grows && is_far_behind) || backlog > share {
+            let (backlog, space) = (self.backlog_bytes(), self.links.change_log_share());
+            let is_far_behind = lag > self.links.tuning.index_lag_millis || backlog > space / 2;
+            if (grows && is_far_behind) || backlog > space {
                 let millis = (2 * begun.elapsed()).min(LONGEST_THROTTLE).as_millis();
                 board.throttle(shard, now.monotonic_millis, millis as u64);
             }
