@@ -6,14 +6,20 @@
 //! ```text
 //! cargo test -p minidynamo --test e2e -- --ignored write_the_data_directory
 //! ```
+//!
+//! `upgrade/dev-263a3af.tar.xz` has three nodes, and a table with indexes, a stream and expiry.
+
+mod orders;
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use self::orders::Orders;
 use crate::replacing::{TABLE, all_work, load};
 use crate::support::{
-    BINARY, Cli, ClusterOptions, Directory, Machine, Process, create_until_there, node_id_in,
+    BINARY, Cli, ClusterOptions, Directory, Machine, Process, Sample, create_until_there,
+    node_id_in,
 };
 
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/data.tar.gz");
@@ -63,6 +69,30 @@ async fn a_data_directory_of_the_version_before_is_opened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn indexes_a_stream_and_expiry_of_the_version_before_go_on() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let sample = Sample::of("263a3af", &directory);
+    let mut dev = crate::support::dev(&directory)
+        .with_variable("MINIDYNAMO_DATA_DIR", sample.data.to_str().unwrap());
+    dev.start().await;
+    sample.assert_plain_values(dev.address()).await;
+    let orders = Orders::at(dev.address());
+    orders.assert_counts(58, 40, 42).await;
+    orders.add(1).await;
+    orders.assert_counts(59, 41, 43).await;
+    // Records leave the stream after 24 hours, so any of the stored ones may be gone.
+    let stored = sample.expected["tables"]["orders"]["records"]
+        .as_array()
+        .unwrap();
+    for id in orders.other_records(1).await {
+        assert!(stored.iter().any(|record| record[0] == id), "{id}");
+    }
+    assert_eq!(orders.describe().await["DeletionProtectionEnabled"], true);
+    orders.assert_expires().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "replaces the file that the other test reads"]
 async fn write_the_data_directory() {
     let directory = Directory::of_this_test();
@@ -101,6 +131,9 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
         }
         cluster.start_all().await;
         create_until_there(&[cluster.tables(0)], TABLE, 8, WITHIN).await;
+        let orders = Orders::at(cluster.routers[0].address());
+        orders.create().await;
+        orders.add(0).await;
         let mut workload = load(&cluster, 8, 200);
         for step in 0..6 {
             workload.reach(workload.confirmed() + 2000, WITHIN).await;
@@ -116,6 +149,10 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
             process.start().await;
             all_work(&cluster, "").await;
             cluster.assert_verified(TABLE).await;
+            let orders = Orders::at(cluster.routers[0].address());
+            orders.add(step + 1).await;
+            orders.assert_counts(step + 2, step + 2, step + 2).await;
+            assert!(orders.other_records(step + 2).await.is_empty());
             let cli = cluster.cli();
             cli.ok(&["create-table", "mixed", "4"]).await;
             cli.ok(&["transact-put", "mixed", "a", "1", TABLE, "b", "2"])
@@ -128,6 +165,9 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
                 all_work(&cluster, &drained).await;
             }
         }
+        Orders::at(cluster.routers[0].address())
+            .assert_expires()
+            .await;
         let confirmed = workload.confirmed();
         let history = workload.stop().await;
         eprintln!(
