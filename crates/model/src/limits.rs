@@ -8,9 +8,10 @@ pub const MAX_KEY_BYTES: usize = 2 * KIB;
 pub const MAX_SORT_KEY_BYTES: usize = KIB;
 /// The largest item with its key and all names, by DynamoDB's rules for sizes.
 pub const MAX_ITEM_BYTES: usize = items::limits::MAX_ITEM_BYTES;
-/// The largest value of an item that has only the attributes `key` and `value`, if its key has 1
-/// byte. The smallest is empty.
-pub const MAX_VALUE_BYTES: usize = MAX_ITEM_BYTES - "key".len() - "value".len() - 1;
+/// The largest plain value, whatever its key. The smallest is empty.
+pub const MAX_VALUE_BYTES: usize = 400 * KIB;
+/// The largest item of a plain value: with its key, its expiry and their names.
+pub const MAX_PLAIN_ITEM_BYTES: usize = MAX_VALUE_BYTES + MAX_KEY_BYTES + 32;
 /// The longest encoding of any item.
 pub const MAX_ENCODED_ITEM_BYTES: usize = items::limits::MAX_ENCODED_ITEM_BYTES;
 /// The shortest table name.

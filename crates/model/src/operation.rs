@@ -342,8 +342,8 @@ pub enum InvalidOperation {
     /// A key that violates the limits.
     #[error(transparent)]
     Key(#[from] InvalidKey),
-    /// An item larger than [`limits::MAX_ITEM_BYTES`].
-    #[error("an item has at most {max} bytes with its key, this one has {0}", max = limits::MAX_ITEM_BYTES)]
+    /// An item larger than [`limits::MAX_PLAIN_ITEM_BYTES`].
+    #[error("an item has at most {max} bytes with its key, this one has {0}", max = limits::MAX_PLAIN_ITEM_BYTES)]
     ItemTooLarge(usize),
     /// An item or a program that breaks a rule of its encoding.
     #[error("{0}")]
@@ -427,6 +427,11 @@ impl Write {
         }
     }
 
+    /// Whether it puts an item above DynamoDB's limit, which only plain values may exceed.
+    fn is_wide(&self) -> bool {
+        matches!(self.action, Action::Put(_)) && self.bytes() > limits::MAX_ITEM_BYTES
+    }
+
     /// Length of its item and programs in the log, in bytes.
     fn encoded_bytes(&self) -> usize {
         let action = match &self.action {
@@ -458,7 +463,9 @@ impl Write {
         match &self.action {
             Action::Put(item) => {
                 let size = EncodedItem::from_bytes(item.clone()).size();
-                if size > limits::MAX_ITEM_BYTES || item.len() > limits::MAX_ENCODED_ITEM_BYTES {
+                if size > limits::MAX_PLAIN_ITEM_BYTES
+                    || item.len() > limits::MAX_ENCODED_ITEM_BYTES
+                {
                     return Err(InvalidOperation::ItemTooLarge(size));
                 }
             }
@@ -591,6 +598,12 @@ impl Command {
     /// a new level.
     pub fn level(&self) -> Level {
         match self {
+            Self::Write { write, .. } if write.is_wide() => Level::WIDER_LIMITS,
+            Self::TransactWrite { writes, .. } | Self::Prepare { writes, .. }
+                if writes.iter().any(Write::is_wide) =>
+            {
+                Level::WIDER_LIMITS
+            }
             Self::Write { .. }
             | Self::TransactWrite { .. }
             | Self::Prepare { .. }

@@ -1,5 +1,7 @@
 //! `import TABLE < FILE`
 
+mod large;
+
 use std::io::BufRead;
 use std::time::Duration;
 
@@ -71,7 +73,15 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let writes = batches.map(|batch| async {
         let batch = batch?;
         let lines = batch.len();
-        write(&context.client, &args.table, batch).await?;
+        let mut others = Vec::new();
+        for item in batch {
+            if !large::write_if_large(&context.client, &args.table, &item).await? {
+                others.push(item);
+            }
+        }
+        if !others.is_empty() {
+            write(&context.client, &args.table, others).await?;
+        }
         Ok::<_, Failure>(lines)
     });
     // In order, so that everything before the first failure is imported.

@@ -407,7 +407,7 @@ mod requests {
                 "",
                 "key",
             ),
-            ("a large value", items(1, 409_600), "", "value"),
+            ("a large value", items(1, 409_601), "", "value"),
             (
                 "a long token",
                 items(2, 1),

@@ -117,7 +117,7 @@ fn what_breaks_a_limit_is_refused_before_it_is_logged() {
     ));
     assert!(matches!(
         check(prepare(
-            vec![put(key("a", ""), limits::MAX_VALUE_BYTES + 1)],
+            vec![put(key("a", ""), limits::MAX_PLAIN_ITEM_BYTES)],
             1
         )),
         Err(InvalidOperation::ItemTooLarge(_))
@@ -126,6 +126,17 @@ fn what_breaks_a_limit_is_refused_before_it_is_logged() {
         check(prepare(vec![put(key("", ""), 1)], 1)),
         Err(InvalidOperation::Key(InvalidKey::Empty))
     ));
+}
+
+#[test]
+fn only_an_item_above_the_limit_of_dynamodb_needs_the_wider_limits() {
+    let fits = limits::MAX_ITEM_BYTES - "keyavalue".len();
+    for (len, level) in [(fits, Level::FIRST), (fits + 1, Level::WIDER_LIMITS)] {
+        let write = put(key("a", ""), len);
+        assert_eq!(prepare(vec![write.clone()], 1).level(), level);
+        let request = RequestId::of_transaction(1, TRANSACTION);
+        assert_eq!(Command::Write { request, write }.level(), level);
+    }
 }
 
 #[test]

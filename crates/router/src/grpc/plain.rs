@@ -9,7 +9,7 @@ use api::{Error, convert, v1};
 use bytes::Bytes;
 use items::encoded::View;
 use items::{EncodedItem, KeySchema, Value, ValueRef};
-use model::{Action, Key, VersionedValue, Write, limits};
+use model::{Action, Key, VersionedValue, Write};
 
 use crate::table_ref::TableRef;
 
@@ -34,6 +34,7 @@ pub(super) fn put(
     condition: Option<&v1::Condition>,
 ) -> Result<Write, Error> {
     let key = convert::key(key)?;
+    convert::value(value.clone())?;
     let mut item =
         EncodedItem::of_binary(&[(&SCHEMA.partition.name, &key.partition), (VALUE, value)]);
     if expires > 0 {
@@ -44,14 +45,6 @@ pub(super) fn put(
         let mut attributes = item.decode();
         attributes.insert(EXPIRES.to_owned(), Value::N(seconds));
         item = EncodedItem::encode(&attributes);
-    }
-    if item.size() > limits::MAX_ITEM_BYTES {
-        let message = format!(
-            "key and value have at most {} bytes together, these have {}",
-            limits::MAX_ITEM_BYTES + key.partition.len() + value.len() - item.size(),
-            key.partition.len() + value.len()
-        );
-        return Err(Error::invalid("value", message));
     }
     let action = Action::Put(item.into_bytes());
     Ok(Write::new(key, action, convert::condition(condition)))

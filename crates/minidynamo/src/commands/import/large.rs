@@ -1,0 +1,99 @@
+//! Imports plain values that may be too large for DynamoDB's protocol, which also counts their keys.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use client::{Client, Condition, Reason};
+use model::limits::{MAX_ITEM_BYTES, MAX_PLAIN_ITEM_BYTES, MAX_VALUE_BYTES};
+use serde_json::{Value, json};
+
+use crate::commands::attributes::run as execute;
+use crate::failure::Failure;
+
+/// A value up to this size fits into DynamoDB's limit with any key.
+const ALWAYS_FITS: usize = MAX_ITEM_BYTES - (MAX_PLAIN_ITEM_BYTES - MAX_VALUE_BYTES);
+
+struct Plain {
+    key: Vec<u8>,
+    value: Vec<u8>,
+    expires: Option<SystemTime>,
+}
+
+/// Writes the item if it is a large plain value. Returns whether it is one.
+pub(super) async fn write_if_large(
+    client: &Client,
+    table: &str,
+    item: &Value,
+) -> Result<bool, Failure> {
+    let Some(Plain {
+        key,
+        value,
+        expires,
+    }) = large_plain_value(item)
+    else {
+        return Ok(false);
+    };
+    // An item of this shape may also belong to a table with other keys. Then it fits.
+    let request = json!({ "TableName": table, "Item": item });
+    match execute(client, "PutItem", &request).await {
+        Err(failure) if failure.reason == Reason::InvalidRequest.as_str() => {}
+        written => return written.map(|_| true),
+    }
+    match expires {
+        Some(at) => {
+            client
+                .put_expiring(table, key, value, Condition::Always, at)
+                .await?
+        }
+        None => client.put(table, key, value).await?,
+    };
+    Ok(true)
+}
+
+fn large_plain_value(item: &Value) -> Option<Plain> {
+    let value = item["value"]["B"].as_str();
+    let value = value.filter(|text| text.len() / 4 * 3 > ALWAYS_FITS)?;
+    let expires = match item.get("expires") {
+        Some(expires) => {
+            let seconds: u64 = expires["N"].as_str()?.parse().ok()?;
+            Some(UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?)
+        }
+        None => None,
+    };
+    if item.as_object()?.len() != 2 + usize::from(expires.is_some()) {
+        return None;
+    }
+    Some(Plain {
+        key: STANDARD.decode(item["key"]["B"].as_str()?).ok()?,
+        value: STANDARD.decode(value).ok()?,
+        expires,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_item_that_a_put_can_write_completely_is_a_large_plain_value() {
+        let value = json!({ "B": STANDARD.encode(vec![0; MAX_VALUE_BYTES]) });
+        let key = json!({ "B": "YQ==" });
+        for (item, is_large) in [
+            (json!({ "key": key, "value": value }), true),
+            (
+                json!({ "key": key, "value": value, "expires": { "N": "7" } }),
+                true,
+            ),
+            (
+                json!({ "key": key, "value": value, "expires": { "S": "7" } }),
+                false,
+            ),
+            (json!({ "key": key, "value": value, "more": key }), false),
+            (json!({ "id": key, "value": value }), false),
+            (json!({ "key": key, "value": key }), false),
+        ] {
+            assert_eq!(large_plain_value(&item).is_some(), is_large);
+        }
+    }
+}
