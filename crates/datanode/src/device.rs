@@ -94,9 +94,9 @@ pub enum DataDirError {
     Copied(PathBuf),
     /// Another version wrote it.
     #[error(
-        "the data directory {} has format {found}, but this version needs format {needed}: use the \
-         version that wrote it",
-        path.display()
+        "the data directory {} has format {found}, but this version needs format {needed}: {}",
+        path.display(),
+        advice_for_format(*found)
     )]
     OtherFormat {
         path: PathBuf,
@@ -125,6 +125,14 @@ pub enum DataDirError {
         /// The cluster that the node was started for.
         found: ClusterId,
     },
+}
+
+fn advice_for_format(format: u32) -> &'static str {
+    if format == 1 {
+        "start a new cluster, and copy the tables into it with `minidynamo migrate`"
+    } else {
+        "use the version that wrote it"
+    }
 }
 
 impl DataDirError {

@@ -130,6 +130,8 @@ pub enum Command {
     Export(commands::export::Args),
     /// Write the items of a file to a table
     Import(commands::import::Args),
+    /// Copy all tables from data directories of format 1
+    Migrate(commands::migrate::Args),
     /// Show routers, data nodes, and shards that can't serve
     Status(commands::status::Args),
     /// List all data nodes, including those that are down

@@ -14,6 +14,7 @@ pub mod get;
 pub mod import;
 pub mod list_nodes;
 pub mod list_tables;
+pub mod migrate;
 pub mod move_replica;
 mod node;
 pub mod put;

@@ -96,6 +96,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::Import(args) => Context::run(&cli.client, async |context| {
             commands::import::run(args, &context).await
         }),
+        Command::Migrate(args) => Context::run(&cli.client, async |context| {
+            commands::migrate::run(&args, &context).await
+        }),
         Command::TransactGet(args) => Context::run(&cli.client, async |context| {
             commands::transact_get::run(args, &context).await
         }),

@@ -36,6 +36,12 @@ impl Directory {
     /// Creates the directory if it is missing. `flag` is the one that has named it.
     pub(super) fn given(path: PathBuf, flag: &str) -> Result<Self, Failure> {
         let shown = path.display();
+        if legacy::has_format_1(&path) {
+            return Err(Failure::new(format!(
+                "the data directory {shown} has format 1: start with another {flag}, then copy the tables \
+                 with `minidynamo migrate {shown}`"
+            )));
+        }
         if path.join("identity.json").exists() {
             return Err(Failure::usage(format!(
                 "{shown} has the data of a single data node: start that with `minidynamo datanode`, or choose \

@@ -27,6 +27,11 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["tokio", "tonic", "zookeeper-client"],
     ),
     (
+        "legacy",
+        &["model", "storage"],
+        &["tokio", "tonic", "fjall"],
+    ),
+    (
         "raft",
         &["model", "mutants"],
         &["tokio", "tonic", "futures", "rustix", "fjall"],
@@ -109,6 +114,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "coordination",
             "datanode",
             "environment",
+            "legacy",
             "load",
             "model",
             "router",

@@ -19,6 +19,7 @@ mod local;
 mod lost_answers;
 mod many;
 mod metrics;
+mod migrate;
 mod operators;
 mod processes;
 mod programs;
