@@ -30,6 +30,7 @@ mod attempts;
 mod creation;
 mod election;
 mod forget;
+mod format_1;
 mod initialise;
 mod ledger;
 mod nodes;
@@ -44,6 +45,7 @@ use model::{NodeId, TableId, TableState};
 pub use creation::{Creation, create_table, create_with_indexes};
 pub use election::{Election, Leadership};
 pub use forget::{Forgotten, forget_node};
+pub use format_1::has_nodes_of_format_1;
 pub use initialise::{initialise, initialise_as, replace_new_cluster};
 pub use ledger::{
     Beginning, Decided, begin_transaction, create_cancelled, decide_transaction,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | connect | retry with back-off |
 //! | read the cluster id. Data nodes create it, a router never does. It must be the same as before | retry |
+//! | before the first session: check that the cluster is not of the release 0bad24e | retry |
 //! | register under a new router id | retry |
 //! | update the directory, stand for controller, recover transactions | the session has expired: start again |
 //!
@@ -67,14 +68,19 @@ async fn begin(
 ) -> Session {
     let (first, most) = database.options.timing.coordination_backoff;
     let mut backoff = first;
+    let mut told_format = false;
     loop {
         match try_begin(database, record, cluster).await {
             Ok(session) => return session,
             Err(reason) => {
                 match &reason {
+                    NoSession::Format1 if !told_format => {
+                        told_format = true;
+                        warn!("{reason}");
+                    }
                     _ if backoff > first => {}
                     NoSession::NoCluster => info!("{reason}"),
-                    NoSession::Failed(_) => {
+                    NoSession::Format1 | NoSession::Failed(_) => {
                         warn!(%reason, "no ZooKeeper session, retrying");
                     }
                 }
@@ -91,6 +97,11 @@ enum NoSession {
     /// Normal when all processes start at the same time.
     #[error("ZooKeeper is empty: waiting for a data node to create or restore the cluster")]
     NoCluster,
+    #[error(
+        "ZooKeeper holds a cluster of the release 0bad24e, which this router can't join: start a new \
+         cluster, and copy the tables with `minidynamo migrate`"
+    )]
+    Format1,
     #[error("{0}")]
     Failed(String),
 }
@@ -132,6 +143,12 @@ async fn register(
     let Some(found) = found.map_err(|error| error.to_string())? else {
         return Err(NoSession::NoCluster);
     };
+    if cluster.is_none() {
+        let is_old = registry::has_nodes_of_format_1(store).await;
+        if is_old.map_err(|error| error.to_string())? {
+            return Err(NoSession::Format1);
+        }
+    }
     let seen = found.value.cluster_id;
     if let Some(known) = cluster.filter(|known| *known != seen)
         && !is_ours(database, store).await?

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
+use coordination::CreateMode;
 use serde_json::json;
 
-use crate::support::{BINARY, Cli, Directory, Http, Machine, Output, Sample, dev};
+use crate::support::{
+    BINARY, Cli, ClusterOptions, Directory, Http, Machine, Output, Sample, dev, eventually,
+};
 
 /// When each file and directory was last changed.
 fn changes(path: &Path) -> BTreeMap<PathBuf, SystemTime> {
@@ -106,4 +109,29 @@ async fn writes_that_only_the_logs_have_are_migrated() {
     let cli = Cli::new(dev.address());
     cli.ok(&["migrate", sample.data.to_str().unwrap()]).await;
     sample.assert_plain_values(dev.address()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_does_not_join_a_cluster_of_format_1() {
+    let mut cluster = ClusterOptions::new(1, 0).start().await;
+    let member = r#"{"format":1,"id":"0752436b33a941b2","address":"127.0.0.1:1","tenure":{"number":1,"incarnation":1}}"#;
+    let session = cluster.session().await;
+    let created = session.create(
+        "/members/0752436b33a941b2",
+        member.into(),
+        CreateMode::Persistent,
+    );
+    created.await.unwrap();
+    cluster.add_router(&[]);
+    cluster.routers[0].spawn();
+    let router = &cluster.routers[0];
+    eventually("the router refuses", Duration::from_secs(30), || async {
+        let refuses = router.stderr().contains("minidynamo migrate");
+        refuses.then_some(()).ok_or(router.stderr())
+    })
+    .await;
+    assert_eq!(
+        session.children("/routers").await.unwrap(),
+        Some(Vec::new())
+    );
 }
