@@ -72,6 +72,7 @@ mod dynamodb;
 mod error;
 mod greeting;
 mod operation;
+mod quarantined;
 mod retry;
 mod retry_policy;
 mod routers;

@@ -146,6 +146,15 @@ pub enum Command {
     RecoverShard(commands::recover_shard::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),
+    /// Deprecated: status reports quarantined tables
+    #[command(hide = true)]
+    ListQuarantined,
+    /// Deprecated: wait until a quarantined table is listed
+    #[command(hide = true)]
+    KeepQuarantined(commands::quarantined::KeepArgs),
+    /// Deprecated: delete a quarantined table
+    #[command(hide = true)]
+    DropQuarantined(commands::quarantined::DropArgs),
 }
 
 #[cfg(test)]
@@ -188,7 +197,12 @@ mod tests {
     fn help_has_a_line_for_every_command_and_ends_with_examples() {
         let help = Cli::command().render_help().to_string();
         for command in Cli::command().get_subcommands() {
-            assert!(help.contains(command.get_name()));
+            let name = command.get_name();
+            assert_eq!(
+                help.contains(name),
+                !name.ends_with("-quarantined"),
+                "{name}"
+            );
             let about = command.get_about().unwrap().to_string();
             assert!(about.len() <= 60 && !about.ends_with('.'), "{about}");
         }

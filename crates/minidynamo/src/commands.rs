@@ -18,6 +18,7 @@ pub mod migrate;
 pub mod move_replica;
 mod node;
 pub mod put;
+pub mod quarantined;
 pub mod recover_shard;
 pub mod scan;
 pub mod status;

@@ -117,6 +117,15 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::MoveReplica(args) => Context::run(&cli.client, async |context| {
             commands::move_replica::run(&args, &context).await
         }),
+        Command::ListQuarantined => Context::run(&cli.client, async |context| {
+            commands::quarantined::list(&context).await
+        }),
+        Command::KeepQuarantined(args) => Context::run(&cli.client, async |context| {
+            commands::quarantined::keep(&args, &context).await
+        }),
+        Command::DropQuarantined(args) => Context::run(&cli.client, async |context| {
+            commands::quarantined::discard(&args, &context).await
+        }),
         Command::RecoverShard(args) => Context::run(&cli.client, async |context| {
             commands::recover_shard::run(&args, &context).await
         }),

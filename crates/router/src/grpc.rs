@@ -16,6 +16,7 @@ mod nodes;
 mod operate;
 mod plain;
 pub(crate) mod put;
+mod quarantined;
 pub(crate) mod scan;
 pub(crate) mod server;
 pub(crate) mod shards;
@@ -253,6 +254,36 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::RecoverShardResponse>, Status> {
         call::admin(request, |message, deadline| {
             shards::recover_shard(&self.database, message, deadline)
+        })
+        .await
+    }
+
+    async fn list_quarantined(
+        &self,
+        request: Request<v1::ListQuarantinedRequest>,
+    ) -> Result<Response<v1::ListQuarantinedResponse>, Status> {
+        call::admin(request, |message, deadline| {
+            quarantined::list_quarantined(&self.database, message, deadline)
+        })
+        .await
+    }
+
+    async fn drop_quarantined(
+        &self,
+        request: Request<v1::DropQuarantinedRequest>,
+    ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
+        call::admin(request, |message, deadline| {
+            quarantined::drop_quarantined(&self.database, message, deadline)
+        })
+        .await
+    }
+
+    async fn keep_quarantined(
+        &self,
+        request: Request<v1::KeepQuarantinedRequest>,
+    ) -> Result<Response<v1::TableDescription>, Status> {
+        call::admin(request, |message, deadline| {
+            quarantined::keep_quarantined(&self.database, message, deadline)
         })
         .await
     }

@@ -23,6 +23,7 @@ mod migrate;
 mod operators;
 mod processes;
 mod programs;
+mod quarantined;
 mod quorum;
 mod races;
 mod readme;
