@@ -39,6 +39,8 @@ pub struct Metrics {
     pub index_lag: Duration,
     /// The size of the change logs, in bytes.
     pub change_log_bytes: u64,
+    /// Whether other nodes contradict this node's wall clock.
+    pub wrong_clock: bool,
 }
 
 /// All replicas of a node together. Quarantined replicas don't count.
@@ -98,6 +100,7 @@ impl MetricsSource {
         Metrics {
             index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
+            wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),
             replicas: replicas.ok(),
             quarantined: quarantined.len() as u32,
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),

@@ -9,8 +9,10 @@
 //! | `claim`, `epoch`, `original` | register the node, and keep copies of its directory out |
 //! | `plan`, `replicas` | decide which replicas to create, start and destroy, and do it |
 //! | `space` | watches the free disk space |
+//! | `clock_check` | compares the wall clock with those of other nodes |
 
 mod claim;
+mod clock_check;
 mod data_dir;
 mod epoch;
 mod original;
@@ -41,6 +43,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use self::clock_check::ClockCheck;
 use self::data_dir::DataDir;
 use self::reconciler::{LastKnown, Reconciler};
 use self::recovery::Obstacle;
@@ -352,6 +355,14 @@ impl Opened {
             disk: watch::Sender::new(None),
         };
         let (tables, listed) = watch::channel(Tables::default());
+        let clock_check = ClockCheck {
+            node,
+            clock: clock.clone(),
+            tables: listed.clone(),
+            pool: forwarder.pool(),
+            workers: workers.clone(),
+            readers: readers.clone(),
+        };
         let upkeep = upkeep::run(Links {
             node,
             tuning: options.tuning.clone(),
@@ -448,6 +459,7 @@ impl Opened {
                 _ = until.wait_for(|stop| *stop) => {}
                 never = watcher.run() => match never {},
                 never = upkeep => match never {},
+                never = clock_check.run() => match never {},
             }
         });
         let marking = keep_marked(

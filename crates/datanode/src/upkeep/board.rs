@@ -1,7 +1,7 @@
 //! What the upkeep tasks share with the rest of the node.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use model::{Progress, ShardId, TableId};
 use parking_lot::Mutex;
@@ -14,6 +14,8 @@ pub(crate) struct Board {
     pub(crate) change_logs: AtomicU64,
     /// The size of these changes.
     pub(crate) change_log_bytes: AtomicU64,
+    /// Whether other nodes contradict this node's wall clock.
+    pub(crate) wrong_clock: AtomicBool,
     /// Wakes the tasks of a shard when it has applied entries.
     applied: Mutex<HashMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.

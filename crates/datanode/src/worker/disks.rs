@@ -29,6 +29,8 @@ pub(super) const HUNG_MILLIS: u64 = 30_000;
 pub(super) struct Disks {
     /// What the disk has space for.
     pub(super) room: Room,
+    /// The node's wall clock is wrong. Like a lack of space, that makes it unfit to lead.
+    pub(super) wrong_clock: bool,
     /// Bytes of entries that wait, over all groups.
     backlog: usize,
     /// The backlog has exceeded its limit and is not yet back at half of it.
@@ -103,7 +105,7 @@ impl Disks {
         let full = self.over || self.is_stalled(tuning);
         if full && !mutant!(FullFollowerAccepts) || !self.room.entries {
             Fitness::Full
-        } else if !self.room.growth {
+        } else if !self.room.growth || self.wrong_clock {
             Fitness::Following
         } else {
             Fitness::Leading

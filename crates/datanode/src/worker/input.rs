@@ -138,6 +138,8 @@ pub enum Input {
     /// The disk's free space has changed. Until the first such input, the worker assumes that there
     /// is enough.
     Room(Room),
+    /// Whether other nodes contradict this node's wall clock. While they do, it avoids leading.
+    WrongClock(bool),
     /// The node is shutting down: hands over all leaderships, including those that it gets later.
     HandOver,
 }

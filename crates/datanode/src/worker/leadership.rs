@@ -1,5 +1,5 @@
 //! Hands leaderships over to other nodes: to [preferred leaders](super::preferred_leader), if this
-//! node's disks can't keep up, and when it shuts down.
+//! node's disks can't keep up or its clock is wrong, and when it shuts down.
 
 use api::{Error, Reason};
 use model::NodeId;
@@ -64,11 +64,16 @@ impl Running {
         there.max_by_key(|follower| (follower.fitness, follower.applied, follower.matched))
     }
 
+    /// Whether a reachable follower is fit to lead.
+    pub(super) fn has_fit_successor(&self) -> bool {
+        let can_lead = |follower: &FollowerProgress| follower.fitness == Fitness::Leading;
+        self.successor(can_lead).is_some()
+    }
+
     /// The error for a write that adds data while the disk has no space for it. Another node takes
     /// over the leadership if one can.
     pub(super) fn no_room(&self) -> Error {
-        let can_lead = |follower: &FollowerProgress| follower.fitness == Fitness::Leading;
-        if self.successor(can_lead).is_some() {
+        if self.has_fit_successor() {
             return no_leader();
         }
         Error::new(

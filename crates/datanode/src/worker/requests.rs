@@ -30,6 +30,13 @@ impl Worker {
                 } else if group.is_leader() && !self.disks.room.growth && grows(&request.operation)
                 {
                     request.reply.fail(group.leader(), group.no_room());
+                } else if self.disks.wrong_clock
+                    && group.is_leader()
+                    && request.operation.is_write()
+                    && group.has_fit_successor()
+                {
+                    // The next leader judges the write's age by a better clock.
+                    request.reply.fail(group.leader(), no_leader());
                 } else if group.is_leader() {
                     turn.touched.insert(request.shard);
                     if self.disks.is_over()

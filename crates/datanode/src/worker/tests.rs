@@ -10,6 +10,7 @@ mod noticed;
 mod preferred_leader;
 mod quiesced;
 mod space;
+mod wrong_clock;
 
 use std::sync::Arc;
 

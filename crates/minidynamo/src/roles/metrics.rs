@@ -167,6 +167,11 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
         "Changes that the replicas keep for streams and global indexes.",
         metrics.change_log_bytes,
     );
+    text.gauge(
+        "minidynamo_wrong_clock",
+        "1 if the node's clock is more than a minute away from those of other data nodes.",
+        u32::from(metrics.wrong_clock),
+    );
     text.add(
         "minidynamo_unknown_messages_total",
         "counter",
