@@ -213,6 +213,7 @@ impl Worker {
             Input::Describe { table, answer } => answer(self.describe(table)),
             Input::Room(_) if mutant!(FullDiskLeads) => {}
             Input::Room(room) => self.disks.room = room,
+            Input::WrongClock(_) if mutant!(WrongClockLeads) => {}
             Input::WrongClock(wrong) => self.disks.wrong_clock = wrong,
             Input::Levels(levels) => self.levels = levels::Levels(levels),
             Input::HandOver => self.hand_over(turn),

@@ -771,6 +771,12 @@ catalogue! {
         needs: "a node that leads and whose disk fills up",
         caught_by: Test("datanode"),
     }
+    WrongClockLeads "wrong-clock-leads" {
+        mistake: "A node keeps its leaderships although other nodes contradict its clock.",
+        violates: "a put succeeds within five seconds while a majority is healthy",
+        needs: "a node that leads and whose clock is set back",
+        caught_by: Soak("wrong-clock"),
+    }
     PausedReplicaAnswers "paused-replica-answers" {
         mistake: "A process that was paused answers eventual reads from what it had before.",
         violates: "eventual reads are at most seconds old while a majority is healthy",

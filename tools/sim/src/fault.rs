@@ -165,6 +165,8 @@ kinds! {
     RestoreTable = "old placement restored",
     /// The clock of the first data node is a day ahead or behind. The others stay right.
     FirstNodeDay = "first node a day off",
+    /// A node's wall clock is set an hour back. The others stay right.
+    NodeBehind = "clock of a node an hour behind",
     /// One shard of a global index has no majority until all faults end.
     IndexOutage = "index shard unavailable",
     /// ZooKeeper has no majority for a minute. Meanwhile the state store of each node fails, one

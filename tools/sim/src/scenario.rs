@@ -107,6 +107,7 @@ pub fn all() -> Vec<Scenario> {
         replication::busy_moves(),
         replication::calm_moves(),
         disks::one_node(),
+        disks::wrong_clock(),
         disks::large_values(),
         disks::all_nodes(),
         disks::no_zookeeper(),
@@ -193,6 +194,7 @@ fn everything() -> Scenario {
         | Kind::LoseEntries
         | Kind::RouterHour
         | Kind::FirstNodeDay
+        | Kind::NodeBehind
         | Kind::IndexOutage
         | Kind::FailedStoresInOutage
         | Kind::WrongTime

@@ -123,7 +123,9 @@ impl Nemesis {
             Kind::ClockJump | Kind::ClockDrift | Kind::SlightDrift => {
                 self.clock(cluster, kind, at.any)
             }
-            Kind::ClockLeap | Kind::NodeHour => self.clock(cluster, kind, at.node),
+            Kind::ClockLeap | Kind::NodeHour | Kind::NodeBehind => {
+                self.clock(cluster, kind, at.node)
+            }
             Kind::RouterHour => self.clock(cluster, kind, at.router),
             Kind::FirstNodeDay => self.clock(cluster, kind, cluster.nodes()[0]),
             Kind::IndexOutage => self.index_outage(cluster),
@@ -424,6 +426,11 @@ impl Nemesis {
                     -millis
                 });
                 self.until(cluster, 500, 6_000, Undo::Rate(host));
+            }
+            Kind::NodeBehind => {
+                clock.set_right();
+                clock.jump(-HOUR);
+                self.until(cluster, 1_000, 3_000, Undo::Rate(host));
             }
             Kind::SlightDrift => {
                 clock.set_rate(self.rng.between(955_000, 1_045_000));

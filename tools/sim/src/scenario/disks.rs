@@ -81,6 +81,17 @@ pub(super) fn one_node() -> Scenario {
     }
 }
 
+/// No seed selects it: it runs by name.
+pub(super) fn wrong_clock() -> Scenario {
+    Scenario {
+        name: "wrong-clock",
+        about: "one node at a time whose clock is an hour behind, while all shards must serve",
+        faults: vec![(Kind::NodeBehind, 1)],
+        seconds: 90,
+        ..one_node()
+    }
+}
+
 pub(super) fn large_values() -> Scenario {
     Scenario {
         workload: Workload {

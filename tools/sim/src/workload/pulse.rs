@@ -55,6 +55,7 @@ impl Worker {
         };
         self.client = own;
         let mut confirmed = VecDeque::new();
+        let mut refused_since: Option<u64> = None;
         for round in 0_u64.. {
             if self.record.stopped() {
                 return;
@@ -66,10 +67,17 @@ impl Worker {
             let (version, by_own) = match self.write(&table, &key, by_both).await {
                 Ok(written) => written,
                 Err(error) => {
+                    // A leader refuses writes until it notices that its clock is wrong.
+                    let since = *refused_since.get_or_insert(asked);
+                    let refused_for = Duration::from_micros(asked - since);
+                    if error.to_string().contains("set the clocks") && refused_for < PATIENCE {
+                        continue;
+                    }
                     let what = format!("a put of {key:?}: {error}");
                     return self.complain("writes-throughout", what);
                 }
             };
+            refused_since = None;
             confirmed.push_back((self.record.time.micros(), version));
             let begun = self.record.time.micros();
             if longest_write.is_some_and(|longest| begun - asked > longest) {
