@@ -139,7 +139,12 @@ fn report<'a>(links: &Links, shards: impl Iterator<Item = (ShardId, &'a Configur
     let cut = cut.next().and_then(|(shard, _)| tables.get(&shard.table));
     let cut = cut.map(|table| {
         let name = &table.name;
-        format!("the stream of table {name} keeps less than 24 hours: raise --change-log-space")
+        let why = if board.space_is_short.load(Ordering::Relaxed) {
+            "the disk is nearly full"
+        } else {
+            "raise --change-log-space, unless the disk was nearly full"
+        };
+        format!("the stream of table {name} keeps less than 24 hours: {why}")
     });
     links
         .readers

@@ -3,6 +3,7 @@
 //! | free space | the node |
 //! |---|---|
 //! | less than [`Limits::replicas`] | takes no replicas from other nodes |
+//! | less than [`Limits::streams`] | as a leader, shortens the streams that get new records, because a deletion copies its item there |
 //! | less than [`Limits::growth`] | as a leader, refuses operations that add data with `STORAGE_FULL`; accepts no snapshots. Reads, deletions and operations that end a transaction continue |
 //! | less than [`Limits::entries`] | as a follower, also accepts no entries from any leader. Reads continue |
 //! | less than [`Limits::reserve`] at its start | deletes the *reserve*, a file that exists only for this purpose, so that it can start. It creates the file again once there is enough space |
@@ -48,6 +49,9 @@ const SEGMENT_PART: u64 = 32;
 const LOG_PART: u64 = 8;
 /// By default, the change logs use at most this fraction of the disk.
 const CHANGE_LOG_PART: u64 = 4;
+/// The state store's journal grows by about this many bytes before the store removes it. Streams
+/// leave room for that, but for no more than they may use by default.
+const JOURNAL_BYTES: u64 = 64 << 20;
 /// Space for deletions between the two limits, in segments.
 const SEGMENTS_TO_DELETE: u64 = 4;
 /// No entries are accepted if less than this fraction of a segment is free.
@@ -64,6 +68,8 @@ pub(super) struct Limits {
     /// Below this, the node takes no replicas from others. By default a fifth of the disk, at most
     /// 40 GiB.
     replicas: u64,
+    /// Below this, streams must not grow.
+    streams: u64,
     /// Below this, data must not grow.
     growth: u64,
     /// Below this, no entries are accepted.
@@ -77,11 +83,13 @@ impl Limits {
     pub(super) fn new(total: u64, segment_bytes: u64, min_free: Option<u64>) -> Self {
         let usual = (total / USUAL_PART).min(USUAL_MOST);
         let least = SEGMENTS_TO_DELETE * segment_bytes;
+        let growth = min_free.unwrap_or(usual).max(least);
         Self {
             replicas: min_free
                 .map_or(4 * usual, |own| own.saturating_mul(2))
                 .max(least),
-            growth: min_free.unwrap_or(usual).max(least),
+            streams: growth.saturating_add(JOURNAL_BYTES.min(total / CHANGE_LOG_PART)),
+            growth,
             entries: segment_bytes / SEGMENT_TO_ENTRIES,
             reserve: segment_bytes,
         }
@@ -167,6 +175,8 @@ impl Watcher {
                     room_bytes: free.saturating_sub(limits.replicas),
                 }));
                 reserved = now_reserved;
+                let is_short = &self.readers.board().space_is_short;
+                is_short.store(free < limits.streams, Ordering::Relaxed);
                 let now = self.limits.room(free, room);
                 if now != room {
                     self.tell(free, now);
@@ -268,9 +278,20 @@ mod tests {
     }
 
     #[test]
+    fn streams_stop_growing_before_puts_are_refused() {
+        let margin = |total| {
+            let limits = Limits::new(total, MIB, None);
+            (limits.streams - limits.growth) / MIB
+        };
+        assert_eq!(margin(100 << 30), 64);
+        assert_eq!(margin(100 * MIB), 25);
+    }
+
+    #[test]
     fn what_was_refused_is_taken_again_when_there_is_some_more_room() {
         let limits = Limits {
             replicas: 0,
+            streams: 0,
             growth: 800,
             entries: 80,
             reserve: 0,

@@ -16,6 +16,8 @@ pub(crate) struct Board {
     pub(crate) change_log_bytes: AtomicU64,
     /// Whether other nodes contradict this node's wall clock.
     pub(crate) wrong_clock: AtomicBool,
+    /// Whether the disk has too little free space for streams to grow.
+    pub(crate) space_is_short: AtomicBool,
     /// Wakes the tasks of a shard when it has applied entries.
     applied: Mutex<HashMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.

@@ -1,11 +1,16 @@
 //! Records in a shard's log what its index tables have confirmed, and trims its change log.
+//!
+//! A deletion copies its item to a stream with old images. On a nearly full disk that would take
+//! the space which deletions need. So the leader then lowers the size limit that it proposes, see
+//! [`Shortage`]. Replicas only follow the command, whatever their own disks hold.
 
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use model::Upkeep;
 use shard::ReadHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::feed::Feeder;
 use super::links::Links;
@@ -17,6 +22,47 @@ const SHORT_PAUSE: Duration = Duration::from_millis(20);
 /// For an available index, a change log may exceed its share by this many bytes. They hold the
 /// writes that were accepted before the throttling began.
 const BURST_BYTES: u64 = 32 << 20;
+/// The pause while space is short. Changes that are trimmed this soon rarely reach the store's
+/// tables.
+const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
+/// A shortage costs no records for this long. If only this node is full, another one leads by then.
+const SHORTAGE_GRACE: Duration = Duration::from_secs(1);
+/// While space is short, a change log shrinks by this many bytes for each new one.
+const SHRINK_FACTOR: u64 = 8;
+/// It does not shrink below this many bytes.
+const LEAST_BYTES: u64 = 256 << 10;
+/// With indexes it keeps this many bytes more than they need, for the changes that are applied
+/// before the command.
+const INDEX_MARGIN_BYTES: u64 = 16 << 20;
+
+/// Limits a change log while the disk is short of space. Only new changes lower the limit, so a
+/// stream without writes loses nothing.
+struct Shortage {
+    limit: u64,
+    /// The size of the change log after it was last trimmed.
+    trimmed_to: u64,
+}
+
+impl Shortage {
+    fn new(bytes: u64) -> Self {
+        Self {
+            limit: bytes,
+            trimmed_to: bytes,
+        }
+    }
+
+    /// The limit for a change log that now has `bytes`. `backlog` is the size of the changes that
+    /// its index tables lack, or `None` without indexes.
+    fn lower(&mut self, bytes: u64, backlog: Option<u64>) -> u64 {
+        let added = bytes.saturating_sub(self.trimmed_to);
+        let before = self.limit.min(self.trimmed_to);
+        self.limit = before.saturating_sub(added.saturating_mul(SHRINK_FACTOR));
+        let least = backlog.map_or(LEAST_BYTES, |backlog| {
+            backlog.saturating_mul(2).saturating_add(INDEX_MARGIN_BYTES)
+        });
+        self.limit.max(least)
+    }
+}
 
 pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_>]) -> Infallible {
     let (shard, mut pause) = (reader.shard(), PAUSE);
@@ -26,6 +72,8 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
             .map(|it| it.progress)
             .unwrap_or_default()
     };
+    let mut short_since: Option<Instant> = None;
+    let mut shortage: Option<Shortage> = None;
     loop {
         sleep(pause).await;
         let before = progress();
@@ -47,7 +95,15 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
             None
         };
         let has_stream = !before.streams.is_empty();
-        let max_bytes = size_limit(links.change_log_share(), backlog, has_stream);
+        let mut max_bytes = size_limit(links.change_log_share(), backlog, has_stream);
+        if !has_stream || !links.readers.board().space_is_short.load(Ordering::Relaxed) {
+            short_since = None;
+            shortage = None;
+        } else if short_since.get_or_insert_with(Instant::now).elapsed() >= SHORTAGE_GRACE {
+            let lacking = feeders.iter().map(Feeder::backlog_bytes).max();
+            let shortage = shortage.get_or_insert_with(|| Shortage::new(before.bytes));
+            max_bytes = max_bytes.min(shortage.lower(before.bytes, lacking));
+        }
 
         if !settled.is_empty() || before.can_trim(keep_from_millis, max_bytes) {
             let settle = Upkeep::Settle {
@@ -58,10 +114,17 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
             links.propose(shard, settle).await;
         }
         let after = progress();
+        if let Some(shortage) = &mut shortage {
+            shortage.trimmed_to = after.bytes;
+        }
         // A log at its limit is a little above it after every write. That can wait.
         let far_above = max_bytes.saturating_add(max_bytes / 8);
         let goes_on = after.trimmed > before.trimmed && after.can_trim(keep_from_millis, far_above);
-        pause = if goes_on { SHORT_PAUSE } else { PAUSE };
+        pause = match (goes_on, short_since) {
+            (true, _) => SHORT_PAUSE,
+            (false, Some(_)) => SHORTAGE_PAUSE,
+            (false, None) => PAUSE,
+        };
     }
 }
 
@@ -80,6 +143,30 @@ fn size_limit(share: u64, backlog: Option<u64>, has_stream: bool) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn a_shortage_shrinks_a_stream_as_it_gets_records_and_spares_what_indexes_lack() {
+        for (added, backlog, expected) in [
+            (0, None, 100 * MIB),
+            (MIB, None, 92 * MIB),
+            (20 * MIB, None, LEAST_BYTES),
+            (20 * MIB, Some(0), INDEX_MARGIN_BYTES),
+            (20 * MIB, Some(20 * MIB), 40 * MIB + INDEX_MARGIN_BYTES),
+        ] {
+            let mut shortage = Shortage::new(100 * MIB);
+            assert_eq!(shortage.lower(100 * MIB + added, backlog), expected);
+        }
+    }
+
+    #[test]
+    fn changes_that_wait_to_be_trimmed_lower_the_limit_once() {
+        let mut shortage = Shortage::new(100 * MIB);
+        assert_eq!(shortage.lower(101 * MIB, None), 92 * MIB);
+        shortage.trimmed_to = 99 * MIB;
+        assert_eq!(shortage.lower(99 * MIB, None), 92 * MIB);
+    }
 
     #[test]
     fn only_an_available_index_gets_more_than_the_share() {
