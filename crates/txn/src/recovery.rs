@@ -7,8 +7,8 @@
 //! and all later steps can be repeated.
 //!
 //! ```text
-//!             pending               Written, or found decided
-//!  Reading ─────────────▶ Cancelling ──────────────────────────┐
+//!         pending                     Written, or found decided
+//!  Reading ──▶ Inquiring ──▶ Deciding(d) ──────────────────────┐
 //!   │ │ ▲                     │ EntryGone: read again          ▼
 //!   │ │ └─────────────────────┘            decided      Applying(d) ──all applied──▶ Removing ──▶ Ended
 //!   │ └──────────────────────────────────────────────────▶ ▲   ▲       (if there is an entry)
@@ -25,6 +25,20 @@
 //! recovery asks all participants. It writes the cancellation only if all have answered and none
 //! has committed. If a step fails, the recovery gives up and is repeated later, which costs only
 //! time.
+//!
+//! A pending entry may come from a backup too, so the recovery asks the participants before it
+//! decides. The first row that fits their answers counts:
+//!
+//! | answers | decision |
+//! |---|---|
+//! | one has committed | committed |
+//! | one has cancelled, or has never prepared | cancelled |
+//! | one can't be asked | none yet |
+//! | one is prepared, and another needs the timestamp to answer | none yet |
+//! | all others, also if one has forgotten | cancelled |
+//!
+//! The last row is wrong for a restored entry whose commit is forgotten. But a long outage gives
+//! the same answers without any restore, and must not need an operator.
 
 use model::TransactionState;
 
@@ -45,6 +59,11 @@ pub enum Event {
         group: usize,
         /// The state of the transaction in that group.
         state: TransactionState,
+    },
+    /// A group holds no intents. It can't say more, because the question had no timestamp.
+    NotPrepared {
+        /// The number of the group.
+        group: usize,
     },
     /// A group could not be asked.
     InquiryFailed {
@@ -126,6 +145,7 @@ pub enum End {
 enum Answered {
     No,
     With(TransactionState),
+    NotPrepared,
     Gone,
     Failed,
 }
@@ -140,8 +160,12 @@ enum Reached {
 #[derive(Debug, Clone)]
 enum State {
     Reading,
-    Inquiring(Vec<Answered>),
-    Cancelling,
+    Inquiring {
+        /// Whether the entry is pending. Otherwise it is missing.
+        pending: bool,
+        answers: Vec<Answered>,
+    },
+    Deciding(Decision),
     Creating,
     Applying {
         decision: Decision,
@@ -177,9 +201,10 @@ impl Recovery {
         match (&mut self.state, event) {
             (State::Reading, Event::Begin) => vec![Effect::Read],
             (State::Reading, Event::Read(standing)) => self.read(standing),
-            (State::Inquiring(answers), event) => {
+            (State::Inquiring { answers, .. }, event) => {
                 let (group, answer) = match event {
                     Event::Answered { group, state } => (group, Answered::With(state)),
+                    Event::NotPrepared { group } => (group, Answered::NotPrepared),
                     Event::InquiryFailed { group } => (group, Answered::Failed),
                     // The table's data can't be read any more, so its state doesn't matter.
                     Event::TableDeleted { group } => (group, Answered::Gone),
@@ -190,25 +215,21 @@ impl Recovery {
                 }
                 self.judge()
             }
-            (State::Cancelling, Event::Written) => {
-                let decision = if mutant!(RecoveryCommitsPending) {
-                    Decision::Committed
-                } else {
-                    Decision::Cancelled
-                };
+            (State::Deciding(decision), Event::Written) => {
+                let decision = *decision;
                 self.apply(decision, true)
             }
             (State::Creating, Event::Written) => self.apply(Decision::Cancelled, true),
-            (State::Cancelling | State::Creating, Event::FoundDecided(decision)) => {
+            (State::Deciding(_) | State::Creating, Event::FoundDecided(decision)) => {
                 self.apply(decision, true)
             }
-            (State::Cancelling | State::Creating, Event::EntryGone) if !self.reread => {
+            (State::Deciding(_) | State::Creating, Event::EntryGone) if !self.reread => {
                 self.reread = true;
                 self.state = State::Reading;
                 vec![Effect::Read]
             }
             (State::Reading, Event::ReadFailed)
-            | (State::Cancelling | State::Creating, Event::WriteFailed | Event::EntryGone) => {
+            | (State::Deciding(_) | State::Creating, Event::WriteFailed | Event::EntryGone) => {
                 self.end(End::GivenUp)
             }
             (State::Applying { groups, .. }, event) => {
@@ -237,18 +258,16 @@ impl Recovery {
     fn read(&mut self, standing: Option<Standing>) -> Vec<Effect> {
         match standing {
             Some(Standing::Decided(decision)) => self.apply(decision, true),
-            Some(Standing::Pending) => {
-                self.state = State::Cancelling;
-                let decision = if mutant!(RecoveryCommitsPending) {
-                    Decision::Committed
-                } else {
-                    Decision::Cancelled
-                };
-                vec![Effect::Write(decision)]
+            Some(Standing::Pending) if mutant!(RecoveryCommitsPending) => {
+                self.decide(Decision::Committed)
             }
             None if mutant!(MissingTakenForCancelled) => self.apply(Decision::Cancelled, false),
-            None => {
-                self.state = State::Inquiring(vec![Answered::No; self.groups]);
+            Some(Standing::Pending) if self.groups == 0 => self.decide(Decision::Cancelled),
+            Some(Standing::Pending) | None => {
+                self.state = State::Inquiring {
+                    pending: standing.is_some(),
+                    answers: vec![Answered::No; self.groups],
+                };
                 (0..self.groups)
                     .map(|group| Effect::Inquire { group })
                     .collect()
@@ -258,30 +277,49 @@ impl Recovery {
 
     /// Decides from the participants' answers, as far as they have arrived.
     fn judge(&mut self) -> Vec<Effect> {
-        let State::Inquiring(answers) = &self.state else {
+        let State::Inquiring { pending, answers } = &self.state else {
             return Vec::new();
         };
+        let pending = *pending;
         let some = |state| answers.contains(&Answered::With(state));
         if some(TransactionState::Committed) {
-            return self.apply(Decision::Committed, false);
-        }
-        if answers.contains(&Answered::No) {
-            return Vec::new();
-        }
-        if answers.contains(&Answered::Failed) {
-            return self.end(End::GivenUp);
-        }
-        if !some(TransactionState::Prepared) {
-            return self.end(End::Nothing);
+            return if pending {
+                self.decide(Decision::Committed)
+            } else {
+                self.apply(Decision::Committed, false)
+            };
         }
         // A participant that has neither committed nor prepared the transaction proves that it was
         // not committed.
         let denied = some(TransactionState::Unknown) || some(TransactionState::Cancelled);
+        if pending && denied {
+            return self.decide(Decision::Cancelled);
+        }
+        if answers.contains(&Answered::No) {
+            return Vec::new();
+        }
+        let needs_timestamp =
+            some(TransactionState::Prepared) && answers.contains(&Answered::NotPrepared);
+        if answers.contains(&Answered::Failed) || needs_timestamp {
+            return self.end(End::GivenUp);
+        }
+        if pending {
+            return self.decide(Decision::Cancelled);
+        }
+        if !some(TransactionState::Prepared) {
+            return self.end(End::Nothing);
+        }
         if some(TransactionState::Forgotten) && !denied {
             return self.end(End::Undecidable);
         }
         self.state = State::Creating;
         vec![Effect::CreateCancelled]
+    }
+
+    /// Writes the decision into the pending entry.
+    fn decide(&mut self, decision: Decision) -> Vec<Effect> {
+        self.state = State::Deciding(decision);
+        vec![Effect::Write(decision)]
     }
 
     fn apply(&mut self, decision: Decision, entry: bool) -> Vec<Effect> {

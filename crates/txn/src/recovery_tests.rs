@@ -55,8 +55,17 @@ impl Script {
     }
 }
 
-fn a_pending_one_is_cancelled_and_never_committed() {
+/// A recovery of a pending entry that both groups have prepared.
+fn all_prepared() -> Script {
     reads(Some(Standing::Pending))
+        .inquires()
+        .answers(0, Prepared)
+        .does([])
+        .answers(1, Prepared)
+}
+
+fn a_pending_one_that_nobody_has_committed_is_cancelled() {
+    all_prepared()
         .does([Effect::Write(Cancelled)])
         .on(Event::Written)
         .applies(Cancelled)
@@ -83,8 +92,34 @@ fn a_missing_one_is_cancelled_only_after_all_were_asked_and_it_is_written() {
 
 #[test]
 fn what_may_be_cancelled_is() {
-    a_pending_one_is_cancelled_and_never_committed();
+    a_pending_one_that_nobody_has_committed_is_cancelled();
     a_missing_one_is_cancelled_only_after_all_were_asked_and_it_is_written();
+}
+
+#[test]
+fn the_participants_decide_a_pending_one() {
+    let says = |group, state| Event::Answered { group, state };
+    let failed = |group| Event::InquiryFailed { group };
+    let not_prepared = |group| Event::NotPrepared { group };
+    let (commit, cancel) = (Effect::Write(Committed), Effect::Write(Cancelled));
+    let wait = Effect::End(End::GivenUp);
+    let prepared = says(0, Prepared);
+    for (first, second, effect) in [
+        (failed(0), says(1, TransactionState::Committed), commit),
+        (failed(0), says(1, TransactionState::Cancelled), cancel),
+        (failed(0), says(1, Unknown), cancel),
+        (prepared, failed(1), wait),
+        (prepared, not_prepared(1), wait),
+        (not_prepared(0), not_prepared(1), cancel),
+        (prepared, says(1, TransactionState::Forgotten), cancel),
+        (prepared, Event::TableDeleted { group: 1 }, cancel),
+    ] {
+        reads(Some(Standing::Pending))
+            .on(first)
+            .does([])
+            .on(second)
+            .does([effect]);
+    }
 }
 
 #[test]
@@ -101,7 +136,7 @@ fn a_decided_one_is_driven_to_all_participants() {
 
 #[test]
 fn a_coordinator_that_was_faster_has_decided() {
-    reads(Some(Standing::Pending))
+    all_prepared()
         .on(Event::FoundDecided(Committed))
         .applies(Committed);
 }
@@ -177,7 +212,7 @@ fn somebody_else_may_create_the_entry_first() {
 
 #[test]
 fn an_entry_that_goes_meanwhile_is_looked_for_once_more() {
-    reads(Some(Standing::Pending))
+    all_prepared()
         .on(Event::EntryGone)
         .does([Effect::Read])
         .on(Event::Read(None))
@@ -214,16 +249,14 @@ fn what_can_t_be_read_or_written_is_given_up_until_the_next_time() {
     recovery.step(Event::Begin);
     let given_up = [Effect::End(End::GivenUp)];
     assert_eq!(recovery.step(Event::ReadFailed), given_up);
-    reads(Some(Standing::Pending))
-        .on(Event::WriteFailed)
-        .ends(End::GivenUp);
+    all_prepared().on(Event::WriteFailed).ends(End::GivenUp);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
-    let pending = a_pending_one_is_cancelled_and_never_committed;
+    let pending = a_pending_one_that_nobody_has_committed_is_cancelled;
     assert!(is_noticed(Mutant::RecoveryCommitsPending, pending));
     let missing = a_missing_one_is_cancelled_only_after_all_were_asked_and_it_is_written;
     assert!(is_noticed(Mutant::MissingTakenForCancelled, missing));

@@ -139,6 +139,21 @@ fn ledger_entry_gone_of_a_prepared_one() {
     assert_eq!((world.get(0, "x"), world.get(1, "y")), (None, None));
 }
 
+/// The backup is from before the decision, which one shard has applied.
+#[test]
+fn a_restored_pending_entry_tears_nothing() {
+    let mut world = World::new(2);
+    let mut transaction = Transaction::begin(&mut world, &[write(0, "x", 1), write(1, "y", 1)]);
+    transaction.prepare_all(&mut world);
+    let backup = world.ledger.clone();
+    transaction.write(&mut world);
+    transaction.apply(&mut world, 1);
+    world.ledger = backup;
+    assert_eq!(world.recover(transaction.id()), End::Finished(Committed));
+    assert_eq!((world.get(0, "x"), world.get(1, "y")), (Some(1), Some(1)));
+    assert!(world.ledger.is_empty());
+}
+
 /// A router fails after the first of two prepares. The transaction must not be committed.
 fn a_pending_one_without_every_prepare() {
     let mut world = World::new(2);

@@ -1,6 +1,7 @@
 //! Runs a [`Recovery`]: finishes a transaction whose coordinator is dead or stuck.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordination::Coordination;
 use coordination::records::{EntryRecord, EntryState, Record as _};
@@ -12,7 +13,9 @@ use coordination::tree::Node;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use model::{Decision, Participant, RouterId, Timestamp, TransactionId, Undecided};
+use model::{
+    Decision, Participant, RouterId, Timestamp, TransactionId, TransactionState, Undecided,
+};
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
@@ -212,7 +215,7 @@ impl Hands {
             Effect::Write(decision) => {
                 let entry = self.entry();
                 let ledger = &self.session.ledger;
-                let timestamp = self.case.timestamp;
+                let timestamp = self.named().timestamp;
                 let decided =
                     decide_transaction(ledger, self.case.id, &entry, decision, timestamp).await;
                 self.decided(decided)
@@ -270,7 +273,13 @@ impl Hands {
         };
         match read.await {
             Ok(entry) => {
-                let entry = entry.map(|entry| entry.value);
+                let mut entry = entry.map(|entry| entry.value);
+                if let Some(entry) = &mut entry
+                    && entry.state.decision().is_none()
+                    && entry.timestamp.or(self.case.timestamp).is_none()
+                {
+                    entry.timestamp = self.timestamp_of_intents().await;
+                }
                 let standing = entry.as_ref().map(|entry| match entry.state.decision() {
                     None => Standing::Pending,
                     Some(decision) => Standing::Decided(decision),
@@ -287,12 +296,24 @@ impl Hands {
         }
     }
 
+    /// A pending entry has no timestamp, but shards need it to find their decision. The shards that
+    /// are still prepared know it.
+    async fn timestamp_of_intents(&self) -> Option<Timestamp> {
+        let live = self.transactions.directory.snapshot().live.clone();
+        let data_nodes = &self.transactions.data_nodes;
+        let undecided = data_nodes.undecided(live, Duration::ZERO).await;
+        undecided.get(&self.case.id).map(|found| found.timestamp)
+    }
+
     async fn inquire(&self, index: usize) -> Event {
         let Some(group) = self.plan.groups.get(index) else {
             return Event::TableDeleted { group: index };
         };
         let (named, participants) = (self.named(), &self.case.participants);
         match self.transactions.inquire(group, named, participants).await {
+            Ok(state) if named.timestamp.is_none() && state != TransactionState::Prepared => {
+                Event::NotPrepared { group: index }
+            }
             Ok(state) => Event::Answered {
                 group: index,
                 state,
@@ -335,7 +356,7 @@ impl Hands {
             Ok(Decided::Otherwise(found)) => Event::FoundDecided(found),
             Ok(Decided::Gone) => Event::EntryGone,
             Err(error) => {
-                debug!(transaction = %self.case.id, %error, "a transaction was not cancelled");
+                debug!(transaction = %self.case.id, %error, "a transaction was not decided");
                 Event::WriteFailed
             }
         }

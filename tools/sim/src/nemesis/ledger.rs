@@ -9,8 +9,7 @@
 //! ```
 //!
 //! No other entry may be lost. Before any shard has applied a decision, the ledger entry is the
-//! only record of it. After a restore, a transaction with a pending entry is cancelled without
-//! asking its shards (decisions 23 and 25).
+//! only record of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
