@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use api::internal::QuarantinedReplica;
 use model::{ShardId, TableId};
 use parking_lot::RwLock;
+use storage::keys::Derived;
 use storage::meta::{ReplicaRecord, ShardMeta};
 use storage::snapshot::load_meta;
 use storage::state::StateView;
@@ -59,8 +60,15 @@ impl KeptOut {
             mut fault,
             seal_in_log,
         } = self;
+        let mut schema = None;
         let meta = match load_meta(view, shard) {
-            Ok(Some((_, meta))) => meta,
+            Ok(Some((generation, meta))) => {
+                match view.get(&Derived::Schema.encode(shard, generation)) {
+                    Ok(found) => schema = found,
+                    Err(error) => fault = error.to_string(),
+                }
+                meta
+            }
             Ok(None) => {
                 if fault.is_empty() {
                     "its state is missing".clone_into(&mut fault);
@@ -88,6 +96,7 @@ impl KeptOut {
             bytes: meta.bytes,
             sealed: meta.sealed || seal_in_log,
             fault,
+            schema: schema.unwrap_or_default(),
             table_settings: model::codec::encode_to(&record.table_settings, Vec::new()).into(),
         }
     }

@@ -461,6 +461,10 @@ pub struct QuarantinedReplica {
     /// The members of the replica's group, as far as it knows. Absent if its data can't be read.
     #[prost(message, optional, tag = "14")]
     pub configuration: ::core::option::Option<Configuration>,
+    /// The table's keys and features as the replica has applied them: an encoded `model::Schema`.
+    /// Empty if it has none.
+    #[prost(bytes = "bytes", tag = "15")]
+    pub schema: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaStatus {

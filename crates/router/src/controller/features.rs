@@ -14,6 +14,9 @@
 //!
 //! It also deletes the index tables that no table names. That loses nothing: an index whose table
 //! is missing is built again. [`super::index_marks`] configures the other index tables.
+//!
+//! ZooKeeper may have lost either record. So the controller asks the data nodes before it takes an
+//! index table for an orphan, or for missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,11 +35,13 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::pace::Pace;
+use crate::data_nodes::describe::Answers;
 use crate::database::Database;
 use crate::directory::{Snapshot, TableEntry, read, unavailable};
 use crate::session::Session;
 use crate::tables::Wait;
 use crate::tables::create::NewTable;
+use crate::tables::quarantined::is_held;
 
 /// The first and the longest pause between two checks.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(1));
@@ -68,16 +73,24 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         let is_unnamed = |table: &Table| table.is_index() && !named.contains(&table.id);
         let has_orphans = tables().any(|entry| is_unnamed(&entry.value));
         let deletes_orphans = has_orphans && has_all_tables(session, &snapshot).await;
+        let answers = if deletes_orphans {
+            let live = snapshot.live.clone();
+            database.data_nodes.describe_all(live, None).await
+        } else {
+            Answers::new()
+        };
+        let (known, answers): (&Snapshot, &Answers) = (&snapshot, &answers);
         let mut work = Vec::new();
         for entry in tables() {
             let table = &entry.value;
             let is_whole = table.features.index_tables().all(|(id, _)| is_there(id));
-            let is_orphan = deletes_orphans && is_unnamed(table);
+            let is_orphan =
+                deletes_orphans && is_unnamed(table) && !may_have_lost_owner(table, known, answers);
             let is_due = !is_whole || !table.is_configured() || doubted.contains(&table.id);
             if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {
                     let done = if is_orphan {
-                        database.delete_table(&table.name, Wait::No, soon()).await
+                        delete_orphan(database, known, table).await
                     } else {
                         configure(database, session, entry).await
                     };
@@ -130,6 +143,51 @@ async fn has_all_tables(session: &Session, snapshot: &Snapshot) -> bool {
             Ok(Node::Table(id)) => snapshot.by_id(id).is_some(),
             Ok(_) | Err(_) => true,
         })
+}
+
+/// Whether the index table's name was made from this name, see [`Table::index_table_name`].
+fn is_named_after(index: &Table, owner: &str) -> bool {
+    index.name.as_str().starts_with(&format!("{owner:.100}."))
+}
+
+/// Whether the nodes hold a table that is not listed, and that may name this index table.
+fn may_have_lost_owner(index: &Table, snapshot: &Snapshot, answers: &Answers) -> bool {
+    let mut candidates = BTreeSet::new();
+    for answer in answers.values().flatten() {
+        // A node reports a table's name only once it has quarantined the replica.
+        candidates.extend(answer.replicas.iter().map(|it| TableId(it.table)));
+        for replica in &answer.quarantined_replicas {
+            if is_named_after(index, &replica.table_name) {
+                candidates.insert(TableId(replica.table));
+            }
+        }
+    }
+    candidates
+        .into_iter()
+        .any(|id| snapshot.by_id(id).is_none() && is_held(answers, id))
+}
+
+/// Deletes an index table that no record names, unless its owner's shards have newer features than
+/// the record. One shard is enough to ask, because all shards know an index table that is complete.
+async fn delete_orphan(
+    database: &Database,
+    snapshot: &Snapshot,
+    index: &Table,
+) -> Result<(), Error> {
+    let tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
+    for owner in tables {
+        if is_alive(owner)
+            && is_named_after(index, owner.name.as_str())
+            && let Some(shard) = owner.shards.first()
+        {
+            let progress = database.progress(owner, shard.number, Consistency::Strong, soon());
+            let (features, _) = progress.await?;
+            if features.version > owner.features.version {
+                return Ok(());
+            }
+        }
+    }
+    database.delete_table(&index.name, Wait::No, soon()).await
 }
 
 fn is_alive(table: &Table) -> bool {
@@ -215,16 +273,20 @@ async fn provide_index_tables(
     Ok(())
 }
 
-/// The directory may be behind, so ZooKeeper decides that a table is missing.
+/// The directory may be behind, so ZooKeeper decides that a table is missing. A table that the
+/// nodes still hold counts as existing, because it will be listed again.
 async fn exists(database: &Database, session: &Session, id: TableId) -> Result<bool, Error> {
     if let Some(known) = database.directory.snapshot().by_id(id) {
         return Ok(is_alive(&known.value));
     }
     read::sync(&*session.store).await.map_err(unavailable)?;
     let found = registry::read_table(&*session.store, id).await;
-    Ok(found
-        .map_err(unavailable)?
-        .is_some_and(|it| is_alive(&it.value)))
+    if let Some(found) = found.map_err(unavailable)? {
+        return Ok(is_alive(&found.value));
+    }
+    let live = database.directory.snapshot().live.clone();
+    let answers = database.data_nodes.describe_all(live, Some(id)).await;
+    Ok(is_held(&answers, id))
 }
 
 async fn create_index_table(

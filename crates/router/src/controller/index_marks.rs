@@ -26,7 +26,7 @@ use crate::session::Session;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The version of a marked index table's features. It is the same each time, in case ZooKeeper
 /// loses it.
-const MARKED: u64 = 1;
+pub(super) const MARKED: u64 = 1;
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session) {

@@ -10,18 +10,25 @@
 //! If a new table has the same name, the old one gets another name. A table that can't be listed
 //! yet stays in quarantine until more of its nodes are back.
 //!
+//! An index table is listed after the table that names it. Otherwise it would be deleted as an
+//! orphan. If no table names it for ten minutes, it is listed for that purpose.
+//!
 //! A backup may also be from before a shard was recovered. The new shard is listed again likewise.
 //! Or it is from before a table's features changed: see [`super::features`].
 //!
 //! The controller checks soon after each change of the directory, and then with growing pauses.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::registry::{self, Restoration};
 use model::{KeyHash, Shard, Table, TableId, TableName, limits};
+use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::features::Doubted;
+use super::index_marks::MARKED;
 use super::pace::Pace;
 use crate::database::Database;
 use crate::directory::read;
@@ -30,24 +37,29 @@ use crate::tables::quarantined::{by_table, shards_of, table_of};
 
 /// Maximum pause between two checks.
 const LAST_LOOK: Duration = Duration::from_mins(1);
+/// How long a lost index table waits for a table that names it.
+const UNNAMED_FOR: Duration = Duration::from_mins(10);
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
     let first_pause = database.options.timing.relist_after;
     let mut pace = Pace::new(&database.directory, first_pause, LAST_LOOK);
+    let mut unnamed = BTreeMap::new();
     loop {
         pace.wait().await;
-        if let Err(error) = look(database, session, doubted).await {
+        if let Err(error) = look(database, session, doubted, &mut unnamed).await {
             debug!(%error, "can't list lost tables again now");
         }
         pace.rest(false);
     }
 }
 
+/// `unnamed` has the lost index tables that no table names, and since when they wait.
 async fn look(
     database: &Database,
     session: &Session,
     doubted: &Doubted,
+    unnamed: &mut BTreeMap<TableId, Instant>,
 ) -> Result<(), registry::Error> {
     let live = database.directory.snapshot().live.clone();
     let totals = database.data_nodes.totals(&live).await;
@@ -64,6 +76,7 @@ async fn look(
         return Ok(());
     };
     let answers = database.data_nodes.describe_all(live.clone(), None).await;
+    let mut lost = Vec::new();
     for (id, replicas) in by_table(&answers) {
         let listed = database.directory.snapshot().by_id(id).cloned();
         if let Some(listed) = listed {
@@ -75,9 +88,38 @@ async fn look(
             continue;
         }
         // `status` tells operators why a table can't be listed.
-        let Ok(mut table) = table_of(id, &replicas, &live) else {
+        if let Ok(table) = table_of(id, &replicas, &live) {
+            lost.push(table);
+        }
+    }
+    unnamed.retain(|id, _| lost.iter().any(|table| table.id == *id));
+    lost.sort_by_key(Table::is_index);
+    let mut named = BTreeSet::new();
+    let snapshot = Arc::clone(&database.directory.snapshot());
+    for entry in snapshot.tables() {
+        named.extend(entry.value.features.index_tables().map(|(id, _)| id));
+    }
+    let marked: BTreeSet<TableId> = snapshot
+        .tables()
+        .map(|entry| &entry.value)
+        .chain(&lost)
+        .filter(|table| table.is_index() && table.features.version >= MARKED)
+        .map(|table| table.id)
+        .collect();
+    for mut table in lost {
+        let id = table.id;
+        if table.is_index()
+            && !named.contains(&id)
+            && unnamed.entry(id).or_insert_with(Instant::now).elapsed() < UNNAMED_FOR
+        {
             continue;
-        };
+        }
+        // Shards are not told when an index begins to serve, but its index table has the mark.
+        for index in &mut table.features.global {
+            if index.serving.is_none() {
+                index.serving = index.building.take_if(|id| marked.contains(&*id));
+            }
+        }
         let mut restored = registry::restore_table(store, &table, cluster.version).await;
         if let Ok(Restoration::NameTaken(_)) = restored
             && let Some(other) = other_name(&table.name, id)
@@ -86,6 +128,7 @@ async fn look(
             restored = registry::restore_table(store, &table, cluster.version).await;
         }
         if restored == Ok(Restoration::Restored) {
+            named.extend(table.features.index_tables().map(|(id, _)| id));
             warn!(table = %table.name, %id, "ZooKeeper had lost this table: listed it again");
         } else {
             debug!(table = %table.name, %id, ?restored, "a lost table was not listed again");

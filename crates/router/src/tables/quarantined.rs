@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::internal::QuarantinedReplica;
-use model::{HashRange, NodeId, Shard, Table, TableId, TableState, codec};
+use model::{Features, HashRange, NodeId, Schema, Shard, Table, TableId, TableState, codec};
 
 use crate::data_nodes::describe::{Answers, placed};
 
@@ -65,8 +65,8 @@ pub(crate) fn table_of(
             .parse()
             .map_err(|error| format!("{error}"))?,
         state: TableState::Available,
-        // The shards know them, and their leaders tell the controller.
-        features: model::Features::default(),
+        features: newest_features(replicas),
+        // The controller asks the leaders, which may have newer features, or lack these.
         configured: 0,
         settings: codec::decode(&first.table_settings).map_err(|error| error.to_string())?,
         replicas: shards
@@ -79,6 +79,32 @@ pub(crate) fn table_of(
     };
     table.validate().map_err(|error| error.to_string())?;
     Ok(table)
+}
+
+/// The newest features that one of the replicas has applied.
+fn newest_features(replicas: &Replicas) -> Features {
+    replicas
+        .iter()
+        .filter_map(|(_, replica)| codec::decode::<Schema>(&replica.schema).ok())
+        .map(|schema| schema.features)
+        .max_by_key(|features| features.version)
+        .unwrap_or_default()
+}
+
+/// Whether a node that has answered holds a replica of the table, and none of them is sealed.
+pub(crate) fn is_held(answers: &Answers, table: TableId) -> bool {
+    let mut seals = Vec::new();
+    for answer in answers.values().flatten() {
+        let running = answer.replicas.iter().filter(|it| it.table == table.0);
+        seals.extend(running.map(|it| it.sealed));
+        let quarantined = answer.quarantined_replicas.iter();
+        seals.extend(
+            quarantined
+                .filter(|it| it.table == table.0)
+                .map(|it| it.sealed),
+        );
+    }
+    !seals.is_empty() && !seals.contains(&true)
 }
 
 /// Reconstructs the shard of each hash range that has replicas, in the order of the ranges.
@@ -223,6 +249,44 @@ mod tests {
         assert_eq!(table.state, TableState::Available);
         assert_eq!((table.replicas, table.created_millis), (3, 9));
         assert_eq!(table.shards[1].nodes, [NodeId(1), NodeId(2), NodeId(3)]);
+    }
+
+    #[test]
+    fn the_table_gets_the_newest_features_of_its_replicas() {
+        let features = |version| Features {
+            version,
+            expiry: Some(format!("expires-{version}")),
+            ..Features::default()
+        };
+        let mut found = found();
+        for (position, version) in [(1, 5), (2, 8), (3, 6)] {
+            let schema = Schema {
+                keys: TableSettings::default().schema,
+                features: features(version),
+                max_collection_bytes: 1,
+            };
+            found[position].1.schema = codec::encode_to(&schema, Vec::new()).into();
+        }
+        let table = judge(&found).unwrap();
+        assert_eq!((table.features, table.configured), (features(8), 0));
+    }
+
+    #[test]
+    fn a_table_is_held_until_a_replica_is_sealed() {
+        let answers = |sealed| -> Answers {
+            let replica = QuarantinedReplica {
+                sealed,
+                ..replica(0)
+            };
+            let answer = api::internal::DescribeResponse {
+                quarantined_replicas: vec![replica],
+                ..api::internal::DescribeResponse::default()
+            };
+            [(NodeId(1), Ok(answer))].into()
+        };
+        assert!(is_held(&answers(false), ID));
+        assert!(!is_held(&answers(true), ID));
+        assert!(!is_held(&answers(false), TableId(8)));
     }
 
     #[test]

@@ -250,3 +250,32 @@ async fn an_index_that_zookeeper_has_forgotten_comes_back_from_the_shards() {
         .until_index("by-g", &[ENTRIES[0], ENTRIES[1], "g=z p=3 s=1"])
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_that_zookeeper_has_lost_keeps_its_index_table() {
+    use coordination::tree::Node;
+
+    let things = Things::indexed(|_| {}).await;
+    let table = things.record().await.value;
+    let id = things.serving().await.unwrap();
+    let session = things.cluster.store.session();
+    let store: &dyn coordination::Coordination = &*session;
+    eventually("the index table is marked", async || {
+        let index = registry::read_table(store, id).await.unwrap().unwrap();
+        index.value.configured > 0
+    })
+    .await;
+    let index = registry::read_table(store, id).await.unwrap().unwrap();
+    let lost = [&table, &index.value]
+        .into_iter()
+        .flat_map(|it| [Node::Table(it.id), Node::Name(it.name.clone())])
+        .map(|node| coordination::MultiOp::delete(node.path(), coordination::ANY_VERSION));
+    store.multi(lost.collect()).await.unwrap();
+    eventually("the index table is listed again", async || {
+        registry::read_table(store, id).await.unwrap().is_some()
+    })
+    .await;
+    assert_eq!(things.record().await.value.features, table.features);
+    things.until_index("by-g", &ENTRIES).await;
+    assert_eq!(things.serving().await, Some(id));
+}
