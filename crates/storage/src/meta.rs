@@ -205,7 +205,7 @@ pub struct ReplicaRecord {
     pub voters: Vec<NodeId>,
     /// The table's name when the replica was created.
     pub table_name: TableName,
-    /// The table's settings when the replica was created.
+    /// The table's settings, as the node has last seen them.
     pub table_settings: TableSettings,
     /// The number of shards of the table. Together with `hashes`, `voters`, the name and the
     /// settings, the nodes can reconstruct a table that the coordination store has lost.

@@ -455,7 +455,7 @@ pub struct QuarantinedReplica {
     /// Why the replica can't take part in a restored table. Empty if it can.
     #[prost(string, tag = "12")]
     pub fault: ::prost::alloc::string::String,
-    /// The table's settings when the replica was created: an encoded `model::TableSettings`.
+    /// The table's settings, as the node has last seen them: an encoded `model::TableSettings`.
     #[prost(bytes = "bytes", tag = "13")]
     pub table_settings: ::prost::bytes::Bytes,
     /// The members of the replica's group, as far as it knows. Absent if its data can't be read.

@@ -161,6 +161,49 @@ impl Replicas {
             }
         }
         self.hands.quarantined.set(self.kept_out(&plan.half_made));
+        // The replicas serve without this, and the next plan tries again.
+        if let Err(error) = self.record_settings(tables).await {
+            tracing::warn!(error, "can't record the settings of a table");
+        }
+        Ok(())
+    }
+
+    /// Copies changed settings of tables into the records of their replicas. A table that the
+    /// coordination store loses gets them back from there.
+    async fn record_settings(&mut self, tables: &BTreeMap<TableId, Table>) -> Result<(), String> {
+        let mut changed = Vec::new();
+        for (&shard, held) in &self.held {
+            if let Some(table) = tables.get(&shard.table)
+                && matches!(held.standing, Standing::Running | Standing::Expected)
+                && held.record.table_settings != table.settings
+            {
+                changed.push((shard, table.settings.clone()));
+            }
+        }
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let saved = self.blocking(move |store| {
+            for (shard, settings) in &changed {
+                // Only the stored record says whether the applier has condemned the replica.
+                let key = Key::Replica(*shard).encode();
+                let stored = store.get(&key)?;
+                if let Some(Ok(mut record)) = stored.map(|bytes| ReplicaRecord::decode(&bytes)) {
+                    record.table_settings.clone_from(settings);
+                    let mut batch = Batch::new();
+                    batch.put(key, record.encode());
+                    store.write(batch)?;
+                }
+            }
+            store.persist()?;
+            Ok(changed)
+        });
+        let saved = saved.await?;
+        for (shard, settings) in saved {
+            if let Some(held) = self.held.get_mut(&shard) {
+                held.record.table_settings = settings;
+            }
+        }
         Ok(())
     }
 

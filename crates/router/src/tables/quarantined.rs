@@ -10,7 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::internal::QuarantinedReplica;
-use model::{Features, HashRange, NodeId, Schema, Shard, Table, TableId, TableState, codec};
+use model::{
+    Features, HashRange, NodeId, Schema, Shard, Table, TableId, TableSettings, TableState, codec,
+};
 
 use crate::data_nodes::describe::{Answers, placed};
 
@@ -68,7 +70,7 @@ pub(crate) fn table_of(
         features: newest_features(replicas),
         // The controller asks the leaders, which may have newer features, or lack these.
         configured: 0,
-        settings: codec::decode(&first.table_settings).map_err(|error| error.to_string())?,
+        settings: common_settings(replicas)?,
         replicas: shards
             .iter()
             .min_by_key(|shard| shard.is_recovered())
@@ -105,6 +107,26 @@ pub(crate) fn is_held(answers: &Answers, table: TableId) -> bool {
         );
     }
     !seals.is_empty() && !seals.contains(&true)
+}
+
+/// The settings that most nodes have. A node that was away has missed changes. In a tie, protection
+/// wins.
+fn common_settings(replicas: &Replicas) -> Result<TableSettings, String> {
+    let mut nodes: BTreeMap<_, BTreeSet<NodeId>> = BTreeMap::new();
+    for (node, replica) in replicas {
+        let same = nodes.entry(&replica.table_settings).or_default();
+        same.insert(*node);
+    }
+    let mut found = Vec::new();
+    for (encoded, same) in nodes {
+        let settings = codec::decode::<TableSettings>(encoded);
+        found.push((same.len(), settings.map_err(|error| error.to_string())?));
+    }
+    found
+        .into_iter()
+        .max_by_key(|(nodes, settings)| (*nodes, settings.protected))
+        .map(|(_, settings)| settings)
+        .ok_or_else(|| "it has no replicas".to_owned())
 }
 
 /// Reconstructs the shard of each hash range that has replicas, in the order of the ranges.
@@ -193,8 +215,6 @@ fn too_few(found: &str) -> String {
 #[cfg(test)]
 mod tests {
     use api::internal::{Configuration, Member};
-
-    use model::TableSettings;
 
     use super::*;
 
@@ -314,6 +334,30 @@ mod tests {
         found[0].1.configuration = Some(joint);
         let shard = &judge(&found).unwrap().shards[0];
         assert_eq!(shard.holders(), [1, 2, 3, 9].map(NodeId));
+    }
+
+    #[test]
+    fn the_table_gets_the_settings_of_most_nodes() {
+        let cases: [(&[bool], bool); 4] = [
+            (&[false, true, true], true),
+            (&[true, false, false], false),
+            (&[false, true], true),
+            (&[true, false], true),
+        ];
+        for (protections, expected) in cases {
+            let mut found = Replicas::new();
+            for (node, &protected) in (1..).zip(protections) {
+                let settings = TableSettings {
+                    protected,
+                    ..TableSettings::default()
+                };
+                for mut one in [replica(0), replica(1)] {
+                    one.table_settings = codec::encode_to(&settings, Vec::new()).into();
+                    found.push((NodeId(node), one));
+                }
+            }
+            assert_eq!(judge(&found).unwrap().settings.protected, expected);
+        }
     }
 
     #[test]

@@ -97,6 +97,23 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
     replicas.hands.runtime.stop();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_s_record_follows_the_settings_of_its_table() {
+    let store = MemoryStore::new();
+    let mut replicas = replicas(&store);
+    let mut listed = listed();
+    for protected in [false, true] {
+        listed.tables.get_mut(&TABLE).unwrap().settings.protected = protected;
+        let wanted = plan(OWN, &listed, &replicas.standings());
+        replicas.carry_out(&wanted, &listed.tables).await.unwrap();
+        let (&shard, held) = replicas.held.first_key_value().unwrap();
+        let stored = store.get(&Key::Replica(shard).encode()).unwrap().unwrap();
+        assert_eq!(ReplicaRecord::decode(&stored).unwrap(), held.record);
+        assert_eq!(held.record.table_settings.protected, protected);
+    }
+    replicas.hands.runtime.stop();
+}
+
 /// Receives a snapshot of a group with these members into a generation that is not in use.
 fn received(store: &MemoryStore, shard: ShardId, members: &[u64], version: u64) -> u32 {
     let membership = Membership {
