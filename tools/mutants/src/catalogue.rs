@@ -836,6 +836,12 @@ catalogue! {
         needs: "a coordination store that is restored from a backup, replaced, or read at a server that lags",
         caught_by: Soak("old-backup"),
     }
+    OrphanDeletedUnasked "orphan-deleted-unasked" {
+        mistake: "An index table that no listed table names is deleted, although the nodes hold its owner.",
+        violates: "no intact index is built again",
+        needs: "a coordination store that loses a table with a global index",
+        caught_by: Soak("lost-features"),
+    }
     DestroyedReplicaRebuilt "destroyed-replica-rebuilt" {
         mistake: "A replica that was destroyed is made again, empty, by what comes late.",
         violates: "at rest, no replica without a table",

@@ -49,6 +49,8 @@ pub enum Command {
     Lose,
     /// Does the same with another table, and then deletes it.
     LoseAndDelete,
+    /// Removes the records of a table with a global index, and checks that the index stays.
+    LoseIndexed,
     /// Forgets a node that is not alive.
     Forget,
     /// Moves some replicas to other nodes.
@@ -384,7 +386,10 @@ impl Cluster {
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
         self.backup.get_or_insert_with(|| table.clone());
-        if matches!(command, Command::Lose | Command::LoseAndDelete) {
+        if matches!(
+            command,
+            Command::Lose | Command::LoseAndDelete | Command::LoseIndexed
+        ) {
             self.invariants.restored();
         }
         let rng = self.rng.split();
@@ -404,6 +409,7 @@ impl Cluster {
                 match command {
                     Command::Lose => commands::lose(operator, table, exit).await,
                     Command::LoseAndDelete => commands::lose_and_delete(operator, exit).await,
+                    Command::LoseIndexed => commands::lose_indexed(operator, rng, exit).await,
                     Command::Move => {
                         commands::move_replicas(operator, table, members, rng, exit).await;
                     }

@@ -148,6 +148,8 @@ kinds! {
     LoseTable = "table lost",
     /// ZooKeeper loses the operator's own table, which is deleted once it is listed again.
     LoseAndDelete = "table lost and deleted",
+    /// ZooKeeper loses a table that has a global index, and sometimes its index table too.
+    LoseIndexed = "table with an index lost",
     /// An operator tries to forget a node.
     ForgetNode = "node forgotten",
     /// ZooKeeper has no majority.

@@ -114,6 +114,7 @@ pub fn all() -> Vec<Scenario> {
         features::indexes(),
         features::expiry(),
         features::index_outage(),
+        features::lost_features(),
     ]
 }
 
@@ -190,6 +191,7 @@ fn everything() -> Scenario {
         | Kind::ResetTable
         | Kind::LoseTable
         | Kind::LoseAndDelete
+        | Kind::LoseIndexed
         | Kind::ForgetNode
         | Kind::LoseEntries
         | Kind::RouterHour

@@ -84,8 +84,9 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         for entry in tables() {
             let table = &entry.value;
             let is_whole = table.features.index_tables().all(|(id, _)| is_there(id));
-            let is_orphan =
-                deletes_orphans && is_unnamed(table) && !may_have_lost_owner(table, known, answers);
+            let is_orphan = deletes_orphans
+                && is_unnamed(table)
+                && (mutant!(OrphanDeletedUnasked) || !may_have_lost_owner(table, known, answers));
             let is_due = !is_whole || !table.is_configured() || doubted.contains(&table.id);
             if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {

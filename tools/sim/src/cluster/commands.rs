@@ -1,7 +1,10 @@
 //! An operator who uses the cluster's commands.
 //!
-//! This module checks one property, `only-the-dead-are-forgotten`: a node is never forgotten while
-//! one session keeps it registered.
+//! This module checks two properties:
+//!
+//! * `only-the-dead-are-forgotten`: a node is never forgotten while one session keeps it
+//!   registered.
+//! * `intact-index-stays`: an index keeps its index table when ZooKeeper loses their records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +21,7 @@ use super::operator::{LATE, PAUSE, hide_for_good, until_it_works};
 use crate::host::Exit;
 use crate::invariants::Invariants;
 use crate::rng::Rng;
+use crate::znodes::tables_of;
 
 /// The name of the operator's own table.
 const SPARE: &str = "spare";
@@ -66,6 +70,37 @@ pub(super) async fn lose_and_delete(operator: Operator, exit: Exit) {
         sleep(PAUSE).await;
     }
     exit.with("the table is deleted");
+}
+
+/// Removes the records of a table whose first global index serves, and sometimes those of the index
+/// table. No workload deletes that index.
+pub(super) async fn lose_indexed(operator: Operator, mut rng: Rng, exit: Exit) {
+    let listed = || tables_of(&operator.ensemble.tree()).unwrap_or_default();
+    let serving = |table: &Table| table.features.global.first()?.serving;
+    let tables = listed();
+    let owner = tables.iter().find(|table| serving(table).is_some());
+    let index = owner.and_then(serving);
+    let index = tables.iter().find(|table| Some(table.id) == index);
+    let (Some(owner), Some(index)) = (owner, index) else {
+        return exit.with("no index serves");
+    };
+    hide_for_good(&operator.coordination, owner.clone()).await;
+    if rng.chance(0.5) {
+        hide_for_good(&operator.coordination, index.clone()).await;
+    }
+    sleep(LATE).await;
+    operator.until_listed(owner.id).await;
+    sleep(LATE).await;
+    for table in listed() {
+        if table.id == owner.id
+            && let Some(global) = table.features.global.first()
+            && ![global.serving, global.building].contains(&Some(index.id))
+        {
+            let detail = format!("{} is replaced: {global:?}", index.name);
+            operator.invariants.complain("intact-index-stays", detail);
+        }
+    }
+    exit.with("the table is listed again");
 }
 
 /// Forgets a node, which must fail while the node is alive.

@@ -145,6 +145,7 @@ impl Nemesis {
             Kind::ResetTable => cluster.reset_table(),
             Kind::LoseTable => cluster.command(Command::Lose, self.rng.number()),
             Kind::LoseAndDelete => cluster.command(Command::LoseAndDelete, self.rng.number()),
+            Kind::LoseIndexed => cluster.command(Command::LoseIndexed, self.rng.number()),
             Kind::ForgetNode => cluster.command(Command::Forget, self.rng.number()),
             Kind::StopCoordination => {
                 let begun = changes(cluster, "outage", |cluster| cluster.ensemble.outage(true));

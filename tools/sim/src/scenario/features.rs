@@ -79,3 +79,18 @@ pub(super) fn index_outage() -> Scenario {
         ..base
     }
 }
+
+/// The controller lists the table again while its clients go on.
+pub(super) fn lost_features() -> Scenario {
+    Scenario {
+        name: "lost-features",
+        about: "ZooKeeper loses a table whose indexes, stream and expiry are in use",
+        faults: vec![
+            (Kind::LoseIndexed, 6),
+            (Kind::KillNode, 1),
+            (Kind::KillRouter, 2),
+            (Kind::ResetConnections, 2),
+        ],
+        ..indexes()
+    }
+}
