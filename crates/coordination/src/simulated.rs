@@ -132,6 +132,12 @@ impl Ensemble {
         self.model.lock().take_away(path)
     }
 
+    /// Sets a znode without children back to version 0 with this content, as if the servers had
+    /// been restored from a backup.
+    pub fn restore(&self, path: &str, data: bytes::Bytes) {
+        self.model.lock().put_back(path, data);
+    }
+
     /// Stops or restores the majority of the servers.
     pub fn outage(&self, down: bool) {
         self.model.lock().outage(down);

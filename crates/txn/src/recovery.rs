@@ -262,7 +262,9 @@ impl Recovery {
                 self.decide(Decision::Committed)
             }
             None if mutant!(MissingTakenForCancelled) => self.apply(Decision::Cancelled, false),
-            Some(Standing::Pending) if self.groups == 0 => self.decide(Decision::Cancelled),
+            Some(Standing::Pending) if self.groups == 0 || mutant!(PendingCancelledUnasked) => {
+                self.decide(Decision::Cancelled)
+            }
             Some(Standing::Pending) | None => {
                 self.state = State::Inquiring {
                     pending: standing.is_some(),

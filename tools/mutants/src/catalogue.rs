@@ -980,6 +980,12 @@ catalogue! {
         needs: "a coordination store that is restored or replaced while transactions are applied",
         caught_by: Ci("lost-entries", "decided-once"),
     }
+    PendingCancelledUnasked "pending-cancelled-unasked" {
+        mistake: "A pending entry of a dead coordinator is cancelled, without asking the participants.",
+        violates: "all or nothing; a decision never changes",
+        needs: "a coordination store that is restored while transactions are applied",
+        caught_by: Soak("restored-entries"),
+    }
     SecondRoundSkipped "second-round-skipped" {
         mistake: "A transaction's reads are believed after one round.",
         violates: "strict serializability: sums over several keys",

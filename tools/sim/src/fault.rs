@@ -46,6 +46,8 @@ kinds! {
     /// For some seconds, the ledger loses entries of transactions that only some of their shards
     /// have committed. Usually their coordinators are hit too.
     LoseEntries = "ledger entries lost",
+    /// The same, but the entries are pending again, as in a backup.
+    RestoreEntries = "ledger entries pending again",
     /// A data node is paused for a while.
     PauseNode = "node paused",
     /// A data node is paused for about as long as an election takes. It continues before it

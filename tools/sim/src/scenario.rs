@@ -93,6 +93,7 @@ pub fn all() -> Vec<Scenario> {
         transactions::bank(),
         transactions::impatient(),
         transactions::lost_entries(),
+        transactions::restored_entries(),
         transactions::snapshots(),
         transactions::lost_snapshots(),
         transactions::absences(),
@@ -194,6 +195,7 @@ fn everything() -> Scenario {
         | Kind::LoseIndexed
         | Kind::ForgetNode
         | Kind::LoseEntries
+        | Kind::RestoreEntries
         | Kind::RouterHour
         | Kind::FirstNodeDay
         | Kind::NodeBehind

@@ -237,6 +237,18 @@ impl Model {
         true
     }
 
+    /// Replaces a znode without children by a new one with this content.
+    pub(super) fn put_back(&mut self, path: &str, data: bytes::Bytes) {
+        let nobody = 0;
+        let replace = vec![
+            MultiOp::delete(path, ANY_VERSION),
+            MultiOp::create(path, data, crate::CreateMode::Persistent),
+        ];
+        if let Ok((transaction, _)) = self.committed.stage(nobody, replace) {
+            self.commit(transaction);
+        }
+    }
+
     /// Shows a session the transactions that are due.
     fn move_on(&mut self, session: i64) {
         if let Some(live) = self.live.get_mut(&session)

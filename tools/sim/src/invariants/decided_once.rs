@@ -52,11 +52,16 @@ impl Commits {
 pub(super) struct DecidedOnce {
     decisions: BTreeMap<TransactionId, (bool, ShardId)>,
     commits: Commits,
+    was_restored: bool,
 }
 
 impl Invariant for DecidedOnce {
     fn name(&self) -> &'static str {
         "decided-once"
+    }
+
+    fn restored(&mut self) {
+        self.was_restored = true;
     }
 
     fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
@@ -84,12 +89,20 @@ impl DecidedOnce {
         Self {
             decisions: BTreeMap::new(),
             commits,
+            was_restored: false,
         }
     }
 
     fn decided(&mut self, shard: ShardId, command: &Command) -> Result<(), String> {
         let (transaction, commit) = match *command {
             Command::CommitTransaction { transaction, .. } => (transaction, true),
+            // A restored entry is cancelled without a timestamp if no shard is prepared any more.
+            // That changes no item.
+            Command::CancelTransaction { timestamp, .. }
+                if self.was_restored && timestamp == model::Timestamp::ZERO =>
+            {
+                return Ok(());
+            }
             Command::CancelTransaction { transaction, .. } => (transaction, false),
             _ => return Ok(()),
         };

@@ -61,7 +61,8 @@ impl Nemesis {
             Kind::RestoreTable => cluster.restore_table(),
             Kind::HuntLeaders => self.hunt_leaders(cluster),
             Kind::HuntCoordinators => self.hunt_coordinators(cluster),
-            Kind::LoseEntries => self.lose_entries(cluster),
+            Kind::LoseEntries => self.lose_entries(cluster, false),
+            Kind::RestoreEntries => self.lose_entries(cluster, true),
             Kind::DeleteBehindCut => self.delete_behind_cut(cluster),
             Kind::PauseNode => {
                 // Usually about as long as an election takes, sometimes much longer.
@@ -231,11 +232,11 @@ impl Nemesis {
         true
     }
 
-    fn lose_entries(&mut self, cluster: &Cluster) -> bool {
+    fn lose_entries(&mut self, cluster: &Cluster, restores: bool) -> bool {
         if self.losses.is_some() {
             return false;
         }
-        self.losses = Some(Losses::new(cluster));
+        self.losses = Some(Losses::new(cluster, restores));
         self.until(cluster, 1_000, 6_000, Undo::Losses);
         true
     }

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use coordination::Znode;
-use coordination::records::{EntryRecord, EntryState, decode_at};
+use coordination::records::{EntryRecord, EntryState, Record as _, decode_at};
 use coordination::tree::Node;
 use model::{ShardId, TransactionId};
 
@@ -26,13 +26,15 @@ use crate::znodes::tables_of;
 pub(super) struct Losses {
     /// The number of committed transactions that were handled so far.
     seen: usize,
+    /// Whether entries become pending again. Otherwise they are removed.
+    restores: bool,
 }
 
 impl Losses {
     /// Handles transactions that are committed after this call.
-    pub(super) fn new(cluster: &Cluster) -> Self {
+    pub(super) fn new(cluster: &Cluster, restores: bool) -> Self {
         let seen = cluster.invariants.commits().after(0).len();
-        Self { seen }
+        Self { seen, restores }
     }
 
     /// Removes the entries of transactions whose first commit was just seen. Returns their
@@ -49,7 +51,18 @@ impl Losses {
         for (id, _, entry) in entries(&tree) {
             if committed.contains(&id) && is_half_applied(cluster, &tree, id, &entry) {
                 cluster.say(|| format!("the entry of transaction {id} is lost"));
-                cluster.ensemble.lose(&Node::Transaction(id).path());
+                let path = Node::Transaction(id).path();
+                if self.restores {
+                    let pending = EntryRecord {
+                        state: EntryState::Pending,
+                        timestamp: None,
+                        ..entry.clone()
+                    };
+                    cluster.invariants.restored();
+                    cluster.ensemble.restore(&path, pending.encode());
+                } else {
+                    cluster.ensemble.lose(&path);
+                }
                 coordinators.extend(known.host_of_router(entry.router));
             }
         }

@@ -127,6 +127,21 @@ pub(super) fn lost_entries() -> Scenario {
     }
 }
 
+/// The same faults, but the entries come back as pending.
+pub(super) fn restored_entries() -> Scenario {
+    let mut scenario = lost_entries();
+    for (kind, _) in &mut scenario.faults {
+        if matches!(kind, Kind::LoseEntries) {
+            *kind = Kind::RestoreEntries;
+        }
+    }
+    Scenario {
+        name: "restored-entries",
+        about: "a ledger in which half applied transactions are pending again",
+        ..scenario
+    }
+}
+
 /// Followers that were cut off receive snapshots that contain intents.
 pub(super) fn snapshots() -> Scenario {
     let transactions = transactions();
