@@ -340,7 +340,13 @@ impl Applier {
                     Read::TransactGet { keys } => replica_readers::transact_get(machine, &keys),
                     read => {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
-                        let page = move || replica_readers::page(items(), &read, shard, &board);
+                        let page = move || {
+                            let mut response = replica_readers::page(items(), &read)?;
+                            if let Response::Progress(Some(configured)) = &mut response {
+                                board.add_sent(shard, &mut configured.1);
+                            }
+                            Ok(response)
+                        };
                         reply.answer_later(leader, page);
                         continue;
                     }

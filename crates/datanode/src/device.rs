@@ -150,22 +150,15 @@ impl DataDirError {
 }
 
 /// The machine's file system, with a [`FjallStore`] on it.
-#[derive(Debug, Clone, Default)]
-pub struct RealStorage {
-    store: FjallOptions,
-}
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RealStorage;
 
-impl RealStorage {
-    /// With a store that takes a few MiB of memory, for small databases.
-    pub fn small() -> Self {
-        let store = FjallOptions {
-            cache_bytes: 2 << 20,
-            recent_bytes: 2 << 20,
-            memtable_bytes: 1 << 20,
-            ..FjallOptions::default()
-        };
-        Self { store }
+fn open_fjall(dir: &Path, mut options: FjallOptions) -> Result<Arc<dyn StateStore>, StoreError> {
+    // The directory itself may not exist yet.
+    if let Ok(space) = RealDisk.space(dir.parent().unwrap_or(dir)) {
+        options.fit(space.total);
     }
+    Ok(Arc::new(FjallStore::open(dir, &options)?))
 }
 
 impl Storage for RealStorage {
@@ -174,12 +167,7 @@ impl Storage for RealStorage {
     }
 
     fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
-        let mut options = self.store.clone();
-        // The directory itself may not exist yet.
-        if let Ok(space) = RealDisk.space(dir.parent().unwrap_or(dir)) {
-            options.fit(space.total);
-        }
-        Ok(Arc::new(FjallStore::open(dir, &options)?))
+        open_fjall(dir, FjallOptions::default())
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {
@@ -229,6 +217,46 @@ impl Storage for RealStorage {
 
     fn renew_mark(&self, dir: &Path) -> io::Result<()> {
         mark::renew(dir)
+    }
+}
+
+/// [`RealStorage`] with a store that takes a few MiB of memory, for small databases.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SmallStorage;
+
+impl Storage for SmallStorage {
+    fn disk(&self) -> Arc<dyn Disk> {
+        RealStorage.disk()
+    }
+
+    fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
+        let options = FjallOptions {
+            cache_bytes: 2 << 20,
+            recent_bytes: 2 << 20,
+            memtable_bytes: 1 << 20,
+            ..FjallOptions::default()
+        };
+        open_fjall(dir, options)
+    }
+
+    fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {
+        RealStorage.lock(dir)
+    }
+
+    fn place(&self, dir: &Path) -> Place {
+        RealStorage.place(dir)
+    }
+
+    fn is_copied(&self, dir: &Path) -> bool {
+        RealStorage.is_copied(dir)
+    }
+
+    fn mark(&self, dir: &Path) -> io::Result<()> {
+        RealStorage.mark(dir)
+    }
+
+    fn renew_mark(&self, dir: &Path) -> io::Result<()> {
+        RealStorage.renew_mark(dir)
     }
 }
 

@@ -54,7 +54,7 @@ mod upkeep;
 pub mod wire;
 pub mod worker;
 
-pub use device::{DataDirError, Lock, MemoryStorage, Place, RealStorage, Storage};
+pub use device::{DataDirError, Lock, MemoryStorage, Place, RealStorage, SmallStorage, Storage};
 pub use failure::{Failed, Failure, FailureKind};
 pub use health::Health;
 pub use metrics::Metrics;

@@ -63,7 +63,7 @@ impl Options {
             min_free_bytes: None,
             log: LogOptions::default(),
             environment: Environment::default(),
-            storage: Arc::new(RealStorage::default()),
+            storage: Arc::new(RealStorage),
             probe: None,
         }
     }

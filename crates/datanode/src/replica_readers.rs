@@ -332,12 +332,7 @@ pub fn transact_get(machine: &StateMachine, keys: &[(Key, u64)]) -> ShardResult 
 }
 
 /// Answers a read of a page from the state that the replica had when `items` was created.
-pub(crate) fn page(
-    items: Result<Items, ReadError>,
-    read: &Read,
-    shard: ShardId,
-    board: &Board,
-) -> ShardResult {
+pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
     let items = items.map_err(|error| unreadable(&error))?;
     let response = match read {
         Read::Scan { scan, .. } => items.page(scan).map(Response::Page),
@@ -349,10 +344,7 @@ pub(crate) fn page(
             ..
         } => (items.stream(*stream, *after, *limit as usize)).map(Response::Changes),
         Read::Progress { .. } => items.configured().map(|configured| {
-            Response::Progress(configured.map(|mut it| {
-                board.add_sent(shard, &mut it.progress);
-                Box::new(((*it.schema).clone(), it.progress))
-            }))
+            Response::Progress(configured.map(|it| Box::new(((*it.schema).clone(), it.progress))))
         }),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Get { .. } | Read::TransactGet { .. } => {

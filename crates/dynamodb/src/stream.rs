@@ -163,7 +163,7 @@ impl StreamName {
     }
 
     fn arn(&self) -> String {
-        let table = table::arn(&self.table, Region::new(&self.region));
+        let table = table::arn_in(&self.table, Region::new(&self.region));
         format!("{table}/stream/{}", self.label)
     }
 }

@@ -23,7 +23,7 @@ mod update;
 
 pub use create::CreateTable;
 pub(crate) use description::table_keys;
-pub use description::{Sizes, response};
+pub use description::{Sizes, response, response_in};
 pub use list::ListTables;
 pub use update::UpdateTable;
 
@@ -32,8 +32,13 @@ pub fn name(request: &Json<'_>) -> Result<TableName, Error> {
     Constraints::default().table_name(&Member::request(request))
 }
 
+/// The table's Amazon Resource Name in the default region.
+pub fn arn(name: &TableName) -> String {
+    arn_in(name, Region::default())
+}
+
 /// The table's Amazon Resource Name. This server has one account, and each table is in every region.
-pub fn arn(name: &TableName, region: Region<'_>) -> String {
+pub fn arn_in(name: &TableName, region: Region<'_>) -> String {
     let region = region.name();
     format!("arn:aws:dynamodb:{region}:000000000000:table/{name}")
 }

@@ -107,11 +107,16 @@ pub fn resource(request: &Json<'_>) -> Result<TableName, Error> {
 }
 
 /// There is no table with this name, in the words of the operations on tags.
-pub fn resource_not_found(name: &TableName, region: Region<'_>) -> Error {
+pub fn resource_not_found(name: &TableName) -> Error {
+    resource_not_found_in(name, Region::default())
+}
+
+/// [`resource_not_found`] with an ARN in this region.
+pub fn resource_not_found_in(name: &TableName, region: Region<'_>) -> Error {
     // DynamoDB's spelling.
     let message = format!(
         "Requested resource not found: ResourcArn: {} not found",
-        table::arn(name, region)
+        table::arn_in(name, region)
     );
     Error::new(Exception::ResourceNotFound, message)
 }

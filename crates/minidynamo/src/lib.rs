@@ -41,7 +41,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(cli) => (cli.client.output == OutputFormat::Json, dispatch(cli)),
         Err(error) => (
             cli::wants_json(&arguments),
-            cli::usage::report(&error, &arguments),
+            cli::usage::report_for(&error, &arguments),
         ),
     };
     match result {

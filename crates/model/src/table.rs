@@ -229,13 +229,13 @@ pub enum InvalidTable {
     Placement(usize),
 }
 
-/// The default numbers of shards and replicas of a table, for a cluster with this many data nodes.
-/// Nodes that are down count too: a table keeps its shards for good.
-pub fn default_shape(nodes: usize) -> (u32, u32) {
+/// The default numbers of shards and replicas of a table. The shards are for `sharing` data nodes,
+/// and the cluster has `all`. Count nodes that are down in both: a table keeps its shards for good.
+pub fn default_shape(sharing: usize, all: usize) -> (u32, u32) {
     const SHARDS_PER_NODE: usize = 4;
     const MOST_SHARDS: usize = 64;
-    let shards = (SHARDS_PER_NODE * nodes).clamp(1, MOST_SHARDS);
-    (shards as u32, if nodes == 1 { 1 } else { 3 })
+    let shards = (SHARDS_PER_NODE * sharing).clamp(1, MOST_SHARDS);
+    (shards as u32, if all == 1 { 1 } else { 3 })
 }
 
 impl Table {
@@ -390,8 +390,14 @@ mod tests {
 
     #[test]
     fn a_table_has_four_shards_for_each_node_and_three_replicas() {
-        for (nodes, shape) in [(3, (12, 3)), (5, (20, 3)), (40, (64, 3)), (1, (4, 1))] {
-            assert_eq!(default_shape(nodes), shape, "{nodes}");
+        for (sharing, all, shape) in [
+            (3, 3, (12, 3)),
+            (4, 5, (16, 3)),
+            (40, 40, (64, 3)),
+            (0, 3, (1, 3)),
+            (1, 1, (4, 1)),
+        ] {
+            assert_eq!(default_shape(sharing, all), shape, "{sharing} of {all}");
         }
     }
 

@@ -61,6 +61,16 @@ pub struct TooFewNodes {
 
 /// Chooses the nodes of each shard's replicas. The first one is the shard's preferred leader.
 pub fn place(
+    candidates: &[Candidate],
+    shards: u32,
+    replicas: u32,
+    random: &mut impl Rng,
+) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
+    place_with_down(candidates, &[], shards, replicas, random)
+}
+
+/// Like [`place`], but also uses nodes that are down if the live ones are too few.
+pub fn place_with_down(
     live: &[Candidate],
     down: &[Candidate],
     shards: u32,
@@ -227,7 +237,7 @@ mod tests {
         let replicas = if five && count >= 5 { 5 } else { 3 };
         let nodes = nodes(count, 0);
         let random = &mut StdRng::seed_from_u64(seed);
-        let placed = place(&nodes, &[], shards, replicas, random).unwrap();
+        let placed = place(&nodes, shards, replicas, random).unwrap();
         (nodes, replicas, placed)
     }
 
@@ -274,7 +284,7 @@ mod tests {
             let nodes = nodes(zones * per_zone_nodes, zones);
             prop_assume!(nodes.len() >= replicas as usize);
             let random = &mut StdRng::seed_from_u64(seed);
-            let placed = place(&nodes, &[], shards, replicas, random).unwrap();
+            let placed = place(&nodes, shards, replicas, random).unwrap();
             for shard in &placed {
                 let used = per_zone(&nodes, shard);
                 prop_assert_eq!(used.len(), (replicas as usize).min(zones as usize));
@@ -302,7 +312,7 @@ mod tests {
                 .collect();
             let zones: BTreeSet<_> = labels.iter().collect();
             let random = &mut StdRng::seed_from_u64(seed);
-            let placed = place(&nodes, &[], shards, replicas, random).unwrap();
+            let placed = place(&nodes, shards, replicas, random).unwrap();
             for shard in &placed {
                 let used = per_zone(&nodes, shard);
                 prop_assert_eq!(used.len(), (replicas as usize).min(zones.len()));
@@ -316,7 +326,7 @@ mod tests {
             let random = &mut StdRng::seed_from_u64(seed);
             for (count, expected) in [(3, 4..=4), (5, 2..=3)] {
                 let nodes = nodes(count, 0);
-                let led_shards = led_shards(&nodes, &place(&nodes, &[], 12, 3, random).unwrap());
+                let led_shards = led_shards(&nodes, &place(&nodes, 12, 3, random).unwrap());
                 assert!(
                     led_shards.iter().all(|n| expected.contains(n)),
                     "{led_shards:?}"
@@ -330,7 +340,7 @@ mod tests {
         let random = &mut StdRng::seed_from_u64(1);
         for (replicas, live, down) in [(3, 2, 0), (3, 1, 2), (5, 2, 4), (5, 3, 1), (1, 0, 1)] {
             let all = nodes(6, 0);
-            let error = place(&all[..live], &all[live..live + down], 1, replicas, random);
+            let error = place_with_down(&all[..live], &all[live..live + down], 1, replicas, random);
             let expected = TooFewNodes {
                 replicas,
                 live,
@@ -339,7 +349,7 @@ mod tests {
             assert_eq!(error, Err(expected));
         }
         assert_eq!(
-            place(&nodes(2, 0), &[], 1, 3, random)
+            place(&nodes(2, 0), 1, 3, random)
                 .unwrap_err()
                 .to_string(),
             "3 replicas need 3 data nodes with a majority live, but there are 2 live and 0 down"
@@ -357,7 +367,7 @@ mod tests {
             (5, 3, vec![12, 12, 12, 8, 8, 8], vec![4, 4, 4, 0, 0, 0]),
         ] {
             let all = nodes(held.len() as u64, 0);
-            let placed = place(&all[..live], &all[live..], 12, replicas, random).unwrap();
+            let placed = place_with_down(&all[..live], &all[live..], 12, replicas, random).unwrap();
             assert_eq!(counts(&all, &placed), held);
             assert_eq!(led_shards(&all, &placed), leads);
         }
@@ -366,7 +376,7 @@ mod tests {
     #[test]
     fn the_same_seed_draws_the_same_placement_and_another_seed_another() {
         let draw =
-            |seed| place(&nodes(9, 0), &[], 20, 3, &mut StdRng::seed_from_u64(seed)).unwrap();
+            |seed| place(&nodes(9, 0), 20, 3, &mut StdRng::seed_from_u64(seed)).unwrap();
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
     }

@@ -289,7 +289,7 @@ mod tests {
     use crate::device::{Place, RealStorage};
 
     fn open(path: &Path, new_id: u64) -> Result<DataDir, DataDirError> {
-        DataDir::open(&RealStorage::default(), path, false, NodeId(new_id))
+        DataDir::open(&RealStorage, path, false, NodeId(new_id))
     }
 
     /// A disk in memory for one test.
@@ -414,7 +414,7 @@ mod tests {
             fs::copy(file.path(), copy.join(file.file_name())).unwrap();
         }
         assert!(matches!(open(&copy, 1), Err(DataDirError::Copied(_))));
-        drop(DataDir::open(&RealStorage::default(), &copy, true, NodeId(1)).unwrap());
+        drop(DataDir::open(&RealStorage, &copy, true, NodeId(1)).unwrap());
         assert_eq!(open(&copy, 2).unwrap().node(), NodeId(1), "said once");
     }
 

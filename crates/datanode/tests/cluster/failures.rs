@@ -133,11 +133,11 @@ impl Storage for Unreliable {
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {
-        RealStorage::default().lock(dir)
+        RealStorage.lock(dir)
     }
 
     fn place(&self, dir: &Path) -> Place {
-        RealStorage::default().place(dir)
+        RealStorage.place(dir)
     }
 }
 

@@ -40,8 +40,13 @@ impl ListStreams {
         })
     }
 
+    /// [`Self::response_in`] for the default region.
+    pub fn response<'a>(&self, tables: impl Iterator<Item = &'a Table>, now_millis: u64) -> String {
+        self.response_in(tables, Region::default(), now_millis)
+    }
+
     /// The response. The tables are sorted by name.
-    pub fn response<'a>(
+    pub fn response_in<'a>(
         &self,
         tables: impl Iterator<Item = &'a Table>,
         region: Region<'_>,

@@ -8,7 +8,7 @@ use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState}
 use serde_json::{Value, json};
 
 use super::settings::{decreases_today, merge, stored};
-use super::{arn, indexes, keys};
+use super::{arn_in, indexes, keys};
 use crate::operation::OperationName;
 use crate::{Region, stream};
 
@@ -21,8 +21,18 @@ pub struct Sizes {
     pub indexes: BTreeMap<String, (u64, u64)>,
 }
 
-/// The response to one of these operations. `before` are the table's features before the operation.
+/// [`response_in`] for the default region. It counts no decreases of throughput.
 pub fn response(
+    operation: OperationName,
+    table: &Table,
+    before: &Features,
+    sizes: &Sizes,
+) -> String {
+    response_in(operation, table, before, sizes, Region::default(), u64::MAX)
+}
+
+/// The response to one of these operations. `before` are the table's features before the operation.
+pub fn response_in(
     operation: OperationName,
     table: &Table,
     before: &Features,
@@ -87,7 +97,7 @@ fn description(
     let mut description = json!({
         "DeletionProtectionEnabled": settings.protected,
         "ItemCount": sizes.table.0,
-        "TableArn": arn(&table.name, region),
+        "TableArn": arn_in(&table.name, region),
         "TableId": uuid(table.id),
         "TableName": table.name.as_str(),
         "TableSizeBytes": sizes.table.1,
@@ -170,7 +180,7 @@ fn index(table: &Table, index: &Index, sizes: &Sizes, region: Region<'_>) -> Val
         Projected::Only(names) => json!({"NonKeyAttributes": names, "ProjectionType": "INCLUDE"}),
     };
     json!({
-        "IndexArn": format!("{}/index/{}", arn(&table.name, region), index.name),
+        "IndexArn": format!("{}/index/{}", arn_in(&table.name, region), index.name),
         "IndexName": index.name,
         "IndexSizeBytes": bytes,
         "ItemCount": items,

@@ -74,7 +74,7 @@ fn described(operation: OperationName, settings: &TableSettings) -> Value {
     if operation == OperationName::CreateTable {
         table.state = TableState::Creating;
     }
-    let response = response(
+    let response = response_in(
         operation,
         &table,
         &Features::default(),
@@ -230,7 +230,7 @@ fn the_time_of_creation_has_no_exponent() {
             created_millis: millis,
             ..table(TableSettings::default())
         };
-        let response = response(
+        let response = response_in(
             OperationName::DescribeTable,
             &table,
             &table.features,
@@ -427,7 +427,7 @@ fn changes_of_throughput_are_dated_and_decreases_are_counted_for_a_day() {
     assert!(update(&units(2)).unwrap().apply(&mut people, DAY).is_err());
     for (millis, decreases) in [(2 * DAY - 1, 2), (2 * DAY, 0)] {
         let (operation, sizes) = (OperationName::DescribeTable, Sizes::default());
-        let text = response(
+        let text = response_in(
             operation,
             &people,
             &people.features,
@@ -812,7 +812,7 @@ fn backfilling_is_false_then_true_then_absent() {
         let global = &mut table.features.global[0];
         (global.building, global.serving) = (building, serving);
         let sizes = Sizes::default();
-        let response = response(
+        let response = response_in(
             OperationName::DescribeTable,
             &table,
             &table.features,

@@ -118,7 +118,7 @@ fn a_resource_is_the_arn_of_a_table() {
         );
     }
     let message = format!("Requested resource not found: ResourcArn: {ARN} not found");
-    let error = resource_not_found(&"people".parse().unwrap(), Region::default());
+    let error = resource_not_found(&"people".parse().unwrap());
     assert_eq!(error, Error::new(Exception::ResourceNotFound, message));
 }
 

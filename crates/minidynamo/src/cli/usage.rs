@@ -8,11 +8,16 @@ use super::Cli;
 use crate::config::local;
 use crate::failure::Failure;
 
-/// Prints help and version. Converts an error to one line.
-pub fn report(error: &clap::Error, arguments: &[OsString]) -> Result<(), Failure> {
-    if let Some(advice) = meant_for_local(error, arguments) {
-        return Err(Failure::usage(advice));
+/// Like [`report`], but recognises the flags of DynamoDB Local among the arguments.
+pub(crate) fn report_for(error: &clap::Error, arguments: &[OsString]) -> Result<(), Failure> {
+    match meant_for_local(error, arguments) {
+        Some(advice) => Err(Failure::usage(advice)),
+        None => report(error),
     }
+}
+
+/// Prints help and version. Converts an error to one line.
+pub fn report(error: &clap::Error) -> Result<(), Failure> {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             // Fails if the reader has closed the pipe early, which is no error.
@@ -90,7 +95,7 @@ mod tests {
     fn failure(line: &str) -> Failure {
         let error = Cli::read(line.split(' ')).unwrap_err();
         let arguments: Vec<_> = line.split(' ').map(OsString::from).collect();
-        report(&error, &arguments).unwrap_err()
+        report_for(&error, &arguments).unwrap_err()
     }
 
     #[test]

@@ -69,7 +69,7 @@ async fn create(args: &Args, context: &Context) -> Result<TableDescription, clie
         (Some(shards), Some(replicas)) => (shards, replicas),
         (shards, replicas) => {
             let nodes = context.client.status().await?.nodes;
-            let default = default_shape(nodes.len());
+            let default = default_shape(nodes.len(), nodes.len());
             (shards.unwrap_or(default.0), replicas.unwrap_or(default.1))
         }
     };

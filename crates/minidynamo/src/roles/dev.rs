@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use client::Client;
 use coordination::Connect;
 use coordination::embedded::Embedded;
-use datanode::{DataNodeService, MemoryStorage, RealStorage};
+use datanode::{DataNodeService, MemoryStorage, RealStorage, Storage};
 use futures::future::{join_all, select_all, try_join_all};
 use router::{DynamoDb, RouterService};
 
@@ -151,7 +151,7 @@ pub(super) struct Plan {
     /// See [`router::Options::recent_writes`]. `None`: the default.
     pub(super) recent_writes: Option<usize>,
     /// Unless the data is in memory.
-    pub(super) storage: RealStorage,
+    pub(super) storage: Arc<dyn Storage>,
     pub(super) segment_bytes: u64,
     /// See [`datanode::Options::min_free_bytes`].
     pub(super) min_free_bytes: Option<u64>,
@@ -210,7 +210,7 @@ impl Plan {
             dynamodb: dynamodb.options(listen)?,
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             recent_writes: None,
-            storage: RealStorage::default(),
+            storage: Arc::new(RealStorage),
             segment_bytes: SEGMENT_BYTES,
             min_free_bytes: None,
             tuning: raft.tuning()?,
@@ -299,7 +299,7 @@ impl Dev {
                 SocketAddr::new(plan.listen.ip(), 0),
             );
             options.storage = match path {
-                Some(_) => Arc::new(plan.storage.clone()),
+                Some(_) => Arc::clone(&plan.storage),
                 None => Arc::new(MemoryStorage::default()),
             };
             options.tuning = plan.tuning.clone();

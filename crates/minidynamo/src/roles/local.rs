@@ -5,8 +5,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use datanode::{RealStorage, Tuning};
+use datanode::{SmallStorage, Tuning};
 use router::{DynamoDb, Sources};
 
 use super::dev::{self, Data, Plan};
@@ -44,7 +45,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         }),
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
-        storage: RealStorage::small(),
+        storage: Arc::new(SmallStorage),
         segment_bytes: MIB / 2,
         // A laptop's disk is often fuller than a server's should be.
         min_free_bytes: Some(64 * MIB),

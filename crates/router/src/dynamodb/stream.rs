@@ -35,7 +35,7 @@ impl Service {
         };
         let tables = tables.iter().map(|table| &table.value);
         Ok(list
-            .response(tables, caller.region, self.database.now_millis())
+            .response_in(tables, caller.region, self.database.now_millis())
             .into())
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ::dynamodb::access::{AccessKey, Right};
 use ::dynamodb::expiry::{self, UpdateTimeToLive};
 use ::dynamodb::json::Json;
-use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response};
+use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response_in};
 use ::dynamodb::tags::{self, TagResource, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant};
 use model::{Consistency, Features, Level, Table, TableName, TableState};
@@ -58,7 +58,7 @@ impl Service {
             OperationName::TagResource => {
                 let tag = TagResource::parse(request)?;
                 let change = |table: &mut Table| tag.apply(&mut table.settings);
-                let not_found = |name: &TableName| tags::resource_not_found(name, region);
+                let not_found = |name: &TableName| tags::resource_not_found_in(name, region);
                 self.change(&tag.table, change, not_found, deadline).await?;
                 String::new()
             }
@@ -68,7 +68,7 @@ impl Service {
                     untag.apply(&mut table.settings);
                     Ok(())
                 };
-                let not_found = |name: &TableName| tags::resource_not_found(name, region);
+                let not_found = |name: &TableName| tags::resource_not_found_in(name, region);
                 self.change(&untag.table, change, not_found, deadline)
                     .await?;
                 String::new()
@@ -76,7 +76,7 @@ impl Service {
             OperationName::ListTagsOfResource => {
                 let name = tags::resource(request)?;
                 let table = self.find(&name, deadline).await?;
-                let table = table.ok_or_else(|| tags::resource_not_found(&name, region))?;
+                let table = table.ok_or_else(|| tags::resource_not_found_in(&name, region))?;
                 tags::list(&table.value.settings)
             }
             OperationName::DescribeContinuousBackups => {
@@ -137,7 +137,7 @@ impl Service {
         if !options.is_some_and(|it| it.is_local) {
             (created.state, created.features) = (TableState::Creating, new.features);
         }
-        Ok(response(
+        Ok(response_in(
             OperationName::CreateTable,
             &created,
             &created.features,
@@ -233,7 +233,7 @@ impl Service {
         if table.value.state == TableState::Available {
             (sizes.table, sizes.indexes) = self.database.table_sizes(&table.value, deadline).await;
         }
-        response(
+        response_in(
             operation,
             &table.value,
             before,

@@ -130,13 +130,13 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     } else {
         REPLICAS[0]
     };
-    let members = nodes.live.len() + nodes.down.len();
-    let default = default_shape(members.max(fewest as usize));
+    let members = (nodes.live.len() + nodes.down.len()).max(fewest as usize);
+    let default = default_shape(members, members);
     let shards = table.shards.unwrap_or(default.0);
     let replicas = table.replicas.unwrap_or(default.1);
     let mut random = StdRng::seed_from_u64(rand::random());
     let mut place = |id, name| {
-        let placed = placement::place(&nodes.live, &nodes.down, shards, replicas, &mut random);
+        let placed = placement::place_with_down(&nodes.live, &nodes.down, shards, replicas, &mut random);
         let placed = placed.map_err(|error| {
             let message = format!("{error}: start more data nodes");
             Error::new(Reason::TooFewNodes, message).with("table", &table.name)
