@@ -60,8 +60,8 @@ pub(crate) struct Caller<'a> {
     identity: Option<RequestId>,
     /// `None`: the client may do everything.
     key: Option<&'a AccessKey>,
-    /// The name under which the client reaches this server.
-    host: Option<&'a str>,
+    /// `None`: the request came through gRPC.
+    headers: Option<&'a http::HeaderMap>,
     /// The region that the request was signed for.
     region: Region<'a>,
 }
@@ -92,7 +92,6 @@ impl Service {
         let target = target.and_then(|target| target.to_str().ok());
         let operation = OperationName::from_target(target.unwrap_or_default())?;
         let key = self.check_access(head, sent, operation, &request)?;
-        let host = head.headers.get(http::header::HOST);
         let now_millis = self.database.now_millis();
         let identity = if operation.writes_one_item() {
             let now = Instant::now();
@@ -104,7 +103,7 @@ impl Service {
         let caller = Caller {
             identity,
             key,
-            host: host.and_then(|host| host.to_str().ok()),
+            headers: Some(&head.headers),
             region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
         };
         let result = self.run(operation, &request, caller, deadline).await;
@@ -141,7 +140,8 @@ impl Service {
             OperationName::GetRecords => self.records(request, deadline).await,
             OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
             OperationName::DescribeEndpoints => {
-                Ok(constant::describe_endpoints(caller.host.unwrap_or("localhost")).into())
+                let address = caller.headers.map(constant::address);
+                Ok(constant::describe_endpoints(address.as_deref().unwrap_or("localhost")).into())
             }
             OperationName::CreateTable
             | OperationName::DeleteTable

@@ -349,9 +349,7 @@ mod tests {
             assert_eq!(error, Err(expected));
         }
         assert_eq!(
-            place(&nodes(2, 0), 1, 3, random)
-                .unwrap_err()
-                .to_string(),
+            place(&nodes(2, 0), 1, 3, random).unwrap_err().to_string(),
             "3 replicas need 3 data nodes with a majority live, but there are 2 live and 0 down"
         );
     }
@@ -375,8 +373,7 @@ mod tests {
 
     #[test]
     fn the_same_seed_draws_the_same_placement_and_another_seed_another() {
-        let draw =
-            |seed| place(&nodes(9, 0), 20, 3, &mut StdRng::seed_from_u64(seed)).unwrap();
+        let draw = |seed| place(&nodes(9, 0), 20, 3, &mut StdRng::seed_from_u64(seed)).unwrap();
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
     }

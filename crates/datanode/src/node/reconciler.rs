@@ -786,8 +786,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_run_continues_the_last_one_only_soon_and_on_the_same_directory() {
         let dir = tempfile::tempdir().unwrap();
-        let mut data_dir =
-            DataDir::open(&RealStorage, dir.path(), false, NodeId(1)).unwrap();
+        let mut data_dir = DataDir::open(&RealStorage, dir.path(), false, NodeId(1)).unwrap();
         let epoch = |number| Epoch {
             number,
             incarnation: 7,

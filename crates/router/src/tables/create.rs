@@ -136,7 +136,8 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     let replicas = table.replicas.unwrap_or(default.1);
     let mut random = StdRng::seed_from_u64(rand::random());
     let mut place = |id, name| {
-        let placed = placement::place_with_down(&nodes.live, &nodes.down, shards, replicas, &mut random);
+        let placed =
+            placement::place_with_down(&nodes.live, &nodes.down, shards, replicas, &mut random);
         let placed = placed.map_err(|error| {
             let message = format!("{error}: start more data nodes");
             Error::new(Reason::TooFewNodes, message).with("table", &table.name)
