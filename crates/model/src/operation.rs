@@ -427,9 +427,10 @@ impl Write {
         }
     }
 
-    /// Whether it puts an item above DynamoDB's limit, which only plain values may exceed.
+    /// Whether it puts an item of a size that only plain values may have.
     fn is_wide(&self) -> bool {
-        matches!(self.action, Action::Put(_)) && self.bytes() > limits::MAX_ITEM_BYTES
+        let wide = limits::MAX_ITEM_BYTES + 1..=limits::MAX_PLAIN_ITEM_BYTES;
+        matches!(self.action, Action::Put(_)) && wide.contains(&self.bytes())
     }
 
     /// Length of its item and programs in the log, in bytes.
