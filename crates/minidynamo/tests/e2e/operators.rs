@@ -260,10 +260,10 @@ async fn a_deletion_waits_for_nodes_that_could_still_serve_until_one_returns() {
     no_table(&cluster).await;
     let waited = waiting.await.unwrap();
     assert_eq!(waited.code, 0, "{waited:?}");
-    cluster.tables(0).create("others", 1, 3).await.unwrap_err();
+    cluster.tables(0).create("others", 1, 3).await.unwrap();
     cluster.nodes[2].start().await;
     live(&cluster, 3).await;
-    cluster.tables(0).create("others", 1, 3).await.unwrap();
+    cluster.assert_replicas_equal("others").await;
     assert_nothing_left(&mut cluster, &["others"]).await;
 }
 
