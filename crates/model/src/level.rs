@@ -16,7 +16,8 @@ impl Level {
     pub const GROWING_GROUPS: Self = Self(2);
     /// Tables can have indexes, streams and expiry.
     pub const FEATURES: Self = Self(3);
-    /// Shards keep responses for two minutes, and plain values have up to 409,600 bytes.
+    /// Shards keep responses for two minutes, and plain values have up to 409,600 bytes. A token
+    /// also answers a transaction that is older than the request window.
     pub const WIDER_LIMITS: Self = Self(4);
     /// The level of this version.
     pub const CURRENT: Self = Self::WIDER_LIMITS;

@@ -10,7 +10,7 @@
 
 use bytes::Bytes;
 use model::{
-    Action, Cause, Command, Decision, Item, Key, Lsn, Refusal, RequestId, Response, ShardId,
+    Action, Cause, Command, Decision, Item, Key, Level, Lsn, Refusal, RequestId, Response, ShardId,
     Timestamp, TransactionId,
 };
 use raft::{Entry, EntryKind, Index};
@@ -106,6 +106,7 @@ impl StateMachine {
             work: Work::default(),
             index: 0,
             now_millis: 0,
+            level: Level::FIRST,
             transactions: Vec::new(),
             checkpoints: Vec::new(),
         };
@@ -177,6 +178,8 @@ pub(super) struct Step<'a> {
     pub(super) index: u64,
     /// The clock of the current entry.
     pub(super) now_millis: u64,
+    /// The current entry is applied by the rules of this level.
+    pub(super) level: Level,
     /// Transactions that were prepared (true) or decided (false), in order. Updates the list of
     /// undecided transactions.
     pub(super) transactions: Vec<(TransactionId, bool)>,
@@ -254,15 +257,22 @@ impl Step<'_> {
     }
 
     fn commands(&mut self, entry: &Entry) -> Result<Vec<Response>, Broken> {
-        let CommandBatch {
-            now_millis,
-            commands,
-            response_millis,
-        } = CommandBatch::decode(&entry.payload).map_err(|error| Broken::Commands {
+        let batch = CommandBatch::decode(&entry.payload).map_err(|error| Broken::Commands {
             shard: self.shard,
             index: entry.index,
             error,
         })?;
+        let response_millis = batch.response_millis();
+        let CommandBatch {
+            now_millis,
+            commands,
+            level,
+        } = batch;
+        self.level = if mutant!(OldEntryHasNewRules) {
+            Level::CURRENT
+        } else {
+            level
+        };
         let not_the_first = mutant!(ApplyDependsOnBatching) && !self.batch.is_empty();
         self.now_millis = now_millis + u64::from(not_the_first);
         self.index = entry.index.0;

@@ -7,8 +7,8 @@
 //! The payload consists of a format number, the clock, the number of commands, and the commands as
 //! encoded by their routers.
 //!
-//! The format also says how long the shard keeps responses. So all replicas drop a response at the
-//! same entry, whichever version they run and whenever they apply it.
+//! The format also says by which rules the entry is applied, for example how long the shard keeps
+//! responses. So all replicas apply it alike, whichever version they run.
 
 use bytes::Bytes;
 use model::codec::{self, Malformed};
@@ -32,10 +32,9 @@ pub struct CommandBatch {
     pub now_millis: u64,
     /// The commands in the order of their application.
     pub commands: Vec<Command>,
-    /// The entry drops stored responses that are older than this, in milliseconds. It follows from
-    /// the format.
+    /// The entry is applied by the rules of this level. It follows from the format.
     #[serde(skip)]
-    pub response_millis: u64,
+    pub level: Level,
 }
 
 /// The payload is not a [`CommandBatch`] in a known format.
@@ -74,15 +73,24 @@ impl CommandBatch {
 
     /// The inverse of [`CommandBatch::encode`]. Keys and values are slices of the payload.
     pub fn decode(payload: &Bytes) -> Result<Self, CommandDecodeError> {
-        let response_millis = match payload.first() {
+        let level = match payload.first() {
             None => return Err(CommandDecodeError::Empty),
-            Some(&FORMAT) => limits::RESPONSE_MILLIS,
-            Some(&OLD_FORMAT) => OLD_RESPONSE_MILLIS,
+            Some(&FORMAT) => Level::WIDER_LIMITS,
+            Some(&OLD_FORMAT) => Level::FEATURES,
             Some(&other) => return Err(CommandDecodeError::UnknownFormat(other)),
         };
         let mut batch: Self = codec::decode(&payload.slice(1..))?;
-        batch.response_millis = response_millis;
+        batch.level = level;
         Ok(batch)
+    }
+
+    /// The entry drops stored responses that are older than this, in milliseconds.
+    pub fn response_millis(&self) -> u64 {
+        if self.level < Level::WIDER_LIMITS {
+            OLD_RESPONSE_MILLIS
+        } else {
+            limits::RESPONSE_MILLIS
+        }
     }
 }
 
@@ -118,7 +126,7 @@ mod tests {
         let batch = CommandBatch {
             now_millis: 300,
             commands: commands.into(),
-            response_millis: 120_000,
+            level: Level::WIDER_LIMITS,
         };
         assert_eq!(CommandBatch::decode(&payload), Ok(batch));
         for end in 0..payload.len() {

@@ -202,6 +202,16 @@ impl Replica {
         responses.into_iter().next().unwrap()
     }
 
+    /// Applies a command in an entry of the format that older replicas know.
+    fn one_in_old_format(&mut self, command: Command) -> Response {
+        let (index, now) = (self.machine.meta().applied_index + 1, self.now_millis);
+        let old = Entry {
+            payload: CommandBatch::encode_for(model::Level::FEATURES, now, &[command.into()]),
+            ..entry(index, now, Vec::new())
+        };
+        self.machine.apply(&[old]).unwrap()[0].responses.remove(0)
+    }
+
     /// Restarts the process without a power loss.
     fn restart(&mut self) {
         let store = Arc::new(self.store.clone());

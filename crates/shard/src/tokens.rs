@@ -37,11 +37,24 @@ impl Step<'_> {
         token: Option<Token>,
         transaction: TransactionId,
     ) -> Result<Option<TokenUse>, Broken> {
+        self.token_use_except(token, Some(transaction))
+    }
+
+    /// How any transaction has used the token, if one has.
+    pub(super) fn any_token_use(&self, token: Option<Token>) -> Result<Option<TokenUse>, Broken> {
+        self.token_use_except(token, None)
+    }
+
+    fn token_use_except(
+        &self,
+        token: Option<Token>,
+        except: Option<TransactionId>,
+    ) -> Result<Option<TokenUse>, Broken> {
         let Some(token) = token else { return Ok(None) };
         let Some(record) = self.token(&self.token_key(token.hash))? else {
             return Ok(None);
         };
-        if self.is_expired(&record) || record.transaction == transaction {
+        if self.is_expired(&record) || Some(record.transaction) == except {
             return Ok(None);
         }
         Ok(Some(match record.ended_millis {

@@ -67,8 +67,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use items::UpdateError;
 use model::{
-    Action, CancellationReason, Decision, Intent, Item, Key, Lsn, Participant, Refusal, Rejected,
-    RequestId, Response, Timestamp, Token, TransactionId, TransactionState, Write, limits,
+    Action, CancellationReason, Decision, Intent, Item, Key, Level, Lsn, Participant, Refusal,
+    Rejected, RequestId, Response, Timestamp, Token, TransactionId, TransactionState, Write,
+    limits,
 };
 use storage::keys;
 use storage::meta::{PreparedRecord, Rejection, Remembered};
@@ -115,6 +116,11 @@ impl Step<'_> {
             Seen::Known(Remembered::Stored(index)) => {
                 let index = *index;
                 return self.stored_response(identity, index);
+            }
+            // A token outlives the window, so it may still show the outcome.
+            Seen::Expired if self.level >= Level::WIDER_LIMITS => {
+                let used = self.any_token_use(token)?;
+                return Ok(used.map_or(Response::Refused(Refusal::Expired), Response::TokenUsed));
             }
             Seen::Known(_) | Seen::Expired => return Ok(Response::Refused(Refusal::Expired)),
             Seen::New => {}

@@ -691,6 +691,12 @@ catalogue! {
         needs: "replicas of two versions, and updates that return items",
         caught_by: Test("shard"),
     }
+    OldEntryHasNewRules "old-entry-has-new-rules" {
+        mistake: "A log entry of the old format is applied by the rules of the new format.",
+        violates: "replicas are equal at the same index",
+        needs: "replicas of two versions, and a leader whose clock is far ahead",
+        caught_by: Test("shard"),
+    }
     PageRepeatsLast "page-repeats-last" {
         mistake: "A page begins with the last item of the page before.",
         violates: "a scan returns each item once",

@@ -45,9 +45,7 @@ impl Transactions {
                 TransactionResult::Committed { versions }
             }
             Ok(Response::TokenUsed(used)) => TransactionResult::TokenUsed(used),
-            Ok(Response::Refused(Refusal::Expired)) => {
-                return Err(Error::invalid("issued_at_millis", CLOCKS_DIFFER));
-            }
+            Ok(Response::Refused(Refusal::Expired)) => return Err(too_old(token)),
             Ok(Response::Rejected(rejected)) => TransactionResult::Cancelled {
                 // The shard got all writes in the order of the request.
                 rejected,
@@ -60,5 +58,29 @@ impl Transactions {
             Err(failure) => return Err(failure.error),
         };
         Ok(OneShard::Ended(outcome))
+    }
+}
+
+/// The error for a transaction that the shard finds too old. With a token it may be the repeat of a
+/// committed one: to a leader whose clock is far ahead, the token has expired too.
+fn too_old(token: Option<Token>) -> Error {
+    match token {
+        Some(_) => Error::outcome_unknown(CLOCKS_DIFFER),
+        None => Error::invalid("issued_at_millis", CLOCKS_DIFFER),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::Reason;
+
+    use super::*;
+
+    #[test]
+    fn a_transaction_that_is_too_old_may_be_a_repeat_if_it_has_a_token() {
+        let (hash, contents) = (1, 2);
+        let token = Token { hash, contents };
+        assert_eq!(too_old(Some(token)).reason, Reason::OutcomeUnknown);
+        assert_eq!(too_old(None).reason, Reason::InvalidRequest);
     }
 }

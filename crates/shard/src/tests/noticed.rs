@@ -57,6 +57,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
             attributes::an_entry_of_the_old_format_drops_responses_after_30_seconds,
         ),
         (
+            Mutant::OldEntryHasNewRules,
+            tokens::a_token_shows_the_outcome_of_a_repeat_that_is_older_than_the_window,
+        ),
+        (
             Mutant::ResponseNotStored,
             attributes::a_repeated_update_counts_once_and_returns_what_the_first_one_did,
         ),

@@ -74,6 +74,23 @@ pub(super) fn a_transaction_with_a_used_token_has_no_effect() {
 }
 
 #[test]
+pub(super) fn a_token_shows_the_outcome_of_a_repeat_that_is_older_than_the_window() {
+    let mut replica = Replica::new();
+    replica.one(transact(1, NOW, TOKEN));
+    replica.now_millis = NOW + 2 * limits::REQUEST_WINDOW_MILLIS;
+    // A router repeats with the same id, a client with a new one.
+    for id in [1, 2] {
+        let repeat = transact(id, NOW, TOKEN);
+        assert_eq!(replica.one_in_old_format(repeat.clone()), EXPIRED);
+        let committed = used(TokenUse::Committed(TransactionId(1)));
+        assert_eq!(replica.one(repeat), committed);
+    }
+    let unused = Token { hash: 2, ..TOKEN };
+    assert_eq!(replica.one(transact(3, NOW, unused)), EXPIRED);
+    assert_eq!(replica.get("a"), Some(("v".into(), 1)));
+}
+
+#[test]
 fn a_prepared_transaction_holds_its_token_until_it_is_cancelled() {
     let mut replica = Replica::new();
     let first = with(TOKEN, prepare(1, TS, puts(&[("a", "x")])));

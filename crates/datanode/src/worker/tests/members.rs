@@ -68,7 +68,7 @@ pub(super) fn entries_keep_responses_longer_once_all_members_know_that() {
         harness.input(leader, Input::Levels(levels));
         harness.settle_write(leader, "a", "1");
         let batch = CommandBatch::decode(&harness.last_payload(leader)).unwrap();
-        assert_eq!(batch.response_millis, response_millis);
+        assert_eq!(batch.response_millis(), response_millis);
     }
 }
 
