@@ -38,9 +38,16 @@
 //! at *t* at the latest. Timestamps no longer show the outcome of a transaction with a wrong time,
 //! so the answer to a status request is
 //! [`TransactionState::Forgotten`](model::TransactionState::Forgotten).
+//!
+//! # Changes
+//!
+//! A change has the date of the shard's clock, so that a leader that is behind can't make it look
+//! old. Changes are not rewritten either. Only a reset leaves them ahead of the shard's clock. Such
+//! a change counts as logged at *t*. Otherwise it would keep itself and all later ones from being
+//! trimmed by age.
 
-use model::Timestamp;
 use model::limits::MAX_CLOCK_AHEAD_MILLIS;
+use model::{Level, Timestamp};
 use storage::meta::ClockReset;
 
 use super::apply::Step;
@@ -90,6 +97,13 @@ impl Step<'_> {
             }
             _ => old.timestamp,
         }
+    }
+
+    /// A change's effective date, corrected for a reset of the clock.
+    pub(super) fn date_of_change(&self, millis: u64) -> u64 {
+        let is_corrected = millis > self.meta.clock_millis && self.level >= Level::WIDER_LIMITS;
+        let reset = self.meta.clock_reset.filter(|_| is_corrected);
+        reset.map_or(millis, |reset| reset.to_millis)
     }
 
     /// Whether the transaction's timestamp comes from a time that the shard's clock has shown

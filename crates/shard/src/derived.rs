@@ -169,12 +169,17 @@ impl Step<'_> {
         Ok(self.record(&collection)?.unwrap_or(0))
     }
 
-    /// Stores the progress at the end of an entry.
+    /// Stores the progress at the end of an entry. Its dates are corrected for a reset of the
+    /// clock, because the leader decides by them when to trim.
     pub(super) fn end_derived(&mut self) -> Result<(), Broken> {
-        let Some(configured) = &self.configured else {
+        let Some(mut configured) = self.configured.take() else {
             return Ok(());
         };
-        let progress = encode(&configured.progress);
+        let progress = &mut configured.progress;
+        progress.oldest_millis = self.date_of_change(progress.oldest_millis);
+        progress.cut_millis = self.date_of_change(progress.cut_millis);
+        let progress = encode(progress);
+        *self.configured = Some(configured);
         self.set_encoded(&Derived::Progress, Some(progress))
     }
 

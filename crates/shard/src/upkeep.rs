@@ -254,10 +254,17 @@ impl Step<'_> {
         let Some(mut progress) = self.progress().map(std::mem::take) else {
             return Ok(());
         };
+        // A majority of clocks has agreed to `keep_from_millis`. If the shard's clock is before
+        // that, a leader that is behind has set it back, and the changes' own dates are right.
+        let is_behind = self.meta.clock_millis < keep_from_millis && !mutant!(ResetAgesChanges);
         while progress.trimmed < progress.last {
             let position = progress.trimmed + 1;
             let (encoded, change) = self.change(position)?;
-            progress.oldest_millis = change.millis;
+            progress.oldest_millis = if is_behind {
+                change.millis
+            } else {
+                self.date_of_change(change.millis)
+            };
             let is_old = mutant!(TrimmedByClock) && progress.oldest_millis < self.now_millis - 1000;
             let can_trim = progress.can_trim(keep_from_millis, max_bytes) || is_old;
             if !can_trim || self.work.is_used_up() {

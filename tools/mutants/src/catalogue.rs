@@ -1089,6 +1089,12 @@ catalogue! {
         needs: "a replica of an index that needs a snapshot",
         caught_by: Soak("indexes"),
     }
+    ResetAgesChanges "reset-ages-changes" {
+        mistake: "Changes count as old because a leader that is behind has set the shard's clock back.",
+        violates: "a stream has exactly the changes of the items",
+        needs: "a leader that is a day behind for minutes, and a late command to trim",
+        caught_by: Test("shard"),
+    }
     TrimmedByClock "trimmed-by-clock" {
         mistake: "Changes are trimmed by their age alone, although a stream or an index needs them.",
         violates: "a stream has exactly the changes of the items",

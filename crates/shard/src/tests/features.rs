@@ -198,6 +198,60 @@ fn a_change_stays_until_the_index_has_it_and_the_stream_is_over_with_it() {
     assert_eq!(progress.feeds[0].fault, Some(IndexFault::Abandoned));
 }
 
+const YEAR: u64 = 365 * 24 * 3600 * 1000;
+
+/// A stream with a record that is dated a year ahead, because one leader was.
+fn with_a_future_change() -> Replica {
+    let mut replica = Replica::new();
+    replica.now_millis = NOW + YEAR;
+    replica.configure(streamed(Features::default()));
+    replica.now_millis = NOW;
+    replica.put_item("a", &[]);
+    replica.now_millis = NOW + 10;
+    replica
+}
+
+#[test]
+fn a_change_with_a_future_date_ages_from_the_reset_of_the_clock() {
+    let mut replica = with_a_future_change();
+    replica.put_item("b", &[]);
+    replica.one(Command::ResetClock);
+    replica.now_millis = NOW + 20;
+    replica.put_item("c", &[]);
+    replica.restart();
+    for (keep_from_millis, trimmed) in [(NOW + 10, 0), (NOW + 11, 2), (NOW + 21, 3)] {
+        replica.now_millis = keep_from_millis + model::limits::STREAM_MILLIS;
+        let is_due = replica.progress().can_trim(keep_from_millis, u64::MAX);
+        assert_eq!(is_due, trimmed > 0);
+        let progress = replica.settle(0, keep_from_millis, u64::MAX);
+        assert_eq!(progress.trimmed, trimmed);
+    }
+}
+
+#[test]
+pub(super) fn only_an_entry_of_the_new_format_corrects_future_dates() {
+    let mut replica = with_a_future_change();
+    replica.put_item("b", &[]);
+    let bytes = replica.progress().bytes;
+    replica.settle(0, 0, bytes - 1);
+    let dates = |it: Progress| [it.oldest_millis, it.cut_millis];
+    replica.one_in_old_format(Command::ResetClock);
+    assert_eq!(dates(replica.progress()), [NOW + YEAR; 2]);
+    replica.step(Vec::new());
+    assert_eq!(dates(replica.progress()), [NOW + 10; 2]);
+}
+
+#[test]
+pub(super) fn a_reset_by_a_leader_that_is_behind_costs_no_records() {
+    // Here the later time is the right one.
+    let mut replica = with_a_future_change();
+    replica.one(Command::ResetClock);
+    for now_millis in [NOW + 20, NOW + YEAR] {
+        replica.now_millis = now_millis;
+        assert_eq!(replica.settle(0, NOW + YEAR - 1, u64::MAX).trimmed, 0);
+    }
+}
+
 #[test]
 fn a_reader_that_began_with_an_empty_page_hears_of_trimmed_changes() {
     let read = |replica: &Replica, after| {

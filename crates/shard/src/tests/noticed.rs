@@ -3,7 +3,7 @@
 use mutants::{Mutant, is_noticed};
 
 use super::{
-    NOW, Replica, attributes, commands, dump, entry, once, put, reads, request, tokens,
+    NOW, Replica, attributes, commands, dump, entry, features, once, put, reads, request, tokens,
     transactions,
 };
 
@@ -59,6 +59,14 @@ fn each_of_these_tests_fails_with_its_mutant() {
         (
             Mutant::OldEntryHasNewRules,
             tokens::a_token_shows_the_outcome_of_a_repeat_that_is_older_than_the_window,
+        ),
+        (
+            Mutant::ResetAgesChanges,
+            features::a_reset_by_a_leader_that_is_behind_costs_no_records,
+        ),
+        (
+            Mutant::OldEntryHasNewRules,
+            features::only_an_entry_of_the_new_format_corrects_future_dates,
         ),
         (
             Mutant::ResponseNotStored,
