@@ -614,7 +614,7 @@ impl Command {
             | Self::Seal
             | Self::Checkpoint { .. }
             | Self::ResetClock => Level::FIRST,
-            Self::Upkeep(_) => Level::FEATURES,
+            Self::Upkeep(upkeep) => upkeep.level(),
         }
     }
 

@@ -203,7 +203,11 @@ impl Step<'_> {
         self.set_encoded(record, new.map(encode))
     }
 
-    fn set_encoded(&mut self, record: &Derived, new: Option<Bytes>) -> Result<(), Broken> {
+    pub(super) fn set_encoded(
+        &mut self,
+        record: &Derived,
+        new: Option<Bytes>,
+    ) -> Result<(), Broken> {
         let old = self.encoded(record)?;
         if old != new {
             self.exchange(record, old.as_deref(), new);

@@ -69,6 +69,11 @@ impl Step<'_> {
                 keys,
             } if version >= self.version() => self.expire(&attribute, before_seconds, &keys)?,
             Upkeep::Expire { .. } => {}
+            Upkeep::ComparedAfter { table, recovered } => {
+                if self.feed(table).is_some() {
+                    self.set(&Derived::ComparedAfter(table), Some(&recovered))?;
+                }
+            }
         }
         Ok(APPLIED)
     }
@@ -125,6 +130,11 @@ impl Step<'_> {
             features.index_tables().map(feed).collect(),
             streams.collect(),
         );
+        for Feed { table, .. } in old.feeds {
+            if features.index_tables().all(|(id, _)| id != table) {
+                self.set_encoded(&Derived::ComparedAfter(table), None)?;
+            }
+        }
         let mut progress = Progress {
             feeds,
             streams,

@@ -13,7 +13,7 @@
 //! | [`Key::Prepared`] | shard (12), `01`, generation (4), `03`, transaction (16) |
 //! | [`Key::Responses`] | shard (12), `01`, generation (4), `04`, index (8) |
 //! | [`Key::Token`] | shard (12), `01`, generation (4), `05`, hash (16) |
-//! | [`Key::Derived`] | shard (12), `01`, generation (4), `06` to `0b`, see [`Derived`] |
+//! | [`Key::Derived`] | shard (12), `01`, generation (4), `06` to `0c`, see [`Derived`] |
 //!
 //! All numbers are big-endian, so that keys sort like the values in them. So each shard is one
 //! contiguous range ([`shard`]), and so is each of its generations. Within a generation, items are

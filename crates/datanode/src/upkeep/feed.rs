@@ -117,6 +117,7 @@ impl<'a> Feeder<'a> {
             let _turn = self.while_sending(self.links.comparing.lock()).await;
             if self.compare().await.is_some() {
                 known = recovered;
+                self.while_sending(self.record_comparison(&known)).await;
             }
         }
     }
@@ -316,7 +317,8 @@ impl<'a> Feeder<'a> {
     }
 
     /// Returns when it is time for a comparison: regularly, and after a shard on either side was
-    /// recovered, which may have lost writes. Returns these shards. `known` were compared before.
+    /// recovered, which may have lost writes. Returns these shards. This leader has compared
+    /// `known` before.
     async fn until_comparison(&self, known: &[ShardId]) -> Vec<ShardId> {
         let interval = self.links.tuning.index_comparison_millis;
         loop {
@@ -330,10 +332,28 @@ impl<'a> Feeder<'a> {
             let recovered: Vec<_> = shards.filter(counts).map(|(id, _)| id).collect();
             let now = self.links.clock.now().wall_millis;
             if let Some((feed, _)) = self.state().filter(|(feed, _)| feed.fault.is_none())
-                && (recovered != known || now.abs_diff(feed.compared_millis) >= interval)
+                && (now.abs_diff(feed.compared_millis) >= interval
+                    || recovered != known && !self.was_compared(&recovered).await)
             {
                 return recovered;
             }
+        }
+    }
+
+    /// Whether any leader has recorded a comparison after these recoveries.
+    async fn was_compared(&self, recovered: &[ShardId]) -> bool {
+        let (reader, table) = (self.reader.clone(), self.table);
+        let read = move || reader.items()?.compared_after(table);
+        let recorded = self.links.read(read).await;
+        recorded.is_some_and(|recorded| recorded == recovered)
+    }
+
+    /// Tells later leaders about a comparison. If that fails, the next one compares again.
+    async fn record_comparison(&self, recovered: &[ShardId]) {
+        if !recovered.is_empty() {
+            let (table, recovered) = (self.table, recovered.to_vec());
+            let compared = Upkeep::ComparedAfter { table, recovered };
+            self.links.try_propose(self.reader.shard(), compared).await;
         }
     }
 

@@ -100,6 +100,13 @@ impl Links {
         self.send(shard, upkeep, &mut Some(self.node)).await;
     }
 
+    /// Sends a command once to a shard that this node leads. It may be lost, or be refused because
+    /// a member is too old for it.
+    pub(super) async fn try_propose(&self, shard: ShardId, upkeep: Upkeep) {
+        let operation = Operation::from(Command::from(upkeep));
+        self.attempt(self.node, shard, operation).await;
+    }
+
     async fn attempt(&self, node: NodeId, shard: ShardId, operation: Operation) -> Option<Answer> {
         let operation = internal::Operation {
             table: shard.table.0,

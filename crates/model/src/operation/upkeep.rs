@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, IndexWrite, InvalidOperation, Key, Schema, TableId};
+use crate::{Command, IndexWrite, InvalidOperation, Key, Level, Schema, ShardId, TableId};
 
 /// See [`Command::Upkeep`]. The order of the variants is part of the encoding on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,9 +62,29 @@ pub enum Upkeep {
         /// The keys of the items.
         keys: Vec<Key>,
     },
+    /// Records which recoveries a comparison has covered, so that the next leader need not repeat
+    /// it.
+    ComparedAfter {
+        /// The index table.
+        table: TableId,
+        /// The recovered shards among this one and those of the index table.
+        recovered: Vec<ShardId>,
+    },
 }
 
 impl Upkeep {
+    pub(super) fn level(&self) -> Level {
+        match self {
+            Self::Configure(_)
+            | Self::Backfill { .. }
+            | Self::Index { .. }
+            | Self::Settle { .. }
+            | Self::Compared { .. }
+            | Self::Expire { .. } => Level::FEATURES,
+            Self::ComparedAfter { .. } => Level::WIDER_LIMITS,
+        }
+    }
+
     pub(super) fn adds_data(&self) -> bool {
         match self {
             Self::Backfill { .. } => true,
@@ -82,7 +102,10 @@ impl Upkeep {
                 let mut keys = writes.iter().map(|write| &write.key);
                 keys.try_for_each(Key::check_entry)?;
             }
-            Self::Configure(_) | Self::Settle { .. } | Self::Compared { .. } => {}
+            Self::Configure(_)
+            | Self::Settle { .. }
+            | Self::Compared { .. }
+            | Self::ComparedAfter { .. } => {}
         }
         Ok(())
     }

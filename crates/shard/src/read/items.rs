@@ -68,6 +68,14 @@ impl Items {
         Ok(stored.map_or(Ok(0), |bytes| configured::decode(self.shard, &bytes))?)
     }
 
+    /// The recovered shards that the last comparison with an index table has covered.
+    pub fn compared_after(&self, table: TableId) -> Result<Vec<ShardId>, ReadError> {
+        let at = Derived::ComparedAfter(table).encode(self.shard, self.generation);
+        let stored = self.view.get(&at)?;
+        let decode = |bytes| configured::decode(self.shard, &bytes);
+        Ok(stored.map_or(Ok(Vec::new()), decode)?)
+    }
+
     /// Reads a page. Items that only a prepared transaction has written don't exist yet and don't
     /// count towards the limit.
     pub fn page(&self, scan: &Scan) -> Result<Page, ReadError> {

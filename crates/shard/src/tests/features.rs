@@ -369,6 +369,32 @@ fn an_index_applies_each_change_once_whatever_arrives_late() {
     assert_eq!(send(1, &[(1, "z")], 1), (1, true, Some("z".into())));
 }
 
+#[test]
+fn all_replicas_know_which_recoveries_were_compared_as_long_as_the_index_exists() {
+    let compared = Upkeep::ComparedAfter {
+        table: INDEX,
+        recovered: vec![SHARD],
+    };
+    let level = Command::from(compared.clone()).level();
+    assert_eq!(level, model::Level::WIDER_LIMITS);
+    let known = |replica: &Replica| {
+        let items = replica.machine.reader().items().unwrap();
+        items.compared_after(INDEX).unwrap()
+    };
+    let mut replica = Replica::new();
+    replica.configure(global());
+    replica.upkeep(compared.clone());
+    replica.configure(streamed(global()));
+    let mut follower = Replica::new();
+    replica.send_snapshot(&follower.store);
+    follower.machine.reload().unwrap();
+    assert_eq!(known(&follower), [SHARD]);
+
+    replica.configure(Features::default());
+    replica.upkeep(compared);
+    assert_eq!(known(&replica), []);
+}
+
 /// [`Replica::check`] compares the local index with the items after each step.
 #[test]
 fn a_full_collection_can_only_shrink() {

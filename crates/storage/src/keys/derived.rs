@@ -1,7 +1,7 @@
 //! The keys of the data for indexes and streams.
 
 use bytes::Bytes;
-use model::ShardId;
+use model::{ShardId, TableId};
 
 use super::{KeyDecodeError, Reader, in_generation, with_item_key};
 
@@ -11,6 +11,7 @@ const CURSOR: u8 = 8;
 const COLLECTION: u8 = 9;
 pub(super) const LOCAL_ENTRY: u8 = 10;
 pub(super) const CHANGE: u8 = 11;
+pub(super) const COMPARED_AFTER: u8 = 12;
 
 /// The end of a [`Key::Derived`](super::Key::Derived). All these records are part of the shard's
 /// content hash.
@@ -31,6 +32,9 @@ pub enum Derived {
     LocalEntry(u8, model::Key),
     /// `0b, position 8`: a [`model::Change`].
     Change(u64),
+    /// `0c, table 8`: the recovered shards that the last comparison with this index table has
+    /// covered, a `Vec<ShardId>`.
+    ComparedAfter(TableId),
 }
 
 impl Derived {
@@ -48,6 +52,7 @@ impl Derived {
             Self::Collection(partition) => key(COLLECTION, partition),
             Self::LocalEntry(number, entry) => with_item_key(key(LOCAL_ENTRY, &[*number]), entry),
             Self::Change(position) => key(CHANGE, &position.to_be_bytes()),
+            Self::ComparedAfter(table) => key(COMPARED_AFTER, &table.0.to_be_bytes()),
         })
     }
 
@@ -59,6 +64,7 @@ impl Derived {
             COLLECTION => return Ok(Self::Collection(Bytes::copy_from_slice(rest.bytes))),
             LOCAL_ENTRY => return Ok(Self::LocalEntry(rest.tag()?, rest.item_key()?)),
             CHANGE => Self::Change(u64::from_be_bytes(rest.array()?)),
+            COMPARED_AFTER => Self::ComparedAfter(TableId(u64::from_be_bytes(rest.array()?))),
             tag => return Err(rest.unknown(tag)),
         };
         rest.end().map(|()| record)

@@ -83,6 +83,7 @@ fn derived() -> impl Strategy<Value = Derived> {
         item_key().prop_map(|key| Derived::Collection(key.partition)),
         (0u8..5, item_key()).prop_map(|(number, key)| Derived::LocalEntry(number, key)),
         any::<u64>().prop_map(Derived::Change),
+        any::<u64>().prop_map(|table| Derived::ComparedAfter(TableId(table))),
     ]
 }
 
@@ -167,6 +168,7 @@ fn rank(key: &Key) -> impl Ord + use<> {
                     key.sort,
                 ),
                 Derived::Change(position) => numbered(20, position),
+                Derived::ComparedAfter(table) => numbered(21, table.0),
             };
             (1, *shard, 1, *generation, rank)
         }
