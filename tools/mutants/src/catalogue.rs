@@ -606,6 +606,12 @@ catalogue! {
         needs: "a lost response, and a second attempt that is throttled",
         caught_by: Test("router"),
     }
+    ResultOfEarlierCall "result-of-earlier-call" {
+        mistake: "A router gives a write the result of an earlier one with the same invocation id and body.",
+        violates: "a confirmed write is applied",
+        needs: "a program that always sends the same id, and a write that fails",
+        caught_by: Test("router"),
+    }
     TokensNotInSnapshot "tokens-not-in-snapshot" {
         mistake: "A snapshot is received without the clients' tokens.",
         violates: "replicas are equal at the same index; a transaction counts twice",

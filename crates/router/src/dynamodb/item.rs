@@ -65,7 +65,11 @@ impl Service {
             self.database
                 .write(table, write.clone(), identity, deadline)
         };
-        match patiently(deadline, write).await.map_err(translate)? {
+        let mut result = patiently(deadline, write).await;
+        if let Some(identity) = identity {
+            result = self.retries.settle(identity, result, Instant::now());
+        }
+        match result.map_err(translate)? {
             Response::Written(written) => Ok(Some(written)),
             // An earlier attempt was applied, and its response had no item.
             Response::Applied { version } => Ok(asked.then_some(Written {

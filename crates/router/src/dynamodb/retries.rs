@@ -11,6 +11,11 @@
 //!
 //! The router can't tell a call that it has forgotten from one that began at another router. So it
 //! never forgets a call to make room. If its memory is full, it throttles new calls instead.
+//!
+//! A shard refuses a write that it has forgotten. The router then answers with the first result, if
+//! it has seen that ([`results`]).
+
+mod results;
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -19,13 +24,15 @@ use ::dynamodb::{Error, Exception};
 use model::{RequestId, limits};
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use results::{Outcome, Responses, WriteResult};
 
 /// How long a call is remembered at least, after its last attempt.
 const KEPT: Duration = Duration::from_millis(limits::REQUEST_WINDOW_MILLIS);
 /// How long a generation takes new calls.
 const GENERATION_SPAN: Duration = Duration::from_secs(15);
-/// The most calls in a generation. They fill a hash table of 8.5 MiB.
+/// The most calls in a generation. They fill a hash table of 10 MiB.
 const GENERATION_CALLS: usize = (1 << 19) / 8 * 7;
 /// The most generations. They suffice for more than 100,000 calls a second.
 const GENERATIONS: usize = 32;
@@ -34,7 +41,10 @@ const FULL: &str =
     "This router can't remember more writes at the moment. Retry later, or use more routers";
 
 /// The known calls of SDKs.
-pub(super) struct Retries(Mutex<Calls>);
+pub(super) struct Retries {
+    calls: Mutex<Calls>,
+    responses: Mutex<Responses>,
+}
 
 impl Default for Retries {
     fn default() -> Self {
@@ -44,10 +54,14 @@ impl Default for Retries {
 
 impl Retries {
     fn new(per_generation: usize) -> Self {
-        Self(Mutex::new(Calls {
+        let calls = Calls {
             per_generation,
             generations: VecDeque::new(),
-        }))
+        };
+        Self {
+            calls: Mutex::new(calls),
+            responses: Mutex::new(Responses::new(results::MAX_BYTES)),
+        }
     }
 
     /// The identity of a write. `None` if the request has no invocation id. Fails if the call is
@@ -72,7 +86,7 @@ impl Retries {
         let first = text("amz-sdk-request").map_or(0, first_attempt_bit);
         let key = key_of(client, sequence);
 
-        let mut calls = self.0.lock();
+        let mut calls = self.calls.lock();
         calls.forget_old(now);
         let known = calls.find(key).copied();
         let known = known.filter(|call| call.first_attempts & first == 0);
@@ -94,14 +108,39 @@ impl Retries {
         }))
     }
 
+    /// Notes the result of an attempt, and returns the result for the SDK. That is the result of
+    /// an earlier attempt if this one has no final answer from the shard.
+    pub(super) fn settle(
+        &self,
+        identity: RequestId,
+        result: WriteResult,
+        now: Instant,
+    ) -> WriteResult {
+        let outcome = Outcome::of(&result);
+        if let (Outcome::Stored, Ok(response)) = (outcome, &result) {
+            self.responses.lock().store(identity, response, now);
+        }
+        let mut calls = self.calls.lock();
+        let Some(call) = calls.find_identified(identity) else {
+            return result;
+        };
+        if outcome != Outcome::Unknown {
+            call.outcome = outcome;
+            return result;
+        }
+        let earlier = call.outcome;
+        drop(calls);
+        let first = self.responses.lock().result(identity, earlier);
+        first.unwrap_or(result)
+    }
+
     /// Notes that an attempt has failed. A throttled attempt was certainly not applied.
     pub(super) fn failed(&self, identity: RequestId, error: &Error) {
         if error.exception != Exception::Throttling {
             return;
         }
-        let mut calls = self.0.lock();
-        if let Some(call) = calls.find(key_of(identity.client, identity.sequence))
-            && call.issued_millis() == identity.issued_millis
+        let mut calls = self.calls.lock();
+        if let Some(call) = calls.find_identified(identity)
             && call.doubtful < u8::MAX
         {
             call.doubtful = if mutant!(ThrottlingClearsDoubt) {
@@ -113,7 +152,7 @@ impl Retries {
     }
 }
 
-/// What the router knows of a call. It has 8 bytes, because a router remembers millions.
+/// What the router knows of a call. It has 9 bytes, because a router remembers millions.
 #[derive(Clone, Copy, Default)]
 struct Call {
     /// The issue time of its identity: milliseconds since the Unix epoch, the lowest byte first.
@@ -123,6 +162,7 @@ struct Call {
     first_attempts: u8,
     /// How many attempts may have been applied, or still may be. It stays at its maximum.
     doubtful: u8,
+    outcome: Outcome,
 }
 
 impl Call {
@@ -150,7 +190,7 @@ struct Generation {
     begun: Instant,
     /// When it took its last call.
     used: Instant,
-    calls: HashMap<u64, Call>,
+    calls: HashMap<Key, Call>,
 }
 
 impl Calls {
@@ -159,14 +199,21 @@ impl Calls {
             .retain(|generation| now <= generation.used + KEPT);
     }
 
-    fn find(&mut self, key: u64) -> Option<&mut Call> {
+    fn find(&mut self, key: Key) -> Option<&mut Call> {
         let mut newest_first = self.generations.iter_mut().rev();
         newest_first.find_map(|generation| generation.calls.get_mut(&key))
     }
 
+    /// The call with this identity, and not a later one with the same invocation id and body.
+    fn find_identified(&mut self, identity: RequestId) -> Option<&mut Call> {
+        let call = self.find(key_of(identity.client, identity.sequence))?;
+        let is_same = call.issued_millis() == identity.issued_millis;
+        (is_same || mutant!(ResultOfEarlierCall)).then_some(call)
+    }
+
     /// Returns false if the call is unknown and there is no room for it. Without room, a known call
     /// stays in its generation.
-    fn remember(&mut self, key: u64, call: Call, now: Instant) -> bool {
+    fn remember(&mut self, key: Key, call: Call, now: Instant) -> bool {
         if let Some(newest) = self.with_room(now) {
             newest.used = newest.used.max(now);
             newest.calls.insert(key, call);
@@ -201,11 +248,14 @@ impl Calls {
     }
 }
 
-/// The key under which a call is remembered. Two calls with the same key still have different
-/// identities.
-fn key_of(client: u64, sequence: u64) -> u64 {
+/// The key under which a call is remembered. Two calls with the same key could get the same result.
+/// With 80 bits and 100,000 calls a second, keys collide once in 25,000 years.
+type Key = [u8; 10];
+
+fn key_of(client: u64, sequence: u64) -> Key {
     let id = (u128::from(client) << 64) | u128::from(sequence);
-    xxh3_64(&id.to_le_bytes())
+    let [key @ .., _, _, _, _, _, _] = xxh3_128(&id.to_le_bytes()).to_le_bytes();
+    key
 }
 
 /// A bit for each number that a first attempt may have in `attempt=1; max=3` or similar: SDKs count
@@ -231,6 +281,9 @@ fn parse_uuid(text: &str) -> Option<u128> {
 
 #[cfg(test)]
 mod tests {
+    use api::Reason;
+    use model::{Refusal, Response, Written};
+
     use super::*;
 
     const ID: &str = "01234567-89ab-cdef-0123-456789abcdef";
@@ -272,6 +325,12 @@ mod tests {
                 ("amz-sdk-request", request.as_str()),
             ];
             Ok(self.identify(&pairs, body, millis)?.unwrap())
+        }
+
+        /// What the SDK gets if the shard gives this result.
+        fn settle(&self, identity: RequestId, result: WriteResult) -> Result<Response, Reason> {
+            let result = self.retries.settle(identity, result, self.start);
+            result.map_err(|error| error.reason)
         }
 
         /// The issue time that an attempt of one call gets.
@@ -340,7 +399,7 @@ mod tests {
         assert_eq!(router.issued(3, 2 * KEPT_MILLIS), 0);
         let late = 3 * KEPT_MILLIS + 1;
         assert_eq!(router.issued(4, late), late);
-        assert_eq!(router.retries.0.lock().generations.len(), 1);
+        assert_eq!(router.retries.calls.lock().generations.len(), 1);
     }
 
     #[test]
@@ -371,6 +430,49 @@ mod tests {
         assert_eq!(router.issued(4, 8), 6);
     }
 
+    const APPLIED: Response = Response::Applied { version: 0 };
+
+    fn forgotten() -> WriteResult {
+        Err(Refusal::Expired.into())
+    }
+
+    #[test]
+    fn a_repeat_that_the_shard_has_forgotten_gets_the_first_final_result() {
+        let with_item = Response::Written(Written {
+            version: 1,
+            bytes: 4,
+            image: Some("item".into()),
+        });
+        let refused = |refusal: Refusal| Err(refusal.into());
+        for (first, expected) in [
+            (Ok(APPLIED), Ok(APPLIED)),
+            (Ok(with_item.clone()), Ok(with_item)),
+            (
+                refused(Refusal::ConditionFailed(None)),
+                Err(Reason::ConditionFailed),
+            ),
+            (refused(Refusal::Ahead), Err(Reason::OutcomeUnknown)),
+        ] {
+            let router = Router::new(9);
+            let _lost = router.settle(router.attempt(1, "a", 0).unwrap(), first);
+            for (number, millis) in [(2, 60_000), (3, KEPT_MILLIS)] {
+                let repeat = router.attempt(number, "a", millis).unwrap();
+                assert_eq!(router.settle(repeat, forgotten()), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_call_with_the_same_id_never_gets_the_result_of_an_earlier_one() {
+        let router = Router::new(9);
+        let earlier = router.attempt(1, "a", 5).unwrap();
+        router.settle(earlier, Ok(APPLIED)).unwrap();
+        let new = router.attempt(1, "a", 6).unwrap();
+        // Another attempt of the earlier call ends late.
+        router.settle(earlier, Ok(APPLIED)).unwrap();
+        assert_eq!(router.settle(new, forgotten()), Err(Reason::OutcomeUnknown));
+    }
+
     #[cfg(feature = "mutants")]
     #[test]
     fn the_mutants_are_noticed() {
@@ -382,6 +484,10 @@ mod tests {
         assert!(is_noticed(
             Mutant::InvocationsDisplaced,
             a_full_memory_throttles_new_calls_and_forgets_none
+        ));
+        assert!(is_noticed(
+            Mutant::ResultOfEarlierCall,
+            a_new_call_with_the_same_id_never_gets_the_result_of_an_earlier_one
         ));
         assert!(is_noticed(
             Mutant::ThrottlingClearsDoubt,

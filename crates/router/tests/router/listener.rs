@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::flaky::Flaky;
 
 async fn start(mut options: Options) -> RouterService {
@@ -80,4 +81,37 @@ async fn a_compressed_request_is_executed() {
     );
     let response = send(&router, &[head.into_bytes(), body].concat()).await;
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeat_gets_the_first_result_although_its_shard_gives_none() {
+    let mut cluster = Cluster::start(3).await;
+    let router = start(cluster.options()).await;
+    router.ready().await.unwrap();
+    let call = async |operation: &str, body: &str| {
+        let request = format!(
+            "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+             X-Amz-Target: DynamoDB_20120810.{operation}\r\n\
+             amz-sdk-invocation-id: 01234567-89ab-cdef-0123-456789abcdef\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        send(&router, request.as_bytes()).await
+    };
+    let create = r#"{"TableName": "counters", "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [{"AttributeName": "p", "AttributeType": "S"}],
+        "KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}]}"#;
+    call("CreateTable", create).await;
+    let add = r#"{"TableName": "counters", "Key": {"p": {"S": "a"}}, "ReturnValues": "UPDATED_NEW",
+        "UpdateExpression": "ADD n :n", "ExpressionAttributeValues": {":n": {"N": "1"}}}"#;
+    let first = r#"{"Attributes":{"n":{"N":"1"}}}"#;
+    eventually("the table takes the write", async || {
+        call("UpdateItem", add).await.ends_with(first)
+    })
+    .await;
+    for node in &mut cluster.nodes {
+        node.stop().await;
+    }
+    let repeated = call("UpdateItem", add).await;
+    assert!(repeated.ends_with(first), "{repeated}");
 }
