@@ -344,6 +344,7 @@ impl Opened {
         let takes_snapshots = Arc::new(AtomicBool::new(true));
         let watcher = space::Watcher {
             storage: options.storage.clone(),
+            store: store.clone(),
             dir: data_dir.path().to_owned(),
             limits,
             offload,

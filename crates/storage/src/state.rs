@@ -115,6 +115,12 @@ pub trait StateStore: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Whether the store has lacked the space to compact for so long that it will soon block all
+    /// writes. Callers should then write only what frees space.
+    fn is_starved(&self) -> bool {
+        false
+    }
+
     /// The space that the store uses.
     fn stats(&self) -> StoreStats;
 }

@@ -8,6 +8,9 @@
 //! | less than [`Limits::entries`] | as a follower, also accepts no entries from any leader. Reads continue |
 //! | less than [`Limits::reserve`] at its start | deletes the *reserve*, a file that exists only for this purpose, so that it can start. It creates the file again once there is enough space |
 //!
+//! The state store's compaction leaves a segment's worth of space free. If it has lacked space for
+//! long, the store is *starved*, and the node acts as on a full disk.
+//!
 //! Between the two limits is the space that deletions need. The log uses new segments until it is
 //! compacted, and the state store writes new tables before it can remove old ones. All sizes depend
 //! on the log's segment size, which is smaller on a small disk.
@@ -24,6 +27,7 @@ use api::internal;
 use environment::Offload;
 use model::ShardId;
 use storage::disk::{Disk, Space};
+use storage::state::StateStore;
 use tokio::sync::watch;
 
 use crate::device::Storage;
@@ -142,6 +146,7 @@ fn use_reserve(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 /// Checks the disk regularly. See the [module](self).
 pub(super) struct Watcher {
     pub(super) storage: Arc<dyn Storage>,
+    pub(super) store: Arc<dyn StateStore>,
     pub(super) dir: PathBuf,
     pub(super) limits: Limits,
     pub(super) offload: Offload,
@@ -161,14 +166,15 @@ impl Watcher {
         let mut behind = BTreeMap::new();
         loop {
             let (storage, dir, limits) = (self.storage.clone(), self.dir.clone(), self.limits);
+            let store = self.store.clone();
             let looked = self.offload.run(move || {
                 let space = storage.space(&dir)?;
                 let has_room = space.free >= 2 * limits.reserve;
                 let reserved = reserved || has_room && reserve(&*storage.disk(), &dir, limits);
-                io::Result::Ok((space, reserved))
+                io::Result::Ok((space, reserved, store.is_starved()))
             });
             // If the free space is unknown, assume that there is enough.
-            if let Ok(Ok((Space { total, free }, now_reserved))) = looked.await {
+            if let Ok(Ok((Space { total, free }, now_reserved, is_starved))) = looked.await {
                 self.disk.send_replace(Some(internal::Disk {
                     size_bytes: total,
                     free_bytes: free,
@@ -177,7 +183,7 @@ impl Watcher {
                 reserved = now_reserved;
                 let is_short = &self.readers.board().space_is_short;
                 is_short.store(free < limits.streams, Ordering::Relaxed);
-                let now = self.limits.room(free, room);
+                let now = self.limits.room(if is_starved { 0 } else { free }, room);
                 if now != room {
                     self.tell(free, now);
                     room = now;

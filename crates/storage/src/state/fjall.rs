@@ -1,9 +1,13 @@
 //! The state store on disk, an LSM tree based on `fjall`.
 
+mod brake;
+mod compactor;
 mod error;
 mod journal;
 mod maintenance;
 mod recent;
+mod release;
+mod strategy;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,10 +22,13 @@ use fjall::{
 };
 use parking_lot::Mutex;
 
+use self::brake::{Brake, Gauge};
+use self::compactor::Compactor;
 use self::error::Failure;
 use self::maintenance::Maintenance;
 use self::recent::Recent;
 use super::{Batch, Scan, StateStore, StateView, StoreError, StoreStats};
+use crate::disk::{Disk as _, RealDisk};
 use crate::keys::KeyRange;
 
 const KEYSPACE: &str = "state";
@@ -32,6 +39,17 @@ const MIN_OPEN_FILES: usize = 10;
 /// The disk must have room for at least this many tables.
 const TABLES_ON_DISK: u64 = 512;
 const MIN_TABLE_BYTES: u64 = 2 << 20;
+/// Compaction leaves this fraction of the disk free, but at most `MOST_KEPT_FREE` bytes.
+const KEPT_FREE_PART: u64 = 32;
+const MOST_KEPT_FREE: u64 = 64 << 20;
+
+/// The store is starved if this many tables wait for a compaction that does not fit on the disk.
+const STARVED_TABLES: usize = 16;
+/// Writes wait while this many tables and full memtables wait for their first compaction.
+const MOST_WAITING_TABLES: usize = 28;
+/// They also wait while this many full memtables wait to be written.
+const MOST_WAITING_MEMTABLES: usize = 3;
+const WRITE_POLL: Duration = Duration::from_millis(2);
 
 /// Bulk writes slow down while this many tables wait for their first compaction. At 30, fjall
 /// blocks all writers until the running compaction ends, which can take a minute.
@@ -54,7 +72,7 @@ pub struct FjallOptions {
     /// are not items.
     pub recent_everything: bool,
     /// Maximum size of a memtable in bytes. Each memtable gets a random size between half of this
-    /// and all of it. If writes arrive while a table is being written, the store holds up to five
+    /// and all of it. If writes arrive while a table is being written, the store holds up to four
     /// times as much before it blocks writers. Fixed when the store is created.
     pub memtable_bytes: u64,
     /// Approximate size of a table in bytes. Compaction needs free space for a few tables, because
@@ -69,6 +87,8 @@ pub struct FjallOptions {
     /// two, the free one would repeatedly take and return compactions that it must not run while
     /// the other one compacts.
     pub workers: usize,
+    /// Compaction stops when no more than this many bytes are free on the disk.
+    pub keep_free_bytes: u64,
 }
 
 impl Default for FjallOptions {
@@ -82,6 +102,7 @@ impl Default for FjallOptions {
             journal_bytes: 128 << 20,
             open_files: 256,
             workers: 3,
+            keep_free_bytes: 0,
         }
     }
 }
@@ -99,11 +120,13 @@ impl FjallOptions {
         }
     }
 
-    /// Reduces the table size for small disks, where compaction would otherwise need too much
-    /// space.
+    /// Reduces the sizes of tables and memtables for small disks, where compaction would otherwise
+    /// need too much space. Sets the space that compaction leaves free.
     pub fn fit(&mut self, disk_bytes: u64) {
         let most = (disk_bytes / TABLES_ON_DISK).max(MIN_TABLE_BYTES);
         self.table_bytes = self.table_bytes.min(most);
+        self.memtable_bytes = self.memtable_bytes.min(2 * most);
+        self.keep_free_bytes = (disk_bytes / KEPT_FREE_PART).min(MOST_KEPT_FREE);
     }
 
     fn keyspace(&self) -> KeyspaceCreateOptions {
@@ -134,11 +157,14 @@ pub struct FjallStore {
     /// Dropped first, which stops it. If it ended a memtable after the database's threads have
     /// stopped, the directory would stay locked.
     maintenance: Maintenance,
+    /// Only if the disk had little room when the store was opened.
+    compactor: Option<Compactor>,
     database: Database,
     keyspace: Keyspace,
     recent: Recent,
     /// Held while a batch is written to the tree and then to `recent`.
     writing: Mutex<()>,
+    memtable_bytes: u64,
     dir: PathBuf,
     failure: Arc<Failure>,
 }
@@ -154,21 +180,36 @@ impl FjallStore {
     /// Fails with [`StoreError::Locked`] if the directory is already open. The time to open grows
     /// with the size of the journals, which `options` limits.
     pub fn open(dir: &Path, options: &FjallOptions) -> Result<Self, StoreError> {
+        let (path, kept) = (dir.to_owned(), options.keep_free_bytes);
+        // If the free space is unknown, assume that there is enough.
+        let room = move || {
+            let space = RealDisk.space(&path);
+            space.map_or(u64::MAX, |space| space.free.saturating_sub(kept))
+        };
+        Self::open_with(dir, options, Arc::new(room))
+    }
+
+    fn open_with(dir: &Path, options: &FjallOptions, room: Gauge) -> Result<Self, StoreError> {
         journal::check(dir)?;
+        let brake = Brake::new(room);
+        Compactor::prepare(dir, &brake);
         let (database, keyspace) =
-            Self::open_database(dir, options).map_err(|e| error::opening(dir, e))?;
+            Self::open_database(dir, options, &brake).map_err(|e| error::opening(dir, e))?;
         let failure = Arc::new(Failure::default());
         Ok(Self {
             maintenance: Maintenance::start(
                 dir,
+                database.clone(),
                 keyspace.clone(),
                 options.memtable_bytes,
                 Arc::clone(&failure),
             )?,
+            compactor: Compactor::start(dir, &database, &keyspace, brake, &failure)?,
             database,
             keyspace,
             recent: Recent::new(options.recent_bytes, options.recent_everything),
             writing: Mutex::new(()),
+            memtable_bytes: options.memtable_bytes,
             dir: dir.to_owned(),
             failure,
         })
@@ -179,9 +220,12 @@ impl FjallStore {
     fn open_database(
         dir: &Path,
         options: &FjallOptions,
+        brake: &Brake,
     ) -> Result<(Database, Keyspace), fjall::Error> {
         std::panic::catch_unwind(|| {
+            let brake = brake.clone();
             let database = Database::builder(dir)
+                .with_compaction_filter_factories(Arc::new(move |_| Some(Arc::new(brake.clone()))))
                 .cache_size(options.cache_bytes)
                 .max_journaling_size(options.journal_bytes.max(MIN_JOURNAL_BYTES))
                 .max_cached_files(Some(options.open_files.max(MIN_OPEN_FILES)))
@@ -193,6 +237,28 @@ impl FjallStore {
             Ok((database, keyspace))
         })
         .unwrap_or(Err(fjall::Error::Unrecoverable))
+    }
+
+    /// Waits until a batch can't make fjall wait. fjall's own wait never ends if the thread that it
+    /// waits for has failed.
+    fn wait_for_background(&self, batch_bytes: usize) -> Result<(), StoreError> {
+        let tree = &self.keyspace.tree;
+        // The active memtable may end before the batch. A large batch may end the next one too.
+        let is_large = batch_bytes as u64 >= self.memtable_bytes / 8;
+        loop {
+            let memtables = tree.sealed_memtable_count();
+            if memtables + usize::from(is_large) < MOST_WAITING_MEMTABLES
+                && memtables + tree.l0_run_count() < MOST_WAITING_TABLES
+            {
+                return Ok(());
+            }
+            self.failure.check()?;
+            // This syncs nothing, and fails if one of fjall's threads has.
+            self.database
+                .persist(PersistMode::Buffer)
+                .map_err(|e| self.failure.note(error::map("write", e)))?;
+            std::thread::sleep(WRITE_POLL);
+        }
     }
 
     fn is_behind(&self) -> bool {
@@ -232,6 +298,7 @@ impl StateStore for FjallStore {
         }
         {
             let _one_by_one = self.writing.lock();
+            self.wait_for_background(bytes)?;
             operations
                 .commit()
                 .map_err(|e| self.failure.note(error::map("write", e)))?;
@@ -290,20 +357,21 @@ impl StateStore for FjallStore {
             return Ok(());
         }
         let bounds = range.start.as_slice()..range.end.as_slice();
-        tree.drop_range(bounds).map_err(|e| {
+        let failed = |e| {
             let error = error::map("remove tables", fjall::Error::Storage(e));
             self.failure.note(error)
-        })?;
+        };
+        tree.drop_range(bounds).map_err(failed)?;
         self.recent.forget(range);
-        // fjall deletes their files when it drops the tree version that had them. That happens when
-        // a memtable with newer data ends.
-        let mut batch = Batch::new();
-        batch.delete(range.start.clone());
-        self.write(batch)?;
-        match self.keyspace.rotate_memtable() {
-            Ok(_) => Ok(()),
-            Err(e) => Err(self.failure.note(error::map("end a memtable", e))),
-        }
+        release::old_versions(&self.database, &self.keyspace).map_err(failed)
+    }
+
+    fn is_starved(&self) -> bool {
+        let has_postponed = self
+            .compactor
+            .as_ref()
+            .is_some_and(Compactor::has_postponed);
+        has_postponed && self.keyspace.tree.l0_run_count() >= STARVED_TABLES
     }
 
     fn stats(&self) -> StoreStats {
@@ -479,6 +547,35 @@ mod tests {
             .write_bulk(batch(BULK_MIN_BYTES_PER_SECOND as usize / 4))
             .unwrap();
         assert!(begun.elapsed() >= Duration::from_millis(250));
+    }
+
+    #[test]
+    fn a_write_that_waits_for_a_failed_thread_fails() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = FjallStore::open(dir.path(), &FjallOptions::default()).unwrap();
+        let batch = || {
+            let mut batch = Batch::new();
+            batch.put("key", "value");
+            batch
+        };
+        let tree = &store.keyspace.tree;
+        for _ in 1..MOST_WAITING_MEMTABLES {
+            store.write(batch()).unwrap();
+            tree.rotate_memtable().unwrap();
+        }
+        store.write(batch()).unwrap();
+        // The thread that writes the memtables can't create its table, once it gets the lock.
+        std::fs::remove_dir(store.keyspace.path().join("tables")).unwrap();
+        let flushing = tree.get_flush_lock();
+        store.keyspace.rotate_memtable().unwrap();
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| store.write(batch()));
+            while !store.writing.is_locked() && !writer.is_finished() {
+                std::thread::yield_now();
+            }
+            drop(flushing);
+            assert!(matches!(writer.join().unwrap(), Err(StoreError::Failed(_))));
+        });
     }
 
     #[test]

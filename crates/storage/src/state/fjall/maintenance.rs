@@ -14,6 +14,9 @@
 //! limit. The replicas of a shard receive the same writes. With memtables of equal size, all nodes
 //! would write their tables at the same time, and no majority would have idle disks (decision 37).
 //!
+//! It also drops old versions of the tree at once. fjall would keep a memtable that it has written,
+//! and replaced tables, until the next memtable ends.
+//!
 //! `examples/store_speed.rs` measures the pauses that remain.
 //!
 //! # Caveats
@@ -35,11 +38,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use fjall::{AbstractTree, Keyspace};
+use fjall::{AbstractTree, Database, Keyspace};
 use parking_lot::{Condvar, Mutex};
 
 use super::error::{self, Failure};
 use super::journal::journals;
+use super::release;
 use crate::state::StoreError;
 
 /// The maximum number of journal bytes left to fjall's own sync, plus what is written during one
@@ -84,6 +88,7 @@ impl Maintenance {
     /// Starts the thread for the store in a directory.
     pub(super) fn start(
         dir: &Path,
+        database: Database,
         keyspace: Keyspace,
         memtable_bytes: u64,
         failure: Arc<Failure>,
@@ -100,7 +105,7 @@ impl Maintenance {
             .name("state-maintenance".into())
             .spawn({
                 let shared = Arc::clone(&shared);
-                move || shared.run(&keyspace)
+                move || shared.run(&database, &keyspace)
             })
             .map_err(|e| StoreError::io("starting a thread of the state store", e))?;
         Ok(Self {
@@ -126,7 +131,7 @@ impl Maintenance {
 }
 
 impl Shared {
-    fn run(&self, keyspace: &Keyspace) {
+    fn run(&self, database: &Database, keyspace: &Keyspace) {
         let tables = keyspace.path().join("tables");
         let mut files = HeldFiles::default();
         // Memtables that are also owned by fjall. The newest one is in use.
@@ -152,6 +157,10 @@ impl Shared {
                     // This also applies if fjall has ended the previous one.
                     enough = self.draw();
                 }
+            }
+            if !sync && let Err(error) = release::old_versions(database, keyspace) {
+                let error = error::map("remove tables", fjall::Error::Storage(error));
+                self.failure.note(error);
             }
             // Frees the memtables that only this thread still references.
             memtables.retain(|memtable| Arc::strong_count(memtable) > 1);
@@ -251,6 +260,8 @@ fn newest_journal(dir: &Path) -> std::io::Result<Option<File>> {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::sync::Arc;
+    use std::time::{Duration, Instant};
 
     use fjall::AbstractTree as _;
 
@@ -283,6 +294,23 @@ mod tests {
         let (smallest, largest) = (sizes.iter().min(), sizes.iter().max());
         // fjall itself would end each memtable at 4 MiB.
         assert!(smallest < Some(&4) && smallest < largest, "MiB: {sizes:?}");
+    }
+
+    #[test]
+    fn a_written_memtable_is_freed_without_further_writes() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path(), 1 << 20);
+        for round in 0..3 {
+            let memtable = Arc::downgrade(&store.keyspace.tree.active_memtable());
+            let mut batch = Batch::new();
+            batch.put("key", vec![7; 2 << 20]);
+            store.write(batch).unwrap();
+            let deadline = Instant::now() + Duration::from_secs(20);
+            while memtable.strong_count() > 0 {
+                assert!(Instant::now() < deadline, "memtable {round} stays");
+                std::thread::sleep(Duration::from_millis(5));
+            }
+        }
     }
 
     /// Whatever the thread is doing, it must not keep the directory locked after the store is
