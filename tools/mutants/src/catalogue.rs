@@ -783,6 +783,12 @@ catalogue! {
         needs: "a node that leads and whose disk fills up",
         caught_by: Test("datanode"),
     }
+    StreamFillsDisk "stream-fills-disk" {
+        mistake: "A stream keeps the old images of deleted items although the disk is nearly full.",
+        violates: "deletes succeed on nearly full disks",
+        needs: "nearly full disks on all nodes, and deletes in a table whose stream has old images",
+        caught_by: Soak("full-streams"),
+    }
     WrongClockLeads "wrong-clock-leads" {
         mistake: "A node keeps its leaderships although other nodes contradict its clock.",
         violates: "a put succeeds within five seconds while a majority is healthy",

@@ -2,13 +2,15 @@
 //!
 //! A deletion copies its item to a stream with old images. On a nearly full disk that would take
 //! the space which deletions need. So the leader then lowers the size limit that it proposes, see
-//! [`Shortage`]. Replicas only follow the command, whatever their own disks hold.
+//! [`Shortage`]. A size limit also removes changes that indexes lack, so with indexes it needs a
+//! margin. Within that margin, the leader shortens the stream by age, which costs no index.
+//! Replicas only follow the command, whatever their own disks hold.
 
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use model::Upkeep;
+use model::{Progress, Upkeep};
 use shard::ReadHandle;
 use tokio::time::{Instant, sleep};
 
@@ -41,6 +43,8 @@ struct Shortage {
     limit: u64,
     /// The size of the change log after it was last trimmed.
     trimmed_to: u64,
+    /// Its size when the shortage began.
+    first_bytes: u64,
 }
 
 impl Shortage {
@@ -48,6 +52,7 @@ impl Shortage {
         Self {
             limit: bytes,
             trimmed_to: bytes,
+            first_bytes: bytes,
         }
     }
 
@@ -62,6 +67,30 @@ impl Shortage {
         });
         self.limit.max(least)
     }
+
+    /// About how many of the oldest changes exceed the limit without a margin for indexes.
+    fn excess(&self, progress: &Progress) -> u64 {
+        let count = progress.last.saturating_sub(progress.trimmed);
+        let each = (progress.bytes / count.max(1)).max(1);
+        let excess = progress.bytes.saturating_sub(self.limit.max(LEAST_BYTES));
+        excess.div_ceil(each).min(count)
+    }
+
+    /// The limit while an index is unavailable. Beyond it, deletions count more than the index.
+    fn outage_limit(&self) -> u64 {
+        self.first_bytes.saturating_add(BURST_BYTES)
+    }
+}
+
+/// A time just after the oldest `count` changes, or 0.
+async fn time_after(links: &Links, reader: &ReadHandle, progress: &Progress, count: u64) -> u64 {
+    let Some(before_last) = count.checked_sub(1) else {
+        return 0;
+    };
+    let (reader, after) = (reader.clone(), progress.trimmed + before_last);
+    let changes = links.read(move || reader.items()?.changes(after, 1)).await;
+    let change = changes.and_then(|mut changes| changes.pop());
+    change.map_or(0, |(_, change)| change.millis.saturating_add(1))
 }
 
 pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_>]) -> Infallible {
@@ -96,13 +125,24 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
         };
         let has_stream = !before.streams.is_empty();
         let mut max_bytes = size_limit(links.change_log_share(), backlog, has_stream);
-        if !has_stream || !links.readers.board().space_is_short.load(Ordering::Relaxed) {
+        let is_short = links.readers.board().space_is_short.load(Ordering::Relaxed);
+        let has_outage = backlog.is_none() && !feeders.is_empty();
+        if !is_short || !(has_stream || has_outage) || mutant!(StreamFillsDisk) {
             short_since = None;
             shortage = None;
         } else if short_since.get_or_insert_with(Instant::now).elapsed() >= SHORTAGE_GRACE {
-            let lacking = feeders.iter().map(Feeder::backlog_bytes).max();
             let shortage = shortage.get_or_insert_with(|| Shortage::new(before.bytes));
-            max_bytes = max_bytes.min(shortage.lower(before.bytes, lacking));
+            if has_outage {
+                max_bytes = max_bytes.min(shortage.outage_limit());
+            }
+            if has_stream {
+                let lacking = feeders.iter().map(Feeder::backlog_bytes).max();
+                max_bytes = max_bytes.min(shortage.lower(before.bytes, lacking));
+            }
+            if has_stream && !feeders.is_empty() {
+                let after = time_after(links, reader, &before, shortage.excess(&before)).await;
+                keep_from_millis = keep_from_millis.max(after);
+            }
         }
 
         if !settled.is_empty() || before.can_trim(keep_from_millis, max_bytes) {
@@ -166,6 +206,22 @@ mod tests {
         assert_eq!(shortage.lower(101 * MIB, None), 92 * MIB);
         shortage.trimmed_to = 99 * MIB;
         assert_eq!(shortage.lower(99 * MIB, None), 92 * MIB);
+    }
+
+    #[test]
+    fn within_the_margin_for_indexes_a_stream_loses_as_much_as_without_them() {
+        // Changes of 64 KiB.
+        for (added, expected) in [(0, 0), (1, 1 + SHRINK_FACTOR), (50, 150 - 4)] {
+            let progress = Progress {
+                trimmed: 7,
+                last: 107 + added,
+                bytes: (100 + added) << 16,
+                ..Progress::default()
+            };
+            let mut shortage = Shortage::new(100 << 16);
+            assert!(shortage.lower(progress.bytes, Some(0)) > progress.bytes);
+            assert_eq!(shortage.excess(&progress), expected);
+        }
     }
 
     #[test]
