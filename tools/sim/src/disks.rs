@@ -6,10 +6,12 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use datanode::{Lock, Place, Storage};
-use model::ShardId;
+use model::{Progress, ShardId, codec};
 use parking_lot::Mutex;
 use storage::disk::{Disk, SimDisk, Space};
+use storage::keys::Derived;
 use storage::meta::ReplicaState;
+use storage::snapshot::current_generation;
 use storage::state::{MemoryStore, StateStore, StoreError};
 
 use crate::invariants::records;
@@ -46,6 +48,8 @@ struct Faults {
     capacity: Option<u64>,
     /// The state store has no room. It applies to all processes until it is reset.
     store_full: bool,
+    /// The size of the change logs at which no space is free.
+    change_log_capacity: Option<u64>,
 }
 
 impl NodeDisks {
@@ -91,11 +95,29 @@ impl NodeDisks {
         self.still_full();
     }
 
+    /// Leaves `room` bytes free until [`NodeDisks::make_room`], and lets the change logs use them
+    /// up. Deleted items free nothing, as in a real store before its next compaction.
+    pub fn nearly_fill(&self, room: u64) {
+        self.faults.lock().change_log_capacity = Some(self.change_log_bytes() + room);
+    }
+
+    fn change_log_bytes(&self) -> u64 {
+        let view = self.store.view();
+        let bytes = |shard| {
+            let generation = current_generation(&*view, shard).ok()??;
+            let progress = view.get(&Derived::Progress.encode(shard, generation));
+            Some(codec::decode::<Progress>(&progress.ok()??).ok()?.bytes)
+        };
+        let hosted = self.hosted().unwrap_or_default();
+        hosted.into_iter().filter_map(bytes).sum()
+    }
+
     /// Lifts the limits on the disk and on the state store.
     pub fn make_room(&self) {
         let mut faults = self.faults.lock();
         faults.capacity = None;
         faults.store_full = false;
+        faults.change_log_capacity = None;
         drop(faults);
         self.still_full();
     }
@@ -219,9 +241,10 @@ impl Storage for NodeDisks {
             Some(capacity) => capacity.saturating_sub(used),
             None => DISK_BYTES - used,
         };
+        let left = |capacity: u64| capacity.saturating_sub(self.change_log_bytes());
         Ok(Space {
             total: DISK_BYTES,
-            free,
+            free: free.min(faults.change_log_capacity.map_or(u64::MAX, left)),
         })
     }
 

@@ -113,6 +113,8 @@ kinds! {
     StoreFull = "store full",
     /// The disks of all nodes are full for a while.
     FullDisks = "disks of all nodes full",
+    /// Until all faults end, the disks of all nodes have little room, which change logs use up.
+    NearlyFullDisks = "disks of all nodes nearly full",
     /// The state stores of all nodes fail.
     FailedStores = "stores of all nodes fail",
     /// The disks of all nodes hang for some seconds.

@@ -311,6 +311,8 @@ impl<'a> Run<'a> {
             let things = (0..count + 2).filter(|_| count > 0);
             let things = things.filter_map(|number| worker(5000 + number));
             let things = use_things(things.collect(), &workload);
+            let purger = (workload.purged_items > 0).then(|| worker(6000)).flatten();
+            let purge = purger.map(|purger| purger.purge(workload.purged_items));
             let serve = async {
                 until(&phase, HEALED).await;
                 first.is_served(&workload, seed % 2 == 1).await;
@@ -322,6 +324,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(tellers),
                 futures::future::join_all(keepers),
                 futures::future::join_all(pulses),
+                futures::future::join_all(purge),
                 serve,
                 things
             );
@@ -393,6 +396,9 @@ impl Worker {
         }
         if workload.thing_writers > 0 {
             self.create_things().await;
+        }
+        if workload.purged_items > 0 {
+            self.create_items_to_purge(workload.purged_items).await;
         }
     }
 

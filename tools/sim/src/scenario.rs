@@ -116,6 +116,7 @@ pub fn all() -> Vec<Scenario> {
         features::expiry(),
         features::index_outage(),
         features::lost_features(),
+        features::full_streams(),
     ]
 }
 
@@ -154,6 +155,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             thing_writers: 0,
             thing_millis: 150,
             index_lookups: 0.0,
+            purged_items: 0,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,
@@ -200,6 +202,7 @@ fn everything() -> Scenario {
         | Kind::FirstNodeDay
         | Kind::NodeBehind
         | Kind::IndexOutage
+        | Kind::NearlyFullDisks
         | Kind::FailedStoresInOutage
         | Kind::WrongTime
         // Only for nodes with leases.

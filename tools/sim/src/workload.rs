@@ -12,6 +12,7 @@ mod features;
 mod items;
 mod large;
 mod pulse;
+mod purge;
 mod scan;
 mod sdk;
 mod transact;
@@ -33,6 +34,7 @@ pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;
 pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
+pub use self::purge::SHARDS as PURGE_SHARDS;
 use self::sdk::Sdk;
 pub use self::transact::Transactions;
 use crate::addresses::grpc_address;
@@ -86,6 +88,9 @@ pub struct Workload {
     /// The share of their writes that they look up in the global index at once. The faults must
     /// leave the routers alive, which remember these writes.
     pub index_lookups: f64,
+    /// The number of large items that a client deletes from each of two tables with streams (see
+    /// `workload::purge`).
+    pub purged_items: u64,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.

@@ -7,7 +7,7 @@ use storage::log::LogOptions;
 
 use crate::invariants::Bounds;
 use crate::scenario::Scenario;
-use crate::workload::{FEATURE_SHARDS, ITEM_SHARDS};
+use crate::workload::{FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
 
 /// Maximum number of bytes that may wait for a node's disks.
 const BACKLOG_BYTES: usize = 4 << 20;
@@ -84,7 +84,9 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
     } else {
         0
     };
-    let groups = tables.sum::<u64>() + churned + items + work.thing_writers.min(1) * FEATURE_SHARDS;
+    let things = work.thing_writers.min(1) * FEATURE_SHARDS;
+    let purged = work.purged_items.min(1) * PURGE_SHARDS;
+    let groups = tables.sum::<u64>() + churned + items + things + purged;
     let backlog_bytes = 2 * BACKLOG_BYTES as u64;
     let live_bytes = groups * (4 * scenario.group_log_bytes + 2 * (64 << 10)) + backlog_bytes;
     Bounds {

@@ -110,6 +110,7 @@ impl Nemesis {
                 let fill = |&node| self.disk(cluster, Kind::DiskFull, node);
                 at.nodes.iter().map(fill).filter(|up| *up).count() > 0
             }
+            Kind::NearlyFullDisks => self.nearly_full_disks(cluster),
             Kind::FailedStores => {
                 let fail = |&node| self.disk(cluster, Kind::StoreError, node);
                 at.nodes.iter().map(fail).filter(|up| *up).count() > 0
@@ -371,6 +372,21 @@ impl Nemesis {
             self.until(cluster, 100, 2_000, Undo::Kill(node));
         }
         up
+    }
+
+    /// The scenario must have no other fault.
+    fn nearly_full_disks(&mut self, cluster: &Cluster) -> bool {
+        if !self.running.is_empty() {
+            return false;
+        }
+        let room = self.rng.between(1_100_000, 1_500_000);
+        for node in cluster.nodes() {
+            if let Some(disks) = cluster.disks(node) {
+                disks.nearly_fill(room);
+                self.running.push((u64::MAX, Undo::Space(node)));
+            }
+        }
+        true
     }
 
     /// Starts a disk fault, if a process runs on the node. The process may end because of such a

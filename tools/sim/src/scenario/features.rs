@@ -94,3 +94,21 @@ pub(super) fn lost_features() -> Scenario {
         ..indexes()
     }
 }
+
+/// No seed selects it: it runs by name. The old images of each table alone exceed the free space.
+pub(super) fn full_streams() -> Scenario {
+    let base = base(
+        "full-streams",
+        "all disks are nearly full, and a client deletes items that streams copy",
+    );
+    Scenario {
+        workload: Workload {
+            tables: vec![table("work", 1)],
+            clients: 1,
+            purged_items: 200,
+            ..base.workload
+        },
+        faults: vec![(Kind::NearlyFullDisks, 1)],
+        ..base
+    }
+}

@@ -50,12 +50,12 @@ fn expiry_of(item: &Value) -> Option<u64> {
     item["t"]["N"].as_str()?.parse().ok()
 }
 
-fn definitions(names: &[&str]) -> Value {
+pub(super) fn definitions(names: &[&str]) -> Value {
     let definition = |name| json!({"AttributeName": name, "AttributeType": "S"});
     names.iter().map(definition).collect()
 }
 
-fn key_schema(names: [&str; 2]) -> Value {
+pub(super) fn key_schema(names: [&str; 2]) -> Value {
     let element = |(name, role)| json!({"AttributeName": name, "KeyType": role});
     names
         .into_iter()
@@ -64,7 +64,7 @@ fn key_schema(names: [&str; 2]) -> Value {
         .collect()
 }
 
-fn index(name: &str, keys: [&str; 2], projection: &str) -> Value {
+pub(super) fn index(name: &str, keys: [&str; 2], projection: &str) -> Value {
     json!({"IndexName": name, "KeySchema": key_schema(keys), "Projection": {"ProjectionType": projection}})
 }
 
@@ -77,7 +77,7 @@ pub struct Replay {
 }
 
 impl Worker {
-    async fn call(&self, operation: &str, request: &Value) -> Result<Value, Error> {
+    pub(super) async fn call(&self, operation: &str, request: &Value) -> Result<Value, Error> {
         let response = self
             .client
             .dynamodb(operation, &request.to_string())
