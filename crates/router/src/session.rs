@@ -61,6 +61,11 @@ impl Sessions {
         let _ = current.wait_for(|current| !ours(current)).await;
     }
 
+    /// Follows the current session. The channel closes when the router is dropped.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Session>>> {
+        self.current.subscribe()
+    }
+
     pub(crate) fn begin(&self, session: &Arc<Session>) {
         self.cluster.get_or_init(|| session.cluster);
         self.current.send_replace(Some(Arc::clone(session)));

@@ -8,6 +8,7 @@
 //! | [`plan`] | finds the shards of the items, and fixes the tables by their ids |
 //! | [`one_shard`] | executes a transaction within one shard as one operation, without the ledger |
 //! | [`coordinate`] | runs a [`txn::Coordinator`] in its own task, which continues if the caller leaves |
+//! | [`withdraw`] | cancels this router's own entry after its session has ended |
 //! | [`tokens`] | the router's part in making transactions safe to repeat |
 //! | [`recover`] | runs a [`txn::Recovery`] |
 //! | [`stuck`] | delays recoveries that have failed, so that others come first |
@@ -45,6 +46,7 @@ pub(crate) mod stuck;
 pub(crate) mod sweep;
 pub(crate) mod takeover;
 pub(crate) mod tokens;
+pub(crate) mod withdraw;
 pub(crate) mod write;
 
 use std::collections::BTreeSet;

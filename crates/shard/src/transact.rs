@@ -54,8 +54,8 @@
 //!   the shard's leaders. That time is shorter if the shard completes more than
 //!   [`model::limits::REQUEST_WINDOW_ENTRIES`] writes within it. If a transaction is decided later
 //!   than that, the window knows only that it is too old.
-//! * After that time, an item that is older than the transaction proves that the transaction was
-//!   not committed. If there is no such item, the answer is [`TransactionState::Forgotten`].
+//! * After that time, a floor or an item that is older than the transaction proves that it was
+//!   not committed. Without such a proof, the answer is [`TransactionState::Forgotten`].
 //!   Normally the ledger keeps the decision for as long as any shard may need it. This mechanism is
 //!   for the loss of the ledger.
 //! * A rejection because of an intent takes precedence over all others, and a failed condition over
@@ -362,10 +362,19 @@ impl Step<'_> {
                 }
                 Seen::New if self.is_of_wrong_time(timestamp) => TransactionState::Forgotten,
                 Seen::Known(_) | Seen::New => TransactionState::Unknown,
+                Seen::Expired if self.has_forgotten_nothing_since(timestamp) => {
+                    TransactionState::Unknown
+                }
                 Seen::Expired => self.told_by_items(timestamp, keys)?,
             }
         };
         Ok(Response::TransactionStatus(state))
+    }
+
+    /// Forgetting a commit raises the window's floor to its time, and only a reset of the clock
+    /// lowers the floor. So a shard that was down since then still knows that it did not commit.
+    fn has_forgotten_nothing_since(&self, timestamp: Timestamp) -> bool {
+        self.window.floor_millis() < timestamp.millis() && self.meta.clock_reset.is_none()
     }
 
     /// Checks whether the items prove that the transaction was not committed. A commit would have

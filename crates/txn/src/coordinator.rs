@@ -229,6 +229,7 @@ pub struct Coordinator {
     answered: bool,
     /// The deadline passed before any prepare was sent.
     abandoned: bool,
+    owes_cancellation: bool,
 }
 
 impl Coordinator {
@@ -244,6 +245,7 @@ impl Coordinator {
             state: State::Creating,
             answered: false,
             abandoned: false,
+            owes_cancellation: false,
         }
     }
 
@@ -271,6 +273,13 @@ impl Coordinator {
     /// Whether the transaction is finished.
     pub fn is_ended(&self) -> bool {
         self.state == State::Ended
+    }
+
+    /// Whether the session was lost while the entry may be pending, and no commit was attempted.
+    /// The caller should then cancel the entry in its next session. After a long outage, only it
+    /// may still know that no participant has committed.
+    pub fn owes_cancellation(&self) -> bool {
+        self.owes_cancellation
     }
 
     /// Processes an event and returns the effects to carry out, in this order. Events that do not
@@ -517,6 +526,10 @@ impl Coordinator {
 
     fn session_lost(&mut self, effects: &mut Vec<Effect>) {
         self.answer_now(effects);
+        self.owes_cancellation |= matches!(
+            self.state,
+            State::Preparing | State::Deciding(Decision::Cancelled)
+        );
         self.state = State::Ended;
     }
 }

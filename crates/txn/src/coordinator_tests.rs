@@ -267,6 +267,21 @@ fn a_lost_session_ends_it_wherever_it_is() {
 }
 
 #[test]
+fn after_a_lost_session_only_who_never_tried_to_commit_may_cancel() {
+    let prepared = |group| Event::Prepared { group };
+    for (script, owes) in [
+        (begin(), false),
+        (preparing().on(prepared(0)), true),
+        (preparing().on(Event::Deadline), true),
+        (preparing().on(prepared(0)).on(prepared(1)), false),
+        (committed(), false),
+    ] {
+        let coordinator = script.on(Event::SessionLost).coordinator;
+        assert_eq!(coordinator.owes_cancellation(), owes);
+    }
+}
+
+#[test]
 fn the_deadline_answers_and_the_work_goes_on() {
     let unknown = || says(Conclusion::Unknown { committed: false });
     begin()

@@ -24,7 +24,7 @@
 //! |---|---|---|
 //! | coordinator, every prepare accepted | `pending` | sets `committed` |
 //! | coordinator, otherwise | `pending` | sets `cancelled` |
-//! | recovery | `pending` | sets `cancelled` |
+//! | recovery | `pending` | asks the participants. Sets `committed` if one has committed, and `cancelled` if none can have |
 //! | any | `committed`, `cancelled` | sends it to all participants, then removes the entry |
 //! | recovery that found an intent | no entry | asks all participants. If one has committed, the transaction is committed. Otherwise creates the entry and cancels it in one step, so that it never has version 0, and continues as above |
 //!

@@ -35,10 +35,13 @@
 //! | one has cancelled, or has never prepared | cancelled |
 //! | one can't be asked | none yet |
 //! | one is prepared, and another needs the timestamp to answer | none yet |
-//! | all others, also if one has forgotten | cancelled |
+//! | one is prepared, and another has forgotten | an operator's |
+//! | all others | cancelled |
 //!
-//! The last row is wrong for a restored entry whose commit is forgotten. But a long outage gives
-//! the same answers without any restore, and must not need an operator.
+//! A participant that has forgotten may have committed. A long outage can give the same answers
+//! without any restore, so two rules make them rare. A shard says "forgotten" only if neither its
+//! window nor its items prove the opposite. And a coordinator that loses its session before it has
+//! tried to commit still cancels its entry ([`crate::Coordinator::owes_cancellation`]).
 
 use model::TransactionState;
 
@@ -136,8 +139,8 @@ pub enum End {
     Nothing,
     /// A group or the ledger could not be reached. Repeat the recovery later.
     GivenUp,
-    /// The ledger has lost the transaction, and a participant may have committed it but no longer
-    /// remembers. Either decision could be wrong.
+    /// The ledger has no decision, and a participant may have committed the transaction but no
+    /// longer remembers. Either decision could be wrong.
     Undecidable,
 }
 
@@ -305,14 +308,16 @@ impl Recovery {
         if answers.contains(&Answered::Failed) || needs_timestamp {
             return self.end(End::GivenUp);
         }
+        let is_prepared = some(TransactionState::Prepared);
+        let may_be_committed = some(TransactionState::Forgotten) && !denied;
+        if is_prepared && may_be_committed && !mutant!(ForgottenTakenForCancelled) {
+            return self.end(End::Undecidable);
+        }
         if pending {
             return self.decide(Decision::Cancelled);
         }
-        if !some(TransactionState::Prepared) {
+        if !is_prepared {
             return self.end(End::Nothing);
-        }
-        if some(TransactionState::Forgotten) && !denied {
-            return self.end(End::Undecidable);
         }
         self.state = State::Creating;
         vec![Effect::CreateCancelled]

@@ -100,6 +100,7 @@ fn what_may_be_cancelled_is() {
 fn the_participants_decide_a_pending_one() {
     let says = |group, state| Event::Answered { group, state };
     let failed = |group| Event::InquiryFailed { group };
+    let forgotten = |group| says(group, TransactionState::Forgotten);
     let not_prepared = |group| Event::NotPrepared { group };
     let (commit, cancel) = (Effect::Write(Committed), Effect::Write(Cancelled));
     let wait = Effect::End(End::GivenUp);
@@ -111,7 +112,7 @@ fn the_participants_decide_a_pending_one() {
         (prepared, failed(1), wait),
         (prepared, not_prepared(1), wait),
         (not_prepared(0), not_prepared(1), cancel),
-        (prepared, says(1, TransactionState::Forgotten), cancel),
+        (forgotten(0), forgotten(1), cancel),
         (prepared, Event::TableDeleted { group: 1 }, cancel),
     ] {
         reads(Some(Standing::Pending))
@@ -166,11 +167,13 @@ fn a_missing_one_of_which_not_all_could_be_asked_stays_as_it_is() {
 /// It may have been committed, applied here and overwritten since, and the client may have been
 /// told so.
 #[test]
-fn a_missing_one_that_may_have_been_committed_is_not_cancelled() {
-    reads(None)
-        .answers(0, Prepared)
-        .answers(1, TransactionState::Forgotten)
-        .ends(End::Undecidable);
+fn one_that_may_have_been_committed_is_not_cancelled() {
+    for standing in [None, Some(Standing::Pending)] {
+        reads(standing)
+            .answers(0, Prepared)
+            .answers(1, TransactionState::Forgotten)
+            .ends(End::Undecidable);
+    }
 }
 
 #[test]
@@ -260,4 +263,6 @@ fn the_mutants_are_noticed() {
     assert!(is_noticed(Mutant::RecoveryCommitsPending, pending));
     let missing = a_missing_one_is_cancelled_only_after_all_were_asked_and_it_is_written;
     assert!(is_noticed(Mutant::MissingTakenForCancelled, missing));
+    let forgotten = one_that_may_have_been_committed_is_not_cancelled;
+    assert!(is_noticed(Mutant::ForgottenTakenForCancelled, forgotten));
 }

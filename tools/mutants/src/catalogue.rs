@@ -1004,6 +1004,12 @@ catalogue! {
         needs: "a coordination store that is restored while transactions are applied",
         caught_by: Soak("restored-entries"),
     }
+    ForgottenTakenForCancelled "forgotten-taken-for-cancelled" {
+        mistake: "A transaction without a decision in the ledger is cancelled, although a participant has forgotten it.",
+        violates: "all or nothing; a decision never changes",
+        needs: "a coordination store that is restored minutes after a transaction was half applied",
+        caught_by: Test("txn"),
+    }
     SecondRoundSkipped "second-round-skipped" {
         mistake: "A transaction's reads are believed after one round.",
         violates: "strict serializability: sums over several keys",

@@ -35,9 +35,9 @@ use tracing::{debug, warn};
 use txn::Coordinator;
 use txn::coordinator::{Conclusion, Effect, Event, Vote};
 
-use super::Transactions;
 use super::group::{Named, unexpected_response};
 use super::plan::Plan;
+use super::{Transactions, withdraw};
 use crate::directory::unavailable;
 use crate::session::Session;
 
@@ -255,6 +255,10 @@ impl Driver {
             };
         }
         drop(room);
+        if self.coordinator.owes_cancellation() {
+            let sessions = shared.transactions.sessions.subscribe();
+            tokio::spawn(withdraw::run(sessions, self.named(), self.entry()));
+        }
     }
 
     fn stamp(&mut self) {
@@ -266,6 +270,13 @@ impl Driver {
         let left = self.deadline.saturating_duration_since(now);
         let most = PREPARE_TIMEOUT;
         self.prepare_until = now + left.mul_f64(0.7).min(most);
+    }
+
+    fn named(&self) -> Named {
+        Named {
+            id: self.coordinator.id(),
+            timestamp: self.timestamp,
+        }
     }
 
     /// The ledger entry as it is created.
@@ -293,10 +304,7 @@ impl Driver {
     fn begin(&mut self, effect: &Effect) {
         let shared = Arc::clone(&self.shared);
         let id = self.coordinator.id();
-        let named = Named {
-            id,
-            timestamp: self.timestamp,
-        };
+        let named = self.named();
         let doing: BoxFuture<'static, Done> = match *effect {
             Effect::Create(id) => {
                 let entry = self.entry();

@@ -138,7 +138,7 @@ impl Transactions {
             for effect in recovery.step(event) {
                 if let Effect::End(end) = effect {
                     if end == End::Undecidable {
-                        ask_an_operator(&hands.case);
+                        ask_an_operator(&hands.case, hands.named().timestamp);
                     }
                     return end;
                 }
@@ -179,12 +179,12 @@ impl Transactions {
 
 /// Logs how an operator can decide the transaction. The router can't: a wrong cancel would lose a
 /// confirmed write, and a wrong commit would apply a cancelled one.
-fn ask_an_operator(case: &Case) {
+fn ask_an_operator(case: &Case, timestamp: Option<Timestamp>) {
     let entry = EntryRecord {
         state: EntryState::Committed,
         router: RouterId(0),
         started_millis: 0,
-        timestamp: case.timestamp,
+        timestamp,
         participants: case.participants.clone(),
     };
     error!(
@@ -192,8 +192,8 @@ fn ask_an_operator(case: &Case) {
         znode = Node::Transaction(case.id).path(),
         content = %String::from_utf8_lossy(&entry.encode()),
         "ZooKeeper has lost a transaction that is prepared on one shard and may have been \
-         committed long ago on another: its items stay locked until an operator creates this \
-         znode, with `committed` or `cancelled`"
+         committed long ago on another: its items stay locked until an operator creates or sets \
+         this znode, with `committed` or `cancelled`"
     );
 }
 

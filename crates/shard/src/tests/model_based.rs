@@ -324,7 +324,8 @@ impl Model {
             }
             Seen::Ended(_) | Seen::New => state(TransactionState::Unknown),
             Seen::Expired => {
-                let denied = keys.iter().any(|key| self.last_timestamp(key) < timestamp);
+                let denied = self.floor < timestamp.millis()
+                    || keys.iter().any(|key| self.last_timestamp(key) < timestamp);
                 state(if denied {
                     TransactionState::Unknown
                 } else {

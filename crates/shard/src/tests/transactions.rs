@@ -612,6 +612,15 @@ fn where_the_shard_has_forgotten_an_older_item_shows_that_nothing_was_committed(
     }
 }
 
+#[test]
+fn a_shard_that_was_down_knows_that_it_has_not_committed() {
+    let mut replica = Replica::new();
+    replica.now_millis = NOW + 30 * WINDOW;
+    replica.one(put("a", "later", request(replica.now_millis, 1)));
+    let asked = replica.one(inquire_of(1, TS, &["a"]));
+    assert_eq!(asked, state(TransactionState::Unknown));
+}
+
 /// A plain write has exactly the timestamp of a transaction that never reached the shard.
 #[test]
 fn an_equal_timestamp_is_no_evidence() {
