@@ -16,7 +16,7 @@
 //! | [`applier`], [`log_writer`] | the state store and the log, on behalf of the workers |
 //! | [`runtime`] | the stages and their threads |
 //! | [`node`] | the data directory, the registration, creating and destroying replicas |
-//! | `tasks`, `quarantine` | requests to [`node`] from the network, and the replicas that it has quarantined |
+//! | `tasks`, `quarantine`, `settings` | requests to [`node`] from the network, the replicas that it has quarantined, and the settings of its tables |
 //! | [`metrics`] | numbers for monitoring |
 //! | [`service`], [`peers`], `senders`, [`forward`], [`snapshot`] | the network |
 //!
@@ -45,6 +45,7 @@ pub mod replica_readers;
 pub mod runtime;
 mod senders;
 pub mod service;
+mod settings;
 pub mod snapshot;
 mod tasks;
 #[cfg(test)]

@@ -329,6 +329,7 @@ impl Opened {
         let runtime = Arc::new(runtime);
         let (tasks, requests) = Tasks::new();
         let (quarantined, expected) = (tasks.quarantined.clone(), tasks.expected.clone());
+        let settings = tasks.settings.clone();
         let metrics = MetricsSource {
             workers: workers.clone(),
             quarantined: quarantined.clone(),
@@ -436,6 +437,7 @@ impl Opened {
                     offload,
                     quarantined,
                     expected,
+                    settings,
                     failed: failed.clone(),
                 },
                 found,

@@ -10,7 +10,7 @@ use api::internal::QuarantinedReplica;
 use model::{ShardId, TableId};
 use parking_lot::RwLock;
 use storage::keys::Derived;
-use storage::meta::{ReplicaRecord, ShardMeta};
+use storage::meta::{ReplicaRecord, SettingsRecord, ShardMeta};
 use storage::snapshot::load_meta;
 use storage::state::StateView;
 
@@ -26,6 +26,8 @@ pub(crate) struct Quarantine {
 #[derive(Clone)]
 pub(crate) struct KeptOut {
     pub(crate) record: ReplicaRecord,
+    /// Its table's settings, if they have changed since its creation.
+    pub(crate) settings: Option<SettingsRecord>,
     /// Why it can't run, or empty.
     pub(crate) fault: String,
     /// The part of its log that is not applied yet contains a seal.
@@ -57,6 +59,7 @@ impl KeptOut {
     pub(crate) fn describe(self, shard: ShardId, view: &dyn StateView) -> QuarantinedReplica {
         let Self {
             record,
+            settings,
             mut fault,
             seal_in_log,
         } = self;
@@ -82,6 +85,8 @@ impl KeptOut {
         };
         let membership = shard::membership(shard, &meta).ok();
         let members = membership.filter(|membership| !membership.voters.is_empty());
+        let (settings_version, settings) =
+            settings.map_or((0, record.table_settings), |it| (it.version, it.settings));
         QuarantinedReplica {
             table: shard.table.0,
             shard: shard.number,
@@ -97,7 +102,8 @@ impl KeptOut {
             sealed: meta.sealed || seal_in_log,
             fault,
             schema: schema.unwrap_or_default(),
-            table_settings: model::codec::encode_to(&record.table_settings, Vec::new()).into(),
+            table_settings: model::codec::encode_to(&settings, Vec::new()).into(),
+            settings_version,
         }
     }
 }
@@ -135,6 +141,7 @@ mod tests {
                 replica: 0,
                 version: 0,
             },
+            settings: None,
             fault: String::new(),
             seal_in_log: false,
         }

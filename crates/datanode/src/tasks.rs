@@ -11,6 +11,7 @@ use raft::{Index, ReplicaId, Term};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::quarantine::Quarantine;
+use crate::settings::Settings;
 
 /// A request to the reconciler, with the channel for the answer.
 pub(crate) enum Task {
@@ -38,6 +39,7 @@ pub(crate) struct Tasks {
     pub(crate) requests: mpsc::Sender<Task>,
     pub(crate) quarantined: Arc<Quarantine>,
     pub(crate) expected: Arc<Expected>,
+    pub(crate) settings: Arc<Settings>,
 }
 
 /// The replicas of this node that wait for their first snapshot.
@@ -52,6 +54,7 @@ impl Tasks {
             requests,
             quarantined: Arc::default(),
             expected: Arc::default(),
+            settings: Arc::default(),
         };
         (tasks, queue)
     }

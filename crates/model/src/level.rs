@@ -18,7 +18,8 @@ impl Level {
     pub const FEATURES: Self = Self(3);
     /// Shards keep responses for two minutes, and plain values have up to 409,600 bytes. A token
     /// also answers a transaction that is older than the request window. Changes with future dates
-    /// age from the reset of the clock. Shards record comparisons that follow a recovery.
+    /// age from the reset of the clock. Shards record comparisons that follow a recovery. The
+    /// settings of tables have versions.
     pub const WIDER_LIMITS: Self = Self(4);
     /// The level of this version.
     pub const CURRENT: Self = Self::WIDER_LIMITS;

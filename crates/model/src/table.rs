@@ -195,6 +195,9 @@ pub struct Table {
     pub state: TableState,
     /// The key attributes, and what else its owner has chosen.
     pub settings: TableSettings,
+    /// Rises with each change of the settings. It is the time, so that it is also higher than
+    /// versions that ZooKeeper has lost. 0 until a change at [`crate::Level::WIDER_LIMITS`].
+    pub settings_version: u64,
     /// The indexes, streams and expiry that it should have.
     pub features: Features,
     /// The version of the features that all shards have.
@@ -248,6 +251,7 @@ impl Table {
             name,
             state: TableState::Creating,
             settings: TableSettings::default(),
+            settings_version: 0,
             features: Features::default(),
             configured: 0,
             replicas: nodes.first().map_or(0, Vec::len) as u32,

@@ -9,6 +9,7 @@ pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod describe;
 pub(crate) mod list;
+pub(crate) mod lost_settings;
 pub(crate) mod progress;
 pub(crate) mod quarantined;
 pub(crate) mod settings;

@@ -6,6 +6,7 @@
 //! | key | bytes |
 //! |---|---|
 //! | [`Key::Replica`] | 12 zeros, `00`, shard (12) |
+//! | [`Key::Settings`] | 12 zeros, `01`, table (8) |
 //! | [`Key::Generation`] | shard (12), `00` |
 //! | [`Key::Meta`] | shard (12), `01`, generation (4), `00` |
 //! | [`Key::Requests`] | shard (12), `01`, generation (4), `01`, index (8) |
@@ -40,13 +41,15 @@ use model::{KeyHash, ShardId, TableId, TransactionId};
 
 pub use derived::Derived;
 pub use range::{
-    KeyRange, Ordered, changes, generation, items, prepared, replicas, requests, responses, shard,
-    tokens,
+    KeyRange, Ordered, changes, generation, items, prepared, replicas, requests, responses,
+    settings, shard, tokens,
 };
 pub(crate) use range::{contents, generations_from};
 
 /// Tag of [`Key::Replica`] after the node's prefix.
 const NODE_REPLICA: u8 = 0;
+/// Tag of [`Key::Settings`] after the node's prefix.
+const NODE_SETTINGS: u8 = 1;
 /// Tag of [`Key::Generation`] after a shard's prefix.
 const SHARD_POINTER: u8 = 0;
 /// Tag of all keys of a generation after a shard's prefix.
@@ -86,6 +89,11 @@ pub enum Key {
     ///
     /// `00 × 12, 00, shard 12`
     Replica(ShardId),
+    /// The newest settings that the node has seen of a table: a
+    /// [`SettingsRecord`](crate::meta::SettingsRecord).
+    ///
+    /// `00 × 12, 01, table 8`
+    Settings(TableId),
     /// The number of a shard's current generation: 4 bytes, big-endian.
     ///
     /// `shard 12, 00`
@@ -205,6 +213,12 @@ impl Key {
                 bytes.extend_from_slice(&shard.to_bytes());
                 bytes.into()
             }
+            Self::Settings(table) => {
+                let mut bytes = NODE.to_bytes().to_vec();
+                bytes.push(NODE_SETTINGS);
+                bytes.extend_from_slice(&table.0.to_be_bytes());
+                bytes.into()
+            }
             Self::Generation(shard) => {
                 let mut bytes = shard.to_bytes().to_vec();
                 bytes.push(SHARD_POINTER);
@@ -261,6 +275,10 @@ impl Key {
                     let shard = ShardId::from_bytes(rest.array()?);
                     rest.end()?;
                     not_reserved(shard).map(Self::Replica)
+                }
+                NODE_SETTINGS => {
+                    let table = TableId(u64::from_be_bytes(rest.array()?));
+                    rest.end().map(|()| Self::Settings(table))
                 }
                 tag => Err(rest.unknown(tag)),
             };

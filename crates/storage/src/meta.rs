@@ -9,6 +9,7 @@
 //! | [`PreparedRecord`] | [`Key::Prepared`](crate::keys::Key::Prepared) | exists from the prepare of a transaction to its decision |
 //! | [`TokenRecord`] | [`Key::Token`](crate::keys::Key::Token) | by the transaction that uses the token |
 //! | [`ReplicaRecord`] | [`Key::Replica`](crate::keys::Key::Replica) | when a replica is created or destroyed |
+//! | [`SettingsRecord`] | [`Key::Settings`](crate::keys::Key::Settings) | when a table's settings change; removed with its last replica |
 //!
 //! `ShardMeta` is in the same atomic batch as the items. So even after a crash the store never has
 //! an applied index without its data, or the data without its index.
@@ -205,7 +206,7 @@ pub struct ReplicaRecord {
     pub voters: Vec<NodeId>,
     /// The table's name when the replica was created.
     pub table_name: TableName,
-    /// The table's settings, as the node has last seen them.
+    /// The table's settings when the replica was created.
     pub table_settings: TableSettings,
     /// The number of shards of the table. Together with `hashes`, `voters`, the name and the
     /// settings, the nodes can reconstruct a table that the coordination store has lost.
@@ -225,6 +226,15 @@ pub struct ReplicaRecord {
     pub replica: u64,
     /// The version of the group's configuration for which the replica got its id.
     pub version: u64,
+}
+
+/// The newest settings that a node has seen of a table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingsRecord {
+    /// See [`model::Table::settings_version`].
+    pub version: u64,
+    /// The settings.
+    pub settings: TableSettings,
 }
 
 /// The identities and outcomes of the writes and transactions that ended with one Raft entry. A
@@ -305,6 +315,7 @@ macro_rules! record {
 
 record!(ShardMeta, "shard", 5, &[0]);
 record!(ReplicaRecord, "replica", 6, &[0, 0]);
+record!(SettingsRecord, "settings", 1);
 record!(RequestBlock, "request", 4);
 record!(ResponseBlock, "response", 1);
 record!(PreparedRecord, "prepared transaction", 2);

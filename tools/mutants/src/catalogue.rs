@@ -860,6 +860,12 @@ catalogue! {
         needs: "a coordination store that loses a table with a global index",
         caught_by: Soak("lost-features"),
     }
+    OlderSettingsRecorded "older-settings-recorded" {
+        mistake: "A data node records a table's settings, although it has seen newer ones.",
+        violates: "a restore changes nothing that users set",
+        needs: "a coordination store that is restored from before a change of protection or tags",
+        caught_by: Test("datanode"),
+    }
     DestroyedReplicaRebuilt "destroyed-replica-rebuilt" {
         mistake: "A replica that was destroyed is made again, empty, by what comes late.",
         violates: "at rest, no replica without a table",

@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `nodes`, `shards` | always; the shards in the order of their hash ranges |
 //! | `settings` | only if they are not the default: the key attributes, protection, tags, … |
+//! | `settings_version` | only if the settings were changed |
 //! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
 //! | `starts` | only if the ranges are uneven: the first hash of each shard |
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
@@ -44,6 +45,8 @@ struct Encoded {
     state: TableState,
     #[serde(default, skip_serializing_if = "is_default")]
     settings: TableSettings,
+    #[serde(default, skip_serializing_if = "is_default")]
+    settings_version: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     features: Features,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -134,6 +137,7 @@ impl From<&Table> for Encoded {
             name: table.name.clone(),
             state: table.state,
             settings: table.settings.clone(),
+            settings_version: table.settings_version,
             features: table.features.clone(),
             configured: table.configured,
             replicas: table.replicas,
@@ -208,6 +212,7 @@ impl TryFrom<Encoded> for Table {
             name: encoded.name,
             state: encoded.state,
             settings: encoded.settings,
+            settings_version: encoded.settings_version,
             features: encoded.features,
             configured: encoded.configured,
             replicas: encoded.replicas,

@@ -43,6 +43,7 @@ pub async fn set_table_settings(
 ) -> Result<Versioned<Table>, Error> {
     let value = Table {
         settings: next.settings,
+        settings_version: next.settings_version,
         features: next.features,
         configured: next.configured,
         ..table.value.clone()

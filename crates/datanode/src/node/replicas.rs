@@ -12,6 +12,7 @@
 //! | added to its worker | added to its worker | record: destroyed, permanently |
 
 mod seed;
+mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use super::recovery::{Found, Ready};
 use crate::failure::Failed;
 use crate::quarantine::{KeptOut, Quarantine};
 use crate::runtime::{Runtime, Workers};
+use crate::settings::{Records, Settings};
 use crate::tasks::{Expected, FirstSnapshot};
 use crate::tuning::Tuning;
 use crate::wire;
@@ -44,6 +46,8 @@ const HALF_MADE: &str = "its creation was never completed, so it has no data";
 pub(super) struct Replicas {
     hands: Hands,
     held: BTreeMap<ShardId, Held>,
+    /// The stored settings of tables. `None` until they are read.
+    settings: Option<Records>,
 }
 
 struct Held {
@@ -72,6 +76,7 @@ pub(super) struct Hands {
     pub(super) offload: Offload,
     pub(super) quarantined: Arc<Quarantine>,
     pub(super) expected: Arc<Expected>,
+    pub(super) settings: Arc<Settings>,
     /// Notified if the state store fails.
     pub(super) failed: Failed,
 }
@@ -96,6 +101,7 @@ impl Replicas {
         });
         let replicas = Self {
             held: held.collect(),
+            settings: None,
             hands,
         };
         replicas.publish_expected();
@@ -160,49 +166,11 @@ impl Replicas {
                 self.seed(shard, table).await?;
             }
         }
+        self.read_settings().await?;
         self.hands.quarantined.set(self.kept_out(&plan.half_made));
         // The replicas serve without this, and the next plan tries again.
         if let Err(error) = self.record_settings(tables).await {
             tracing::warn!(error, "can't record the settings of a table");
-        }
-        Ok(())
-    }
-
-    /// Copies changed settings of tables into the records of their replicas. A table that the
-    /// coordination store loses gets them back from there.
-    async fn record_settings(&mut self, tables: &BTreeMap<TableId, Table>) -> Result<(), String> {
-        let mut changed = Vec::new();
-        for (&shard, held) in &self.held {
-            if let Some(table) = tables.get(&shard.table)
-                && matches!(held.standing, Standing::Running | Standing::Expected)
-                && held.record.table_settings != table.settings
-            {
-                changed.push((shard, table.settings.clone()));
-            }
-        }
-        if changed.is_empty() {
-            return Ok(());
-        }
-        let saved = self.blocking(move |store| {
-            for (shard, settings) in &changed {
-                // Only the stored record says whether the applier has condemned the replica.
-                let key = Key::Replica(*shard).encode();
-                let stored = store.get(&key)?;
-                if let Some(Ok(mut record)) = stored.map(|bytes| ReplicaRecord::decode(&bytes)) {
-                    record.table_settings.clone_from(settings);
-                    let mut batch = Batch::new();
-                    batch.put(key, record.encode());
-                    store.write(batch)?;
-                }
-            }
-            store.persist()?;
-            Ok(changed)
-        });
-        let saved = saved.await?;
-        for (shard, settings) in saved {
-            if let Some(held) = self.held.get_mut(&shard) {
-                held.record.table_settings = settings;
-            }
         }
         Ok(())
     }
@@ -222,6 +190,7 @@ impl Replicas {
             let ready = held.dormant.as_ref().and_then(|d| d.as_ref().ok());
             let kept_out = KeptOut {
                 record: held.record.clone(),
+                settings: self.settings_of(shard.table).cloned(),
                 fault,
                 seal_in_log: ready.is_some_and(|ready| has_seal_to_apply(&ready.replica)),
             };

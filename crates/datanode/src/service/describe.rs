@@ -65,6 +65,7 @@ impl Service {
                 .iter()
                 .map(|table| table.0)
                 .collect(),
+            settings: self.tasks.settings.describe(table),
             disk: *self.disk.borrow(),
             leader_count,
             items: replicas.iter().map(|replica| replica.items).sum(),

@@ -14,7 +14,8 @@
 //! orphan. If no table names it for ten minutes, it is listed for that purpose.
 //!
 //! A backup may also be from before a shard was recovered. The new shard is listed again likewise.
-//! Or it is from before a table's features changed: see [`super::features`].
+//! Or it is from before a table's features changed: see [`super::features`]. The same
+//! goes for its settings: see [`lost_settings`].
 //!
 //! The controller checks soon after each change of the directory, and then with growing pauses.
 
@@ -33,6 +34,7 @@ use super::pace::Pace;
 use crate::database::Database;
 use crate::directory::read;
 use crate::session::Session;
+use crate::tables::lost_settings;
 use crate::tables::quarantined::{by_table, shards_of, table_of};
 
 /// Maximum pause between two checks.
@@ -65,10 +67,18 @@ async fn look(
     let totals = database.data_nodes.totals(&live).await;
     let tables = totals.iter().flat_map(|total| &total.doubted_tables);
     doubted.lock().extend(tables.map(|&id| TableId(id)));
+    let store = &*session.store;
+    let outdated = totals.iter().flat_map(|total| &total.settings);
+    let outdated: BTreeSet<_> = outdated.map(|kept| TableId(kept.table)).collect();
+    for id in outdated {
+        let listed = database.directory.snapshot().by_id(id).cloned();
+        if let Some(listed) = listed {
+            lost_settings::restore(store, &listed, &totals).await?;
+        }
+    }
     if !totals.iter().any(|total| total.quarantined > 0) {
         return Ok(());
     }
-    let store = &*session.store;
     read::sync(store).await?;
     // Read the version before the nodes are asked. If a table is removed after that, their answers
     // are no longer valid, and the write fails.

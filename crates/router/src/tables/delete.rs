@@ -12,7 +12,7 @@ use futures::future::join_all;
 use model::{NodeId, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{A_MOMENT, Wait, describe, progress};
+use super::{A_MOMENT, Wait, describe, lost_settings, progress};
 use crate::admin::Admin;
 use crate::directory::{TableEntry, nodes_of, not_found, read, unavailable};
 use crate::session::Session;
@@ -65,6 +65,10 @@ async fn condemn(admin: &Admin, session: &Session, name: &TableName) -> Result<T
         };
         if table.value.state == TableState::Deleting {
             return Ok(table.value.id);
+        }
+        let was_outdated = lost_settings::check(admin, store, &table).await;
+        if was_outdated.map_err(unavailable)? {
+            continue;
         }
         if table.value.settings.protected {
             let message = format!(

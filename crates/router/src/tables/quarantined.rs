@@ -60,6 +60,7 @@ pub(crate) fn table_of(
         )));
     }
     let created = replicas.iter().map(|(_, replica)| replica.created_millis);
+    let (settings_version, settings) = newest_settings(replicas)?;
     let table = Table {
         id,
         name: first
@@ -70,7 +71,8 @@ pub(crate) fn table_of(
         features: newest_features(replicas),
         // The controller asks the leaders, which may have newer features, or lack these.
         configured: 0,
-        settings: common_settings(replicas)?,
+        settings,
+        settings_version,
         replicas: shards
             .iter()
             .min_by_key(|shard| shard.is_recovered())
@@ -109,23 +111,27 @@ pub(crate) fn is_held(answers: &Answers, table: TableId) -> bool {
     !seals.is_empty() && !seals.contains(&true)
 }
 
-/// The settings that most nodes have. A node that was away has missed changes. In a tie, protection
-/// wins.
-fn common_settings(replicas: &Replicas) -> Result<TableSettings, String> {
+/// The newest settings, with their version. Routers of older levels don't raise it, so among equal
+/// versions most nodes win, and then protection.
+fn newest_settings(replicas: &Replicas) -> Result<(u64, TableSettings), String> {
     let mut nodes: BTreeMap<_, BTreeSet<NodeId>> = BTreeMap::new();
     for (node, replica) in replicas {
-        let same = nodes.entry(&replica.table_settings).or_default();
-        same.insert(*node);
+        let same = nodes.entry((replica.settings_version, &replica.table_settings));
+        same.or_default().insert(*node);
     }
     let mut found = Vec::new();
-    for (encoded, same) in nodes {
+    for ((version, encoded), same) in nodes {
         let settings = codec::decode::<TableSettings>(encoded);
-        found.push((same.len(), settings.map_err(|error| error.to_string())?));
+        found.push((
+            version,
+            same.len(),
+            settings.map_err(|error| error.to_string())?,
+        ));
     }
     found
         .into_iter()
-        .max_by_key(|(nodes, settings)| (*nodes, settings.protected))
-        .map(|(_, settings)| settings)
+        .max_by_key(|(version, nodes, settings)| (*version, *nodes, settings.protected))
+        .map(|(version, _, settings)| (version, settings))
         .ok_or_else(|| "it has no replicas".to_owned())
 }
 
@@ -337,22 +343,24 @@ mod tests {
     }
 
     #[test]
-    fn the_table_gets_the_settings_of_most_nodes() {
-        let cases: [(&[bool], bool); 4] = [
-            (&[false, true, true], true),
-            (&[true, false, false], false),
-            (&[false, true], true),
-            (&[true, false], true),
+    fn the_table_gets_the_newest_settings_and_then_those_of_most_nodes() {
+        let cases: [(&[(u64, bool)], bool); 5] = [
+            (&[(1, true), (1, true), (2, false)], false),
+            (&[(0, false), (0, true), (0, true)], true),
+            (&[(0, true), (0, false), (0, false)], false),
+            (&[(0, false), (0, true)], true),
+            (&[(0, true), (0, false)], true),
         ];
         for (protections, expected) in cases {
             let mut found = Replicas::new();
-            for (node, &protected) in (1..).zip(protections) {
+            for (node, &(version, protected)) in (1..).zip(protections) {
                 let settings = TableSettings {
                     protected,
                     ..TableSettings::default()
                 };
                 for mut one in [replica(0), replica(1)] {
                     one.table_settings = codec::encode_to(&settings, Vec::new()).into();
+                    one.settings_version = version;
                     found.push((NodeId(node), one));
                 }
             }

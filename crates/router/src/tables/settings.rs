@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use api::{Error, Reason};
+use coordination::Coordination;
 use coordination::registry::{self, Error as RegistryError};
 use model::{Level, Table};
 use tokio::time::{Instant, timeout_at};
 
-use super::A_MOMENT;
+use super::{A_MOMENT, lost_settings};
 use crate::admin::Admin;
 use crate::directory::{TableEntry, unavailable};
 
@@ -16,10 +17,18 @@ use crate::directory::{TableEntry, unavailable};
 pub(crate) async fn change(
     admin: &Admin,
     table: &TableEntry,
-    next: Table,
+    mut next: Table,
     deadline: Instant,
 ) -> Result<Option<TableEntry>, Error> {
     let session = admin.sessions.connected()?;
+    if next.settings != table.value.settings {
+        let version = next_version(admin, &*session.store, table);
+        let late = |_| unavailable("it did not answer in time");
+        match timeout_at(deadline, version).await.map_err(late)?? {
+            Some(version) => next.settings_version = version,
+            None => return Ok(None),
+        }
+    }
     let changed = registry::set_table_settings(&*session.store, table, next);
     match timeout_at(deadline, changed).await {
         Ok(Ok(table)) => Ok(Some(table)),
@@ -30,6 +39,24 @@ pub(crate) async fn change(
             "ZooKeeper did not confirm the table's settings in time",
         )),
     }
+}
+
+/// The version for a change of the settings. `None` if the change began with outdated ones.
+async fn next_version(
+    admin: &Admin,
+    store: &dyn Coordination,
+    table: &TableEntry,
+) -> Result<Option<u64>, Error> {
+    let was_outdated = lost_settings::check(admin, store, table).await;
+    if was_outdated.map_err(unavailable)? {
+        return Ok(None);
+    }
+    let version = table.value.settings_version;
+    // An older router drops the version from the record, so the nodes would undo its changes.
+    if version == 0 && !all_know(admin, Level::WIDER_LIMITS).await? {
+        return Ok(Some(0));
+    }
+    Ok(Some(admin.now_millis().max(version.saturating_add(1))))
 }
 
 /// Waits a moment for the table's shards to get its features.
@@ -45,6 +72,15 @@ pub(crate) async fn await_features(admin: &Admin, table: &TableEntry, deadline: 
 /// Refuses what needs a level, unless all live processes know it. Older versions would ignore or
 /// refuse the records.
 pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Error> {
+    if !all_know(admin, needed).await? {
+        let message = "some processes run an older version: upgrade them first, see status";
+        return Err(Error::new(Reason::InvalidRequest, message));
+    }
+    Ok(())
+}
+
+/// Whether all live processes know a level.
+async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error> {
     let routers = registry::read_routers(&*admin.sessions.connected()?.store).await;
     let routers = routers.map_err(unavailable)?.entries.into_values();
     let snapshot = admin.directory.snapshot();
@@ -55,9 +91,5 @@ pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Erro
     let mut levels = members
         .map(|it| it.level)
         .chain(routers.map(|it| it.value.level));
-    if levels.any(|level| level < needed) {
-        let message = "some processes run an older version: upgrade them first, see status";
-        return Err(Error::new(Reason::InvalidRequest, message));
-    }
-    Ok(())
+    Ok(levels.all(|level| level >= needed))
 }

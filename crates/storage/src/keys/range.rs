@@ -11,7 +11,7 @@ use model::{HashRange, Key, Partition, ShardId};
 use super::derived::{CHANGE, COMPARED_AFTER, Derived, LOCAL_ENTRY};
 use super::{
     KIND_ITEM, KIND_PREPARED, KIND_REQUESTS, KIND_RESPONSES, KIND_TOKEN, NODE, NODE_REPLICA,
-    generation_prefix, in_generation, with_item_key,
+    NODE_SETTINGS, generation_prefix, in_generation, with_item_key,
 };
 
 /// Encoded keys, from the first (inclusive) to the last (exclusive).
@@ -22,11 +22,17 @@ const ABOVE_TAGS: u8 = 0xff;
 
 /// All [`Key::Replica`](super::Key::Replica) of the node.
 pub fn replicas() -> KeyRange {
-    let mut start = NODE.to_bytes().to_vec();
-    start.push(NODE_REPLICA);
-    let mut end = NODE.to_bytes().to_vec();
-    end.push(NODE_REPLICA + 1);
-    start..end
+    of_node(NODE_REPLICA)
+}
+
+/// All [`Key::Settings`](super::Key::Settings) of the node. They are the last of its own keys.
+pub fn settings() -> KeyRange {
+    of_node(NODE_SETTINGS)
+}
+
+fn of_node(tag: u8) -> KeyRange {
+    let at = |tag| [&NODE.to_bytes()[..], &[tag]].concat();
+    at(tag)..at(tag + 1)
 }
 
 /// All keys of a shard: the pointer first, then all generations.

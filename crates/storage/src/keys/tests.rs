@@ -27,6 +27,7 @@ fn generation_number() -> impl Strategy<Value = u32> {
 fn key() -> impl Strategy<Value = Key> {
     prop_oneof![
         shard_id().prop_map(Key::Replica),
+        shard_id().prop_map(|shard| Key::Settings(shard.table)),
         shard_id().prop_map(Key::Generation),
         (shard_id(), generation_number())
             .prop_map(|(shard, generation)| Key::Meta { shard, generation }),
@@ -92,6 +93,16 @@ fn rank(key: &Key) -> impl Ord + use<> {
     let none = (0, 0, 0, Bytes::new(), Bytes::new());
     match key {
         Key::Replica(shard) => (0, *shard, 0, 0, none),
+        &Key::Settings(table) => (
+            0,
+            ShardId {
+                table: TableId(u64::MAX),
+                number: u32::MAX,
+            },
+            1,
+            0,
+            (1, table.0.into(), 0, Bytes::new(), Bytes::new()),
+        ),
         Key::Generation(shard) => (1, *shard, 0, 0, none),
         Key::Meta { shard, generation } => (1, *shard, 1, *generation, none),
         Key::Requests {
@@ -253,7 +264,7 @@ proptest! {
         let is_responses = matches!(key, Key::Responses { .. });
         let is_token = matches!(key, Key::Token { .. });
         let (in_shard, in_generation, is_requests, hash) = match &key {
-            Key::Replica(_) => (None, None, false, None),
+            Key::Replica(_) | Key::Settings(_) => (None, None, false, None),
             Key::Generation(shard) => (Some(*shard), None, false, None),
             Key::Meta { shard, generation }
             | Key::Prepared { shard, generation, .. }
@@ -269,6 +280,7 @@ proptest! {
         let this_generation = this_shard && in_generation == Some(generation);
         let hash_range = HashRange { first: bounds.0.min(bounds.1), last: bounds.0.max(bounds.1) };
         prop_assert_eq!(replicas().contains(&bytes), matches!(key, Key::Replica(_)));
+        prop_assert_eq!(settings().contains(&bytes), matches!(key, Key::Settings(_)));
         prop_assert_eq!(super::shard(shard).contains(&bytes), this_shard);
         prop_assert_eq!(super::generation(shard, generation).contains(&bytes), this_generation);
         prop_assert_eq!(
@@ -304,7 +316,7 @@ proptest! {
     ) {
         let bytes = key.encode();
         match key {
-            Key::Replica(_) | Key::Generation(_) => {}
+            Key::Replica(_) | Key::Settings(_) | Key::Generation(_) => {}
             _ => {
                 let (moved, _) =
                     from_generation_part(shard, generation, generation_part(&bytes)).unwrap();

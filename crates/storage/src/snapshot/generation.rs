@@ -164,7 +164,7 @@ pub fn destroy_shard(store: &dyn StateStore, shard: ShardId) -> Result<u64, Stor
 pub fn stored_shards(view: &dyn StateView) -> Result<Vec<ShardId>, StoreError> {
     let mut shards = Vec::new();
     // Everything after the node's own keys.
-    let mut range = keys::replicas().end..vec![0xff; ShardId::ENCODED_LEN + 1];
+    let mut range = keys::settings().end..vec![0xff; ShardId::ENCODED_LEN + 1];
     while let Some(entry) = view.scan(&range).next() {
         let (key, _) = entry?;
         let Some(prefix) = key.first_chunk() else {

@@ -99,7 +99,7 @@ pub fn verify_shard(view: Arc<dyn StateView>, shard: ShardId) -> Result<Verified
                 }
                 found.replace_record(keys::generation_part(&key), None, Some(&value));
             }
-            Key::Replica(_) | Key::Generation(_) | Key::Meta { .. } => {
+            Key::Replica(_) | Key::Settings(_) | Key::Generation(_) | Key::Meta { .. } => {
                 Err(damaged(&"a key is in the wrong place"))?;
             }
         }

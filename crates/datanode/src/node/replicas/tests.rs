@@ -59,6 +59,7 @@ fn replicas(store: &MemoryStore) -> Replicas {
         offload,
         quarantined: Arc::default(),
         expected: Arc::default(),
+        settings: Arc::default(),
         failed,
     };
     Replicas::new(hands, BTreeMap::new())
@@ -98,19 +99,29 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_s_record_follows_the_settings_of_its_table() {
+async fn the_newest_settings_are_stored_as_long_as_their_table() {
     let store = MemoryStore::new();
     let mut replicas = replicas(&store);
     let mut listed = listed();
-    for protected in [false, true] {
-        listed.tables.get_mut(&TABLE).unwrap().settings.protected = protected;
+    // The version in ZooKeeper, and the newer one that the node reports.
+    for (version, newer) in [(0, None), (5, None), (0, Some(5)), (6, None), (5, Some(6))] {
+        listed.tables.get_mut(&TABLE).unwrap().settings_version = version;
         let wanted = plan(OWN, &listed, &replicas.standings());
+        // As after a restart.
+        replicas.settings = None;
         replicas.carry_out(&wanted, &listed.tables).await.unwrap();
-        let (&shard, held) = replicas.held.first_key_value().unwrap();
-        let stored = store.get(&Key::Replica(shard).encode()).unwrap().unwrap();
-        assert_eq!(ReplicaRecord::decode(&stored).unwrap(), held.record);
-        assert_eq!(held.record.table_settings.protected, protected);
+        let reported = replicas.hands.settings.describe(None);
+        assert_eq!(reported.first().map(|it| it.version), newer);
     }
+    let shards = storage::snapshot::stored_shards(&*store.view()).unwrap();
+    assert_eq!(shards.len(), 1);
+    let tombstoned = Wanted {
+        tombstones: [TABLE].into(),
+        ..Wanted::default()
+    };
+    let wanted = plan(OWN, &tombstoned, &replicas.standings());
+    replicas.carry_out(&wanted, &BTreeMap::new()).await.unwrap();
+    assert_eq!(store.get(&Key::Settings(TABLE).encode()).unwrap(), None);
     replicas.hands.runtime.stop();
 }
 

@@ -279,3 +279,55 @@ async fn a_table_that_zookeeper_has_lost_keeps_its_index_table() {
     things.until_index("by-g", &ENTRIES).await;
     assert_eq!(things.serving().await, Some(id));
 }
+
+/// Protects and tags the table, and then returns its record to the state before that.
+async fn with_lost_settings(things: Things) -> (Things, Value) {
+    let backup = things.record().await.value;
+    let arn = things.describe().await["TableArn"].take();
+    let tag = json!({"ResourceArn": arn, "Tags": [{"Key": "lost", "Value": ""}]});
+    things.call("TagResource", tag).await;
+    let protect = json!({"DeletionProtectionEnabled": true});
+    things.call("UpdateTable", protect).await;
+    let record = things.record().await;
+    eventually("the nodes have the settings", async || {
+        let nodes = things.cluster.describe_nodes(Some(backup.id)).await;
+        let mut kept = nodes.iter().flat_map(|node| &node.settings);
+        kept.any(|it| it.version == record.value.settings_version)
+    })
+    .await;
+    registry::set_table_settings(&*things.cluster.store.session(), &record, backup)
+        .await
+        .unwrap();
+    (things, arn)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settings_that_zookeeper_has_forgotten_come_back_from_the_nodes() {
+    let (things, _) = with_lost_settings(Things::start("", json!({})).await).await;
+    eventually("the settings are back", async || {
+        let settings = things.record().await.value.settings;
+        settings.protected && settings.tags.contains_key("lost")
+    })
+    .await;
+}
+
+/// This controller looks for lost settings only once an hour.
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_do_not_wait_for_the_controller_to_find_forgotten_settings() {
+    for deletes in [true, false] {
+        let cluster = Cluster::start(3).await;
+        let router = cluster.router().await;
+        let things = Things { cluster, router };
+        things.create(TABLE, "", &json!({})).await;
+        let (things, arn) = with_lost_settings(things).await;
+        if deletes {
+            things.refuses("DeleteTable", json!({}), "protected").await;
+        } else {
+            let tag = json!({"ResourceArn": arn, "Tags": [{"Key": "new", "Value": ""}]});
+            things.call("TagResource", tag).await;
+        }
+        let settings = things.record().await.value.settings;
+        assert!(settings.protected && settings.tags.contains_key("lost"));
+        assert_eq!(settings.tags.contains_key("new"), !deletes);
+    }
+}

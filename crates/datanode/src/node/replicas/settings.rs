@@ -1,0 +1,82 @@
+//! Stores the [settings](crate::settings) of the tables that have replicas on this node.
+
+use std::collections::BTreeMap;
+
+use model::{Table, TableId};
+use storage::keys::{self, Key};
+use storage::meta::SettingsRecord;
+use storage::state::Batch;
+
+use super::Replicas;
+use crate::node::plan::Standing;
+use crate::settings::{Records, is_news};
+
+impl Replicas {
+    pub(super) fn settings_of(&self, table: TableId) -> Option<&SettingsRecord> {
+        self.settings.as_ref()?.get(&table)
+    }
+
+    /// Reads the stored settings, once. Other nodes have what a damaged record has lost.
+    pub(super) async fn read_settings(&mut self) -> Result<(), String> {
+        if self.settings.is_some() {
+            return Ok(());
+        }
+        let read = self.blocking(|store| {
+            let mut records = Records::new();
+            for entry in store.view().scan(&keys::settings()) {
+                let (key, value) = entry?;
+                match (Key::decode(&key), SettingsRecord::decode(&value)) {
+                    (Ok(Key::Settings(table)), Ok(record)) => drop(records.insert(table, record)),
+                    _ => tracing::warn!(?key, "can't read the recorded settings of a table"),
+                }
+            }
+            Ok(records)
+        });
+        self.settings = Some(read.await?);
+        Ok(())
+    }
+
+    /// Stores newer settings, and removes those of tables that have left this node.
+    pub(super) async fn record_settings(
+        &mut self,
+        tables: &BTreeMap<TableId, Table>,
+    ) -> Result<(), String> {
+        let mut news = Records::new();
+        for (shard, held) in &self.held {
+            if let Some(table) = tables.get(&shard.table)
+                && held.standing != Standing::Destroyed
+                && is_news(
+                    table,
+                    self.settings_of(table.id),
+                    &held.record.table_settings,
+                )
+            {
+                news.entry(table.id).or_insert_with(|| SettingsRecord {
+                    version: table.settings_version,
+                    settings: table.settings.clone(),
+                });
+            }
+        }
+        let held = self.tables();
+        let mut records = self.settings.clone().unwrap_or_default();
+        let mut batch = Batch::new();
+        for &table in records.keys().filter(|table| !held.contains(table)) {
+            batch.delete(Key::Settings(table).encode());
+        }
+        records.retain(|table, _| held.contains(table));
+        for (table, record) in news {
+            batch.put(Key::Settings(table).encode(), record.encode());
+            records.insert(table, record);
+        }
+        self.hands.settings.set(records.clone(), tables);
+        if !batch.is_empty() {
+            let save = self.blocking(move |store| {
+                store.write(batch)?;
+                Ok(store.persist()?)
+            });
+            save.await?;
+            self.settings = Some(records);
+        }
+        Ok(())
+    }
+}
