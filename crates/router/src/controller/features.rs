@@ -224,6 +224,10 @@ pub(super) async fn configure(
         Some(newest) if newest.version > table.features.version => {
             warn!(table = %table.name, "ZooKeeper had lost the table's indexes, stream or expiry");
             next.features.clone_from(newest);
+            if shards.len() == table.shards.len() {
+                let versions = shards.iter().map(|(it, _)| it.version);
+                next.configured = versions.min().unwrap_or_default();
+            }
         }
         Some(_) => {
             if shards.len() == table.shards.len() {
@@ -275,7 +279,7 @@ async fn provide_index_tables(
 }
 
 /// The directory may be behind, so ZooKeeper decides that a table is missing. A table that the
-/// nodes still hold counts as existing, because it will be listed again.
+/// nodes may still hold counts as existing, because it will be listed again.
 async fn exists(database: &Database, session: &Session, id: TableId) -> Result<bool, Error> {
     if let Some(known) = database.directory.snapshot().by_id(id) {
         return Ok(is_alive(&known.value));
@@ -287,7 +291,7 @@ async fn exists(database: &Database, session: &Session, id: TableId) -> Result<b
     }
     let live = database.directory.snapshot().live.clone();
     let answers = database.data_nodes.describe_all(live, Some(id)).await;
-    Ok(is_held(&answers, id))
+    Ok(is_held(&answers, id) || answers.values().any(Result::is_err))
 }
 
 async fn create_index_table(

@@ -11,7 +11,8 @@
 //! yet stays in quarantine until more of its nodes are back.
 //!
 //! An index table is listed after the table that names it. Otherwise it would be deleted as an
-//! orphan. If no table names it for ten minutes, it is listed for that purpose.
+//! orphan. If no table names it for ten minutes, it is listed for that purpose. A table waits a
+//! moment for the nodes of its index tables, because a missing index table is built again.
 //!
 //! A backup may also be from before a shard was recovered. The new shard is listed again likewise.
 //! Or it is from before a table's features changed: see [`super::features`]. The same
@@ -35,33 +36,35 @@ use crate::database::Database;
 use crate::directory::read;
 use crate::session::Session;
 use crate::tables::lost_settings;
-use crate::tables::quarantined::{by_table, shards_of, table_of};
+use crate::tables::quarantined::{by_table, is_held, shards_of, table_of};
 
 /// Maximum pause between two checks.
 const LAST_LOOK: Duration = Duration::from_mins(1);
 /// How long a lost index table waits for a table that names it.
 const UNNAMED_FOR: Duration = Duration::from_mins(10);
+/// How long a lost table waits for a node that holds its index table. Nodes register one by one.
+const INDEX_AWAITED_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
     let first_pause = database.options.timing.relist_after;
     let mut pace = Pace::new(&database.directory, first_pause, LAST_LOOK);
-    let mut unnamed = BTreeMap::new();
+    let mut waiting = BTreeMap::new();
     loop {
         pace.wait().await;
-        if let Err(error) = look(database, session, doubted, &mut unnamed).await {
+        if let Err(error) = look(database, session, doubted, &mut waiting).await {
             debug!(%error, "can't list lost tables again now");
         }
         pace.rest(false);
     }
 }
 
-/// `unnamed` has the lost index tables that no table names, and since when they wait.
+/// `waiting` has the lost tables that wait for their owner or their index tables, and since when.
 async fn look(
     database: &Database,
     session: &Session,
     doubted: &Doubted,
-    unnamed: &mut BTreeMap<TableId, Instant>,
+    waiting: &mut BTreeMap<TableId, Instant>,
 ) -> Result<(), registry::Error> {
     let live = database.directory.snapshot().live.clone();
     let totals = database.data_nodes.totals(&live).await;
@@ -102,7 +105,7 @@ async fn look(
             lost.push(table);
         }
     }
-    unnamed.retain(|id, _| lost.iter().any(|table| table.id == *id));
+    waiting.retain(|id, _| lost.iter().any(|table| table.id == *id));
     lost.sort_by_key(Table::is_index);
     let mut named = BTreeSet::new();
     let snapshot = Arc::clone(&database.directory.snapshot());
@@ -118,10 +121,13 @@ async fn look(
         .collect();
     for mut table in lost {
         let id = table.id;
-        if table.is_index()
-            && !named.contains(&id)
-            && unnamed.entry(id).or_insert_with(Instant::now).elapsed() < UNNAMED_FOR
-        {
+        let mut has_waited =
+            |time| waiting.entry(id).or_insert_with(Instant::now).elapsed() >= time;
+        if table.is_index() && !named.contains(&id) && !has_waited(UNNAMED_FOR) {
+            continue;
+        }
+        let is_found = |(id, _)| snapshot.by_id(id).is_some() || is_held(&answers, id);
+        if !table.features.index_tables().all(is_found) && !has_waited(INDEX_AWAITED_FOR) {
             continue;
         }
         // Shards are not told when an index begins to serve, but its index table has the mark.

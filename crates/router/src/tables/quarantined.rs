@@ -60,6 +60,11 @@ pub(crate) fn table_of(
         )));
     }
     let created = replicas.iter().map(|(_, replica)| replica.created_millis);
+    let configured = shards.iter().map(|shard| {
+        let own = replicas.iter().filter(|(_, it)| it.shard == shard.number);
+        newest_features(own).version
+    });
+    let configured = configured.min();
     let (settings_version, settings) = newest_settings(replicas)?;
     let table = Table {
         id,
@@ -68,9 +73,8 @@ pub(crate) fn table_of(
             .parse()
             .map_err(|error| format!("{error}"))?,
         state: TableState::Available,
-        features: newest_features(replicas),
-        // The controller asks the leaders, which may have newer features, or lack these.
-        configured: 0,
+        features: newest_features(replicas.iter()),
+        configured: configured.unwrap_or_default(),
         settings,
         settings_version,
         replicas: shards
@@ -86,9 +90,10 @@ pub(crate) fn table_of(
 }
 
 /// The newest features that one of the replicas has applied.
-fn newest_features(replicas: &Replicas) -> Features {
+fn newest_features<'a>(
+    replicas: impl Iterator<Item = &'a (NodeId, QuarantinedReplica)>,
+) -> Features {
     replicas
-        .iter()
         .filter_map(|(_, replica)| codec::decode::<Schema>(&replica.schema).ok())
         .map(|schema| schema.features)
         .max_by_key(|features| features.version)
@@ -278,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_gets_the_newest_features_of_its_replicas() {
+    fn the_table_gets_the_newest_features_and_knows_which_all_shards_have() {
         let features = |version| Features {
             version,
             expiry: Some(format!("expires-{version}")),
@@ -294,7 +299,7 @@ mod tests {
             found[position].1.schema = codec::encode_to(&schema, Vec::new()).into();
         }
         let table = judge(&found).unwrap();
-        assert_eq!((table.features, table.configured), (features(8), 0));
+        assert_eq!((table.features, table.configured), (features(8), 6));
     }
 
     #[test]

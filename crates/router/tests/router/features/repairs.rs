@@ -275,7 +275,9 @@ async fn a_table_that_zookeeper_has_lost_keeps_its_index_table() {
         registry::read_table(store, id).await.unwrap().is_some()
     })
     .await;
-    assert_eq!(things.record().await.value.features, table.features);
+    let listed = things.record().await.value;
+    assert_eq!(listed.features, table.features);
+    assert!(listed.is_configured());
     things.until_index("by-g", &ENTRIES).await;
     assert_eq!(things.serving().await, Some(id));
 }
