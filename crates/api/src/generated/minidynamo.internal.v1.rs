@@ -390,6 +390,21 @@ pub struct DescribeResponse {
     /// Tables with a shard that has newer features than ZooKeeper, or an index that must be rebuilt.
     #[prost(fixed64, repeated, tag = "20")]
     pub doubted_tables: ::prost::alloc::vec::Vec<u64>,
+    /// The changed settings of the requested table. For all tables: those that are newer than
+    /// ZooKeeper's.
+    #[prost(message, repeated, tag = "21")]
+    pub settings: ::prost::alloc::vec::Vec<KeptSettings>,
+}
+/// The newest settings that a node has seen of a table.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptSettings {
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// An encoded `model::TableSettings`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub settings: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Disk {
@@ -465,6 +480,9 @@ pub struct QuarantinedReplica {
     /// Empty if it has none.
     #[prost(bytes = "bytes", tag = "15")]
     pub schema: ::prost::bytes::Bytes,
+    /// The version of `table_settings`.
+    #[prost(uint64, tag = "16")]
+    pub settings_version: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaStatus {

@@ -616,18 +616,19 @@ async fn what_a_fallen_router_has_committed_is_applied_by_another() {
     .await;
 }
 
-/// The router's session ends between prepare and decision. The router gives the transaction up and
-/// registers again under a new id.
+/// The router's session ends between prepare and decision. The router registers again under a new
+/// id and cancels the transaction, although a recovery could not ask one of the shards.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_router_without_its_session_stops_and_does_not_know() {
     let stage = stage().await;
-    stage.hold(stage.table, 1, prepares);
+    stage.hold(stage.table, 1, |_| true);
     let call = transact(&stage.client, vec![item(0, "x"), item(1, "x")]);
     let (unknown, ()) = tokio::join!(call, async {
         eventually("it is prepared", async || stage.prepared().await == 1).await;
         stage.way.expire().await;
     });
     assert_eq!(reason(unknown), Reason::OutcomeUnknown);
+    eventually("the item is free", async || stage.prepared().await == 0).await;
     stage.release();
     stage.at_rest().await;
     assert_eq!(read(&stage.client, &[0, 1]).await.unwrap(), [None, None]);

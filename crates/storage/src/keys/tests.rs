@@ -101,7 +101,7 @@ fn rank(key: &Key) -> impl Ord + use<> {
             },
             1,
             0,
-            (1, table.0.into(), 0, Bytes::new(), Bytes::new()),
+            (1, table.0, 0, Bytes::new(), Bytes::new()),
         ),
         Key::Generation(shard) => (1, *shard, 0, 0, none),
         Key::Meta { shard, generation } => (1, *shard, 1, *generation, none),

@@ -25,9 +25,11 @@ impl Replicas {
             let mut records = Records::new();
             for entry in store.view().scan(&keys::settings()) {
                 let (key, value) = entry?;
-                match (Key::decode(&key), SettingsRecord::decode(&value)) {
-                    (Ok(Key::Settings(table)), Ok(record)) => drop(records.insert(table, record)),
-                    _ => tracing::warn!(?key, "can't read the recorded settings of a table"),
+                let found = (Key::decode(&key), SettingsRecord::decode(&value));
+                if let (Ok(Key::Settings(table)), Ok(record)) = found {
+                    records.insert(table, record);
+                } else {
+                    tracing::warn!(?key, "can't read the recorded settings of a table");
                 }
             }
             Ok(records)
