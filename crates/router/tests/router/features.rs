@@ -119,6 +119,7 @@ impl Things {
         let client = self.router.key_value();
         let mut client = client.max_decoding_message_size(model::limits::MAX_MESSAGE_BYTES);
         match client.dynamodb(request).await {
+            Ok(response) if response.get_ref().body.is_empty() => Ok(Value::Null),
             Ok(response) => Ok(serde_json::from_slice(&response.into_inner().body).unwrap()),
             Err(status) => Err(error(&status).message),
         }
