@@ -661,7 +661,7 @@ impl Reconciler {
         plan(
             self.member.id,
             &self.known.wanted,
-            &self.replicas.standings(),
+            &self.replicas.standings(&self.known.wanted.tables),
         )
     }
 

@@ -46,6 +46,8 @@ const HALF_MADE: &str = "its creation was never completed, so it has no data";
 pub(super) struct Replicas {
     hands: Hands,
     held: BTreeMap<ShardId, Held>,
+    /// The shards whose replica was destroyed. They stay for good, so they keep only their ids.
+    destroyed: BTreeSet<ShardId>,
     /// The stored settings of tables. `None` until they are read.
     settings: Option<Records>,
 }
@@ -83,12 +85,16 @@ pub(super) struct Hands {
 
 impl Replicas {
     pub(super) fn new(hands: Hands, found: BTreeMap<ShardId, Found>) -> Self {
-        let held = found.into_iter().map(|(shard, found)| {
+        let mut destroyed = BTreeSet::new();
+        let held = found.into_iter().filter_map(|(shard, found)| {
             let standing = match found.record.state {
                 ReplicaState::Building => Standing::HalfMade,
                 ReplicaState::Hosted => Standing::Dormant,
                 ReplicaState::Destroying => Standing::HalfDestroyed,
-                ReplicaState::Destroyed => Standing::Destroyed,
+                ReplicaState::Destroyed => {
+                    destroyed.insert(shard);
+                    return None;
+                }
                 ReplicaState::Expected => Standing::Expected,
             };
             let Found { record, replica } = found;
@@ -97,10 +103,11 @@ impl Replicas {
                 record,
                 dormant: replica,
             };
-            (shard, held)
+            Some((shard, held))
         });
         let replicas = Self {
             held: held.collect(),
+            destroyed,
             settings: None,
             hands,
         };
@@ -121,27 +128,29 @@ impl Replicas {
         self.hands.expected.set(expected.collect());
     }
 
-    pub(super) fn standings(&self) -> BTreeMap<ShardId, Standing> {
-        self.held
-            .iter()
-            .map(|(&shard, held)| (shard, held.standing))
-            .collect()
+    /// What this node holds, and what it has destroyed of these tables.
+    pub(super) fn standings(
+        &self,
+        tables: &BTreeMap<TableId, Table>,
+    ) -> BTreeMap<ShardId, Standing> {
+        let listed = tables.values().flat_map(Table::shard_ids);
+        let destroyed = listed.filter(|(shard, _)| self.destroyed.contains(shard));
+        let mut standings: BTreeMap<_, _> = destroyed
+            .map(|(shard, _)| (shard, Standing::Destroyed))
+            .collect();
+        standings.extend(self.held.iter().map(|(&id, held)| (id, held.standing)));
+        standings
     }
 
     /// The tables of which this node holds anything.
     pub(super) fn tables(&self) -> BTreeSet<TableId> {
-        let held = self.held.iter();
-        held.filter(|(_, held)| held.standing != Standing::Destroyed)
-            .map(|(shard, _)| shard.table)
-            .collect()
+        self.held.keys().map(|shard| shard.table).collect()
     }
 
     /// The shards of a table of which this node holds anything.
     pub(super) fn of_table(&self, table: TableId) -> BTreeSet<ShardId> {
-        let held = self.held.iter().filter(|(shard, _)| shard.table == table);
-        held.filter(|(_, held)| held.standing != Standing::Destroyed)
-            .map(|(s, _)| *s)
-            .collect()
+        let held = self.held.keys().copied();
+        held.filter(|shard| shard.table == table).collect()
     }
 
     /// Carries out a plan. After an error, the next plan contains the remaining actions.
@@ -343,7 +352,7 @@ impl Replicas {
         let mut condemned = None;
         if let Some(held) = self.held.get(&shard) {
             match held.standing {
-                Standing::Destroyed | Standing::HalfMade => {}
+                Standing::HalfMade => {}
                 Standing::Expected if mutant!(WithdrawnIdReturns) => {
                     return Ok(Some(ReplicaId(held.record.replica)));
                 }
@@ -546,12 +555,8 @@ impl Replicas {
         self.save(&records).await?;
         for (shard, record) in records {
             tracing::info!(%shard, table = %record.table_name, "a replica was destroyed");
-            let held = Held {
-                standing: Standing::Destroyed,
-                record,
-                dormant: None,
-            };
-            self.held.insert(shard, held);
+            self.held.remove(&shard);
+            self.destroyed.insert(shard);
         }
         self.publish_expected();
         Ok(())

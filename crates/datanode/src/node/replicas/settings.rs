@@ -8,7 +8,6 @@ use storage::meta::SettingsRecord;
 use storage::state::Batch;
 
 use super::Replicas;
-use crate::node::plan::Standing;
 use crate::settings::{Records, is_news};
 
 impl Replicas {
@@ -46,7 +45,6 @@ impl Replicas {
         let mut news = Records::new();
         for (shard, held) in &self.held {
             if let Some(table) = tables.get(&shard.table)
-                && held.standing != Standing::Destroyed
                 && is_news(
                     table,
                     self.settings_of(table.id),

@@ -82,7 +82,7 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
     let store = MemoryStore::new();
     let mut replicas = replicas(&store);
     let listed = listed();
-    let wanted = plan(OWN, &listed, &replicas.standings());
+    let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
     store.fail_next_persist("injected");
     let made = replicas.carry_out(&wanted, &listed.tables).await;
     assert!(made.is_err());
@@ -91,7 +91,7 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
         tombstones: [TABLE].into(),
         ..Wanted::default()
     };
-    let wanted = plan(OWN, &tombstoned, &replicas.standings());
+    let wanted = plan(OWN, &tombstoned, &replicas.standings(&tombstoned.tables));
     let destroyed = replicas.carry_out(&wanted, &BTreeMap::new()).await;
     assert!(destroyed.is_err(), "the store is out of service");
     assert_eq!(replicas.of_table(TABLE).len(), 1);
@@ -106,7 +106,7 @@ async fn the_newest_settings_are_stored_as_long_as_their_table() {
     // The version in ZooKeeper, and the newer one that the node reports.
     for (version, newer) in [(0, None), (5, None), (0, Some(5)), (6, None), (5, Some(6))] {
         listed.tables.get_mut(&TABLE).unwrap().settings_version = version;
-        let wanted = plan(OWN, &listed, &replicas.standings());
+        let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
         // As after a restart.
         replicas.settings = None;
         replicas.carry_out(&wanted, &listed.tables).await.unwrap();
@@ -119,9 +119,22 @@ async fn the_newest_settings_are_stored_as_long_as_their_table() {
         tombstones: [TABLE].into(),
         ..Wanted::default()
     };
-    let wanted = plan(OWN, &tombstoned, &replicas.standings());
+    let wanted = plan(OWN, &tombstoned, &replicas.standings(&tombstoned.tables));
     replicas.carry_out(&wanted, &BTreeMap::new()).await.unwrap();
     assert_eq!(store.get(&Key::Settings(TABLE).encode()).unwrap(), None);
+    replicas.hands.runtime.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_destroyed_replica_counts_only_if_its_table_is_listed_again() {
+    let mut replicas = replicas(&MemoryStore::new());
+    let listed = listed();
+    let wanted = plan(OWN, &listed, &BTreeMap::new());
+    replicas.carry_out(&wanted, &listed.tables).await.unwrap();
+    replicas.destroy(&wanted.create).await.unwrap();
+    assert_eq!(replicas.standings(&BTreeMap::new()), BTreeMap::new());
+    let standings = replicas.standings(&listed.tables).into_values();
+    assert_eq!(standings.collect::<Vec<_>>(), [Standing::Destroyed]);
     replicas.hands.runtime.stop();
 }
 
@@ -177,7 +190,10 @@ fn only_a_snapshot_that_knows_an_expected_replica_creates_it() {
         assert_eq!(created, Ok(None));
         let created = replicas.create_from(snapshot(replica, after)).await;
         assert_eq!(created, Ok(Some(Index(7))));
-        assert_eq!(replicas.standings()[&shard], Standing::Running);
+        assert_eq!(
+            replicas.standings(&BTreeMap::new())[&shard],
+            Standing::Running
+        );
         assert_eq!(
             replicas.expect(shard, 6, table).await,
             Ok(None),
@@ -191,7 +207,7 @@ fn only_a_snapshot_that_knows_an_expected_replica_creates_it() {
 async fn a_replica_is_not_gone_before_its_applier_has_finished() {
     let mut replicas = replicas(&MemoryStore::new());
     let listed = listed();
-    let wanted = plan(OWN, &listed, &replicas.standings());
+    let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
     replicas.carry_out(&wanted, &listed.tables).await.unwrap();
     let shard = *wanted.create.first().unwrap();
     let workers = replicas.hands.workers.clone();
