@@ -11,6 +11,7 @@ mod strategy;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -50,6 +51,9 @@ const MOST_WAITING_TABLES: usize = 28;
 /// They also wait while this many full memtables wait to be written.
 const MOST_WAITING_MEMTABLES: usize = 3;
 const WRITE_POLL: Duration = Duration::from_millis(2);
+/// A memtable ends after this many discarded ranges. Their keys and deletions are tiny, and take
+/// several times as much memory as the memtable counts.
+const DISCARDS_PER_MEMTABLE: u64 = 512;
 
 /// Bulk writes slow down while this many tables wait for their first compaction. At 30, fjall
 /// blocks all writers until the running compaction ends, which can take a minute.
@@ -165,6 +169,7 @@ pub struct FjallStore {
     /// Held while a batch is written to the tree and then to `recent`.
     writing: Mutex<()>,
     memtable_bytes: u64,
+    discards: AtomicU64,
     dir: PathBuf,
     failure: Arc<Failure>,
 }
@@ -210,6 +215,7 @@ impl FjallStore {
             recent: Recent::new(options.recent_bytes, options.recent_everything),
             writing: Mutex::new(()),
             memtable_bytes: options.memtable_bytes,
+            discards: AtomicU64::new(0),
             dir: dir.to_owned(),
             failure,
         })
@@ -346,6 +352,11 @@ impl StateStore for FjallStore {
     /// after a crash also values from a journal.
     fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
         self.failure.check()?;
+        let discards = self.discards.fetch_add(1, Ordering::Relaxed) + 1;
+        if discards.is_multiple_of(DISCARDS_PER_MEMTABLE) {
+            let ended = self.keyspace.rotate_memtable();
+            ended.map_err(|e| self.failure.note(error::map("end a memtable", e)))?;
+        }
         let tree = &self.keyspace.tree;
         // Removing tables writes and syncs the tree's manifest, even if there are none to remove.
         let is_inside = |key: &[u8]| range.start[..] <= *key && *key < range.end[..];
@@ -547,6 +558,20 @@ mod tests {
             .write_bulk(batch(BULK_MIN_BYTES_PER_SECOND as usize / 4))
             .unwrap();
         assert!(begun.elapsed() >= Duration::from_millis(250));
+    }
+
+    #[test]
+    fn many_destroyed_shards_end_the_memtable() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = FjallStore::open(dir.path(), &FjallOptions::default()).unwrap();
+        let mut batch = Batch::new();
+        batch.put("key", "value");
+        store.write(batch).unwrap();
+        for _ in 0..DISCARDS_PER_MEMTABLE {
+            assert!(!store.keyspace.tree.active_memtable().is_empty());
+            store.discard(&(vec![0]..vec![1])).unwrap();
+        }
+        assert!(store.keyspace.tree.active_memtable().is_empty());
     }
 
     #[test]
