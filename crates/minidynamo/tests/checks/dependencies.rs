@@ -26,6 +26,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["items", "model", "mutants"],
         &["tokio", "tonic", "zookeeper-client"],
     ),
+    ("transfer", &["dynamodb", "items"], &["tokio", "tonic"]),
     (
         "legacy",
         &["model", "storage"],
@@ -118,6 +119,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "load",
             "model",
             "router",
+            "transfer",
             "zookeeper",
         ],
         &["fjall", "zookeeper-client"],
