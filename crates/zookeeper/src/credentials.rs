@@ -68,7 +68,7 @@ impl Credentials {
     pub fn read(file: &Path) -> Result<Self, Error> {
         let shown = file.display();
         let invalid = |reason: String| Error::InvalidOptions { reason };
-        let text = std::fs::read_to_string(file)
+        let text = crate::small_file::read(file)
             .map_err(|error| invalid(format!("can't read {shown}: {error}")))?;
         Self::parse(&text).map_err(|error| match error {
             Error::InvalidOptions { reason } => invalid(format!("{shown}: {reason}")),

@@ -54,6 +54,7 @@ mod multi;
 mod options;
 mod reading;
 mod session;
+pub mod small_file;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod tls;

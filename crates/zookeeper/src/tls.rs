@@ -108,7 +108,7 @@ fn certificates(file: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 fn text(file: &Path) -> Result<String, Error> {
-    std::fs::read_to_string(file).map_err(|error| unusable(file, &error))
+    crate::small_file::read(file).map_err(|error| unusable(file, &error))
 }
 
 fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {

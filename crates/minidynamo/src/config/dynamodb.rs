@@ -174,7 +174,7 @@ impl Settings {
             return Ok(None);
         };
         let shown = path.display();
-        let text = std::fs::read_to_string(path).map_err(|error| {
+        let text = ::zookeeper::small_file::read(path).map_err(|error| {
             Failure::usage(format!("can't read the access keys {shown}: {error}"))
         })?;
         let keys = AccessKeys::parse(&text);

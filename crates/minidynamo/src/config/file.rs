@@ -55,7 +55,7 @@ impl File {
             return Ok(defaults);
         };
         let shown = path.display();
-        let text = std::fs::read_to_string(path).map_err(|error| {
+        let text = ::zookeeper::small_file::read(path).map_err(|error| {
             Failure::usage(format!(
                 "can't read the configuration file {shown}: {error}"
             ))
