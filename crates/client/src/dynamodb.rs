@@ -11,15 +11,25 @@ impl Client {
     /// Executes an operation of DynamoDB's protocol, such as `PutItem`. Request and response are
     /// JSON.
     pub async fn dynamodb(&self, operation: &str, request: &str) -> Result<Bytes, Error> {
-        let message = v1::DynamodbRequest {
-            operation: operation.to_owned(),
-            body: Bytes::copy_from_slice(request.as_bytes()),
-        };
         let kind = match operation {
-            "BatchGetItem" | "DescribeTable" | "GetItem" | "Query" | "Scan" => Kind::Read,
+            "BatchGetItem" | "DescribeTable" | "DescribeTimeToLive" | "GetItem" | "ListTables"
+            | "ListTagsOfResource" | "Query" | "Scan" => Kind::Read,
             // Has the same effect if it is sent twice.
             "BatchWriteItem" => Kind::Write,
             _ => Kind::Once,
+        };
+        self.tunnel(kind, operation, request).await
+    }
+
+    /// Executes an `ExecuteStatement` whose statement is a `SELECT`. It may be sent several times.
+    pub async fn select(&self, request: &str) -> Result<Bytes, Error> {
+        self.tunnel(Kind::Read, "ExecuteStatement", request).await
+    }
+
+    async fn tunnel(&self, kind: Kind, operation: &str, request: &str) -> Result<Bytes, Error> {
+        let message = v1::DynamodbRequest {
+            operation: operation.to_owned(),
+            body: Bytes::copy_from_slice(request.as_bytes()),
         };
         let answered = call(self.routers(), kind, self.data_timeout(), |attempt| {
             let request = attempt.request(message.clone());

@@ -6,8 +6,12 @@
 //! | `tables/NAME/table.json` | a [`Table`] |
 //! | `tables/NAME/part-00000.json.gz`, … | the items, one `{"Item": …}` in DynamoDB's JSON on each line |
 
+mod write;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+pub use write::{TableWriter, Writer};
 
 /// The name of the file with the [`Export`].
 pub const EXPORT_FILE: &str = "export.json";

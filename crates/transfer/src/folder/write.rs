@@ -1,0 +1,189 @@
+//! Writes the folder. Everything is on the disk before the file that declares it complete.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde::Serialize;
+
+use super::{EXPORT_FILE, Export, FORMAT, Part, TABLE_FILE, TABLES, Table};
+
+/// A part ends after this many bytes of JSON.
+const PART_BYTES: usize = 64 << 20;
+
+/// Writes one table after the other.
+#[derive(Debug)]
+pub struct Writer {
+    path: PathBuf,
+    tables: Vec<String>,
+    part_bytes: usize,
+}
+
+impl Writer {
+    /// Creates the folder if it is missing. Fails unless it is empty.
+    pub fn create(path: &Path) -> io::Result<Self> {
+        fs::create_dir_all(path)?;
+        if fs::read_dir(path)?.next().is_some() {
+            let why = "it is not empty: choose a new or empty folder";
+            return Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, why));
+        }
+        fs::create_dir(path.join(TABLES))?;
+        Ok(Self {
+            path: path.to_owned(),
+            tables: Vec::new(),
+            part_bytes: PART_BYTES,
+        })
+    }
+
+    /// Begins a table. The writer adds the parts and counts to its definition.
+    pub fn table(&mut self, name: &str, definition: Table) -> io::Result<TableWriter> {
+        if Path::new(name).file_name() != Some(name.as_ref()) {
+            return Err(io::Error::other("a table's name is no name for a folder"));
+        }
+        let path = self.path.join(TABLES).join(name);
+        fs::create_dir(&path)?;
+        self.tables.push(name.to_owned());
+        Ok(TableWriter {
+            path,
+            table: definition,
+            part_bytes: self.part_bytes,
+            open: None,
+        })
+    }
+
+    /// Declares the folder complete. Each table must be finished.
+    pub fn finish(self) -> io::Result<()> {
+        File::open(self.path.join(TABLES))?.sync_all()?;
+        let export = Export {
+            minidynamo_export: FORMAT,
+            tables: self.tables,
+        };
+        write_json(&self.path, EXPORT_FILE, &export)
+    }
+}
+
+/// Writes the items of one table.
+#[derive(Debug)]
+pub struct TableWriter {
+    path: PathBuf,
+    table: Table,
+    part_bytes: usize,
+    open: Option<OpenPart>,
+}
+
+#[derive(Debug)]
+struct OpenPart {
+    part: Part,
+    bytes: usize,
+    file: BufWriter<GzEncoder<File>>,
+}
+
+impl TableWriter {
+    /// Adds an item in DynamoDB's JSON, which must be on one line.
+    pub fn add(&mut self, item: &str) -> io::Result<()> {
+        let open = match &mut self.open {
+            Some(open) => open,
+            none => {
+                let name = format!("part-{:05}.json.gz", self.table.parts.len());
+                let file = File::create_new(self.path.join(&name))?;
+                none.insert(OpenPart {
+                    part: Part {
+                        file: name,
+                        item_count: 0,
+                    },
+                    bytes: 0,
+                    file: BufWriter::new(GzEncoder::new(file, Compression::fast())),
+                })
+            }
+        };
+        writeln!(open.file, "{{\"Item\":{item}}}")?;
+        open.part.item_count += 1;
+        open.bytes += item.len();
+        if open.bytes >= self.part_bytes {
+            self.end_part()?;
+        }
+        Ok(())
+    }
+
+    fn end_part(&mut self) -> io::Result<()> {
+        if let Some(OpenPart { part, file, .. }) = self.open.take() {
+            file.into_inner()?.finish()?.sync_all()?;
+            self.table.item_count += part.item_count;
+            self.table.parts.push(part);
+        }
+        Ok(())
+    }
+
+    /// Writes the definition, and returns the number of items.
+    pub fn finish(mut self) -> io::Result<u64> {
+        self.end_part()?;
+        write_json(&self.path, TABLE_FILE, &self.table)?;
+        Ok(self.table.item_count)
+    }
+}
+
+fn write_json(folder: &Path, name: &str, value: &impl Serialize) -> io::Result<()> {
+    let mut file = File::create_new(folder.join(name))?;
+    file.write_all((serde_json::to_string_pretty(value)? + "\n").as_bytes())?;
+    file.sync_all()?;
+    File::open(folder)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::read::GzDecoder;
+    use serde_json::json;
+
+    use super::*;
+
+    fn definition() -> Table {
+        Table {
+            table: json!({}),
+            time_to_live_description: json!({}),
+            tags: Vec::new(),
+            item_count: 0,
+            parts: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn the_parts_have_all_items_and_the_folder_is_complete_last() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut writer = Writer::create(folder.path()).unwrap();
+        writer.part_bytes = 2;
+        let mut table = writer.table("books", definition()).unwrap();
+        for item in ["1", "2", "3"] {
+            table.add(item).unwrap();
+        }
+        assert_eq!(table.finish().unwrap(), 3);
+        assert!(!folder.path().join(EXPORT_FILE).exists());
+        writer.finish().unwrap();
+        assert!(folder.path().join(EXPORT_FILE).exists());
+
+        let books = folder.path().join("tables/books");
+        let table: Table =
+            serde_json::from_slice(&fs::read(books.join(TABLE_FILE)).unwrap()).unwrap();
+        let read = |part: &Part| {
+            let file = GzDecoder::new(File::open(books.join(&part.file)).unwrap());
+            format!("{}: {}", part.item_count, io::read_to_string(file).unwrap())
+        };
+        let parts: Vec<_> = table.parts.iter().map(read).collect();
+        assert_eq!(
+            parts,
+            ["2: {\"Item\":1}\n{\"Item\":2}\n", "1: {\"Item\":3}\n"]
+        );
+    }
+
+    #[test]
+    fn nothing_is_overwritten_or_written_outside() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut writer = Writer::create(folder.path()).unwrap();
+        for name in ["", "..", "../x", "/x", "a/b"] {
+            assert!(writer.table(name, definition()).is_err(), "{name}");
+        }
+        let error = Writer::create(folder.path()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::DirectoryNotEmpty);
+    }
+}
