@@ -126,7 +126,9 @@ pub enum Command {
     TransactWrite(commands::transact_write::Args),
     /// Read several items at a single point in time
     TransactGet(commands::transact_get::Args),
-    /// Print all items of a table as lines of JSON
+    /// Run PartiQL statements, or ask for them at a prompt
+    Sql(commands::sql::Args),
+    /// Copy tables into a folder, or print the items of one
     Export(commands::export::Args),
     /// Write the items of a file to a table
     Import(commands::import::Args),

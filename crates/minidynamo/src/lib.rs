@@ -90,6 +90,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::TransactWrite(args) => Context::run(&cli.client, async |context| {
             commands::transact_write::run(args, &context).await
         }),
+        Command::Sql(args) => Context::run(&cli.client, async |context| {
+            commands::sql::run(&args, &context).await
+        }),
         Command::Export(args) => Context::run(&cli.client, async |context| {
             commands::export::run(args, &context).await
         }),

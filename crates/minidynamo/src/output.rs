@@ -4,6 +4,7 @@
 //! Each function here returns the complete text, so that it can be tested and written at once.
 
 pub mod describe;
+pub(crate) mod items;
 pub mod json;
 pub mod line;
 pub mod list;

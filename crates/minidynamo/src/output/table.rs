@@ -11,16 +11,24 @@ pub(super) enum Column {
 }
 
 pub(super) fn new(columns: &[Column]) -> Table {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING);
-    table.set_header(columns.iter().map(|column| match column {
-        Column::Text(name) | Column::Number(name) => Cell::new(name).add_attribute(Attribute::Dim),
+    let mut table = with_header(columns.iter().map(|column| match column {
+        Column::Text(name) | Column::Number(name) => Cell::new(name),
     }));
     for (shown, column) in table.column_iter_mut().zip(columns) {
-        shown.set_padding((0, 2));
         if let Column::Number(_) = column {
             shown.set_cell_alignment(CellAlignment::Right);
         }
+    }
+    table
+}
+
+/// A table with a column of text for each of these cells.
+pub(super) fn with_header(names: impl Iterator<Item = Cell>) -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    table.set_header(names.map(|name| name.add_attribute(Attribute::Dim)));
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
     }
     table
 }

@@ -1,0 +1,180 @@
+//! `sql [STATEMENT] [--file PATH]`
+
+mod prompt;
+mod split;
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, IsTerminal as _, Read as _};
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+
+use self::split::{Splitter, Statement};
+use super::Context;
+use super::pages::Page;
+use crate::failure::Failure;
+use crate::output;
+
+const EXAMPLES: &str = "\
+Examples:
+  minidynamo sql \"SELECT * FROM people WHERE id = 'ada'\"
+  minidynamo sql 'DELETE FROM people WHERE id = ?' --parameter '{\"S\":\"ada\"}'
+  minidynamo sql --file changes.sql
+  minidynamo sql
+
+Semicolons separate statements, and the first error ends the command. Without a statement or a file, it \
+reads standard input. A terminal gets a prompt with history, where Tab completes the names of tables. \
+With --output json, each line has one item in DynamoDB's JSON.";
+
+/// The longest statement or line that is read, in bytes. The router has a lower limit.
+const MAX_BYTES: usize = 1 << 20;
+/// A printed table ends after this many bytes of items, and a new one begins.
+const TABLE_BYTES: usize = 1 << 20;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Args {
+    /// A statement in PartiQL, or several
+    pub statement: Option<String>,
+    /// Read the statements from this file
+    #[arg(long, value_name = "PATH", conflicts_with = "statement")]
+    pub file: Option<PathBuf>,
+    /// The value for the statement's next `?`, in DynamoDB's JSON
+    #[arg(long = "parameter", value_name = "JSON", requires = "statement", value_parser = parameter)]
+    pub parameters: Vec<Value>,
+    /// Include every write that was confirmed before. Otherwise the items may be slightly old
+    #[arg(long)]
+    pub consistent: bool,
+}
+
+fn parameter(text: &str) -> Result<Value, &'static str> {
+    let value = serde_json::from_str(text).ok().filter(Value::is_object);
+    value.ok_or(r#"a parameter is JSON with a type, like {"S":"ada"}"#)
+}
+
+/// Runs the statements, and prints the items that they return.
+pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    if let Some(text) = &args.statement {
+        return run_text(text, args, context).await;
+    }
+    if let Some(path) = &args.file {
+        let name = path.display().to_string();
+        let file = File::open(path).map_err(|error| unreadable(&name, &error))?;
+        return run_script(BufReader::new(file), Some(&name), args, context).await;
+    }
+    if io::stdin().is_terminal() {
+        return prompt::run(args, context).await;
+    }
+    run_script(io::stdin().lock(), Some("standard input"), args, context).await
+}
+
+fn unreadable(name: &str, error: &io::Error) -> Failure {
+    Failure::usage(format!("can't read {name}: {error}"))
+}
+
+/// Runs what was typed. An error names a line only if there are several statements.
+async fn run_text(text: &str, args: &Args, context: &Context) -> Result<(), Failure> {
+    let mut splitter = Splitter::default();
+    let count = splitter.add(text).len() + usize::from(splitter.finish().is_some());
+    let name = (count > 1).then_some("the input");
+    run_script(text.as_bytes(), name, args, context).await
+}
+
+/// Runs each statement as soon as it is complete. `name` is the source's name in errors.
+async fn run_script(
+    mut source: impl BufRead,
+    name: Option<&str>,
+    args: &Args,
+    context: &Context,
+) -> Result<(), Failure> {
+    let (mut splitter, mut done) = (Splitter::default(), 0_u64);
+    let located = |failure: Failure, line: u64, done: u64| match name {
+        Some(name) => failure.with_advice(&format!(
+            "at line {line} of {name}; statements done: {done}"
+        )),
+        None => failure,
+    };
+    loop {
+        let line = read_line(&mut source, splitter.pending_bytes());
+        let line = line.map_err(|failure| located(failure, splitter.line(), done))?;
+        let statements = if line.is_empty() {
+            splitter.finish().into_iter().collect()
+        } else {
+            splitter.add(&line)
+        };
+        for statement in statements {
+            let executed = execute(&statement, args, context).await;
+            executed.map_err(|failure| located(failure, statement.line, done))?;
+            done += 1;
+        }
+        if line.is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+/// Empty at the end. `pending` is the length of the statement that the line continues.
+fn read_line(source: &mut impl BufRead, pending: usize) -> Result<String, Failure> {
+    let mut line = Vec::new();
+    let read = source
+        .take(MAX_BYTES as u64 + 1)
+        .read_until(b'\n', &mut line);
+    read.map_err(|error| unreadable("the statements", &error))?;
+    if pending + line.len() > MAX_BYTES {
+        return Err(Failure::usage("a statement or a line is longer than 1 MiB"));
+    }
+    String::from_utf8(line).map_err(|_| Failure::usage("the text is not UTF-8: save it as that"))
+}
+
+/// Follows all pages. The items before a failed page are printed.
+async fn execute(statement: &Statement, args: &Args, context: &Context) -> Result<(), Failure> {
+    let mut request = json!({ "Statement": statement.text });
+    if !args.parameters.is_empty() {
+        request["Parameters"] = args.parameters.clone().into();
+    }
+    let is_select = statement.is_select();
+    if args.consistent && is_select {
+        request["ConsistentRead"] = true.into();
+    }
+    let (mut rows, mut bytes, mut items) = (output::items::Rows::default(), 0, 0);
+    let ended = loop {
+        let (client, body) = (&context.client, request.to_string());
+        let response = if is_select {
+            client.select(&body).await
+        } else {
+            client.dynamodb("ExecuteStatement", &body).await
+        };
+        let response = match response {
+            Ok(response) => response,
+            Err(error) => break Err(error.into()),
+        };
+        let page = Page::parse(&response)?;
+        items += page.items.len();
+        if context.json() {
+            let lines = page.items.iter().flat_map(|item| [item.get(), "\n"]);
+            output::print(&lines.collect::<String>())?;
+        } else {
+            for item in page.trees() {
+                rows.add(&item?);
+            }
+            bytes += response.len();
+            if bytes >= TABLE_BYTES {
+                bytes = 0;
+                output::print(&rows.take_table())?;
+            }
+        }
+        match page.next_token {
+            Some(token) => request["NextToken"] = token.into(),
+            None => break Ok(()),
+        }
+    };
+    output::print(&rows.take_table())?;
+    if ended.is_ok() && !context.json() && io::stderr().is_terminal() {
+        output::remark(&match (is_select, items) {
+            (false, _) => "done".to_owned(),
+            (true, 1) => "1 item".to_owned(),
+            (true, items) => format!("{items} items"),
+        });
+    }
+    ended
+}

@@ -1,0 +1,158 @@
+//! The prompt of `sql`.
+
+use std::fs;
+use std::path::PathBuf;
+
+use rustyline::completion::Completer;
+use rustyline::error::ReadlineError;
+use rustyline::highlight::Highlighter;
+use rustyline::hint::Hinter;
+use rustyline::history::DefaultHistory;
+use rustyline::validate::{ValidationContext, ValidationResult, Validator};
+use rustyline::{CompletionType, Config, Editor, Helper};
+
+use super::split::Splitter;
+use super::{Args, run_text};
+use crate::commands::{Context, pages};
+use crate::failure::Failure;
+use crate::output;
+
+/// How many inputs the history keeps.
+const HISTORY: usize = 1000;
+
+/// Asks for statements until the user leaves. Their errors are printed, and end nothing.
+pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    let tables = pages::table_names(&context.client).await?;
+    let mut editor = editor().map_err(|error| no_terminal(&error))?;
+    editor.set_helper(Some(Tables(tables)));
+    let history = history_file();
+    if let Some(path) = &history {
+        // The first session has none.
+        let _ = editor.load_history(path);
+    }
+    output::remark("End a statement with `;`. Tab completes the names of tables. Ctrl-D leaves.");
+    loop {
+        // On another thread, so that the client notices a connection that closes meanwhile.
+        let asked = tokio::task::spawn_blocking(move || (editor.readline("sql> "), editor));
+        let input;
+        (input, editor) = asked.await.map_err(|error| no_terminal(&error))?;
+        let input = match input {
+            Ok(input) if is_exit(&input) => return Ok(()),
+            Ok(input) => input,
+            Err(ReadlineError::Eof) => return Ok(()),
+            Err(ReadlineError::Interrupted) => continue,
+            Err(error) => return Err(no_terminal(&error)),
+        };
+        if let Some(path) = &history {
+            // The prompt also works with a home that can't be written.
+            let _ = editor.append_history(path);
+        }
+        let result = tokio::select! {
+            result = run_text(&input, args, context) => result,
+            _ = tokio::signal::ctrl_c() => Err(Failure::new("interrupted: a write may still be applied")),
+        };
+        if let Err(failure) = result {
+            failure.report(context.json());
+        } else if let Ok(tables) = pages::table_names(&context.client).await {
+            editor.set_helper(Some(Tables(tables)));
+        }
+    }
+}
+
+fn editor() -> rustyline::Result<Editor<Tables, DefaultHistory>> {
+    let config = Config::builder()
+        .max_history_size(HISTORY)?
+        .auto_add_history(true)
+        .completion_type(CompletionType::List);
+    Editor::with_config(config.build())
+}
+
+fn no_terminal(error: &dyn std::error::Error) -> Failure {
+    Failure::new(format!("can't read from the terminal: {error}"))
+}
+
+/// Creates the file's folder. `None` if that fails, or the user has no home.
+fn history_file() -> Option<PathBuf> {
+    let variable =
+        |name| Some(PathBuf::from(std::env::var_os(name)?)).filter(|it| it.is_absolute());
+    let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
+    let folder = state?.join("minidynamo");
+    fs::create_dir_all(&folder).ok()?;
+    Some(folder.join("sql-history"))
+}
+
+fn is_exit(input: &str) -> bool {
+    let word = input.trim().trim_end_matches(';').to_lowercase();
+    ["exit", "quit", r"\q"].contains(&word.as_str())
+}
+
+/// The names of the tables.
+struct Tables(Vec<String>);
+
+impl Tables {
+    /// Where the last word of this text begins, and the names that it can become. They get quotes,
+    /// because a name may be a keyword, or contain `-` or `.`.
+    fn completions(&self, text: &str) -> (usize, Vec<String>) {
+        let is_in_name = |it: char| it.is_ascii_alphanumeric() || "_.-".contains(it);
+        let before = text.trim_end_matches(is_in_name);
+        let typed = text.strip_prefix(before).unwrap_or_default();
+        let names = self.0.iter().filter(|name| name.starts_with(typed));
+        let start = before.strip_suffix('"').unwrap_or(before).len();
+        (start, names.map(|name| format!("\"{name}\"")).collect())
+    }
+}
+
+impl Completer for Tables {
+    type Candidate = String;
+
+    fn complete(
+        &self,
+        line: &str,
+        position: usize,
+        _: &rustyline::Context<'_>,
+    ) -> rustyline::Result<(usize, Vec<String>)> {
+        Ok(self.completions(line.get(..position).unwrap_or(line)))
+    }
+}
+
+impl Validator for Tables {
+    /// Waits for the semicolon, because the next line could add a condition to a write.
+    fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
+        let mut splitter = Splitter::default();
+        splitter.add(context.input());
+        Ok(if splitter.is_open() && !is_exit(context.input()) {
+            ValidationResult::Incomplete
+        } else {
+            ValidationResult::Valid(None)
+        })
+    }
+}
+
+impl Hinter for Tables {
+    type Hint = String;
+}
+
+impl Highlighter for Tables {}
+
+impl Helper for Tables {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_word_becomes_the_quoted_name_of_a_table() {
+        let tables = Tables(vec!["old-people".to_owned(), "orders".to_owned()]);
+        let cases: [(&str, usize, &[&str]); 4] = [
+            ("FROM o", 5, &[r#""old-people""#, r#""orders""#]),
+            ("FROM \"old-", 5, &[r#""old-people""#]),
+            ("\u{e4} or", 3, &[r#""orders""#]),
+            ("FROM x", 5, &[]),
+        ];
+        for (text, start, names) in cases {
+            let found = tables.completions(text);
+            assert_eq!(found.0, start);
+            assert_eq!(found.1, names);
+        }
+    }
+}
