@@ -130,7 +130,7 @@ pub enum Command {
     Sql(commands::sql::Args),
     /// Copy tables into a folder, or print the items of one
     Export(commands::export::Args),
-    /// Write the items of a file to a table
+    /// Write the items of files and folders to tables
     Import(commands::import::Args),
     /// Copy all tables from data directories of format 1
     Migrate(commands::migrate::Args),

@@ -1,3 +1,29 @@
 //! Reads and writes the files in which tables travel. It needs no cluster.
+//!
+//! [`Input::find`] lists the files behind some paths, and checks the manifests of exports.
+//! [`Input::read`] then passes their definitions and items to a [`Sink`], in their order. It holds
+//! one item at a time, whatever the size of a file.
 
+mod definition;
+mod documents;
+mod error;
+mod find;
 pub mod folder;
+mod input;
+mod item;
+mod json;
+mod rows;
+mod scanner;
+mod schema;
+mod selection;
+mod shape;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use definition::Definition;
+pub use error::Error;
+pub use input::{Format, Input, Options, Place, Sink};
+pub use item::Item;
+pub use items::Kind;
+pub use schema::Schema;

@@ -1,248 +1,182 @@
-//! `import TABLE < FILE`
+//! `import [TABLE] [PATH…]`
+//!
+//! A thread reads the input with the crate `transfer`, and packs the items into batches. The
+//! command's task prepares the tables, and writes several batches at once.
 
+mod batches;
 mod large;
+mod pipeline;
+mod seed;
+mod tables;
+mod write;
 
-use std::io::BufRead;
-use std::time::Duration;
+use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 
-use client::{Client, Reason};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use client::Reason;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::json;
+use transfer::{Input, Kind, Options};
 
+use self::pipeline::Import;
+pub(crate) use self::seed::seed;
 use super::Context;
-use super::attributes::{run as execute, typed};
-use super::export::Progress;
 use crate::failure::Failure;
 use crate::output;
 
 const EXAMPLES: &str = "\
 Examples:
   minidynamo import people < people.json
+  minidynamo import people scan-1.json scan-2.json.gz
+  minidynamo import ./backup                  all tables of a folder, under their own names
+  minidynamo import books books.csv --format csv --types price:N,lent:BOOL
   minidynamo import people --skip 20000 < people.json
 
-Each line has one item in DynamoDB's JSON, as `export` and DynamoDB write them. If the first line defines \
-a table with indexes, a missing table is created like that. Otherwise the table must exist. Items \
-with the same keys are replaced. If the import fails, the error has the option that continues it.";
-
-/// The largest number of items in one request.
-const BATCH: usize = 25;
-/// How many requests run at the same time.
-const CONCURRENT: usize = 8;
-/// Pause before items are sent again that the cluster could not take: initial and maximum.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// The pause between two checks whether new indexes are filled.
-const BACKFILL_PAUSE: Duration = Duration::from_millis(250);
-/// How long to wait for a new table.
-const CREATION: Duration = Duration::from_mins(1);
+It reads what `export` writes, DynamoDB's exports to S3, dynamodump's folders, the output of scans \
+and queries, batch-write files, NoSQL Workbench models, and arrays or lines of JSON with or without \
+types. Files may be gzipped. A missing table is created if the input defines it. Items with the \
+same keys are replaced, and the later one stays. If the import fails, the error has the option \
+that continues it.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
-    /// Name of the table
+    /// Name of the table. It replaces the name in the input, or selects one of several. An
+    /// argument with a `/` is the first PATH
+    #[arg(default_value = "", hide_default_value = true)]
     pub table: String,
+    /// Files and folders [default: standard input]
+    #[arg(value_name = "PATH")]
+    pub paths: Vec<PathBuf>,
     /// Ignore this many lines at the beginning, because they are imported already
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub skip: usize,
+    /// What the files contain: json or csv
+    #[arg(long, default_value = "json", hide_possible_values = true)]
+    pub format: Format,
+    /// Types of the CSV columns that are no keys and no strings, like price:N,lent:BOOL
+    #[arg(long, value_name = "NAME:TYPE", value_delimiter = ',', value_parser = column)]
+    pub types: Vec<(String, Kind)>,
+    /// Only check the input: create and write nothing
+    #[arg(long)]
+    pub dry_run: bool,
 }
 
-/// Writes the items. Text output is empty, JSON output has their number.
-pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let mut lines = std::io::stdin().lock().lines().enumerate().peekable();
-    let mut progress = Progress::new("imported");
-    let first = lines.peek().and_then(|(_, line)| line.as_ref().ok());
-    let mut definition = first.and_then(|line| definition(line));
-    let skipped = args.skip.max(definition.iter().count());
-    let mut lines = lines.skip(skipped).peekable();
-    if let Some(table) = &definition
-        && args.skip == 0
-        && !create(&context.client, &args.table, table).await?
-    {
-        definition = None;
-    }
-    let mut done = skipped;
-    let batches = std::iter::from_fn(|| {
-        lines.peek()?;
-        let batch = lines.by_ref().take(BATCH);
-        Some(
-            batch
-                .map(|(number, line)| item_of(number + 1, line))
-                .collect::<Result<Vec<_>, _>>(),
-        )
+/// What the files contain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    /// Any form of JSON
+    Json,
+    /// Rows with commas, semicolons or tabs
+    Csv,
+}
+
+fn column(text: &str) -> Result<(String, Kind), String> {
+    let parsed = text.rsplit_once(':').and_then(|(name, kind)| {
+        let kind = Kind::from_name(&kind.trim().to_ascii_uppercase())?;
+        Some((name.trim().to_owned(), kind))
     });
-    let writes = batches.map(|batch| async {
-        let batch = batch?;
-        let lines = batch.len();
-        let mut others = Vec::new();
-        for item in batch {
-            if !large::write_if_large(&context.client, &args.table, &item).await? {
-                others.push(item);
-            }
+    parsed.ok_or_else(|| "expected NAME:TYPE, with S, N, B, BOOL, NULL, L, M, SS, NS or BS".into())
+}
+
+impl Args {
+    fn into_options(mut self) -> Result<(Vec<PathBuf>, Options), Failure> {
+        if self.table.contains('/') || matches!(self.table.as_str(), "." | ".." | "-") {
+            self.paths.insert(0, std::mem::take(&mut self.table).into());
         }
-        if !others.is_empty() {
-            write(&context.client, &args.table, others).await?;
+        let is_typed_in = self.paths.is_empty() && std::io::stdin().is_terminal();
+        if is_typed_in && self.table.is_empty() {
+            return Err(Failure::usage("give a file or a folder to import"));
         }
-        Ok::<_, Failure>(lines)
-    });
-    // In order, so that everything before the first failure is imported.
-    let mut writes = stream::iter(writes).buffered(CONCURRENT);
-    let all = async {
-        while let Some(items) = writes.try_next().await? {
-            done += items;
-            progress.add(items);
+        if is_typed_in && Path::new(&self.table).exists() {
+            let name = self.table;
+            return Err(Failure::usage(format!(
+                "`{name}` is taken for a table: write ./{name} to import the file or folder"
+            )));
         }
-        match &definition {
-            Some(table) => add_global_indexes(&context.client, &args.table, table).await,
-            None => Ok(()),
-        }
-    };
-    if let Err(failure) = all.await {
-        let advice = if failure.reason == Reason::TableNotFound.as_str() {
-            format!("create the table {} first", args.table)
-        } else {
-            format!("remove the cause, then continue with --skip {done}")
+        let format = match self.format {
+            Format::Csv => transfer::Format::Csv(self.types),
+            Format::Json if self.types.is_empty() => transfer::Format::Json,
+            Format::Json => return Err(Failure::usage("--types needs --format csv")),
         };
+        let options = Options {
+            table: Some(self.table).filter(|name| !name.is_empty()),
+            names_from_files: false,
+            format,
+            skip: self.skip as u64,
+        };
+        Ok((self.paths, options))
+    }
+}
+
+/// Writes the items, and tells their number on standard error. JSON output has it too.
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let is_dry = args.dry_run;
+    let (paths, options) = args.into_options()?;
+    let input = Input::find(&paths).map_err(|error| Failure::usage(error.message))?;
+    let (bar, bytes_read) = (progress_bar(input.bytes()), input.bytes_read());
+    let show = |items: usize| {
+        bar.set_position(bytes_read.load(Ordering::Relaxed));
+        bar.set_message(count(items));
+    };
+    let mut import = Import::new(&context.client, is_dry);
+    let result = import.run(input, options, &show).await;
+    bar.finish_and_clear();
+    if let Err(failure) = result {
+        let advice = advice(&failure, &import, is_dry);
         return Err(failure.with_advice(&advice));
     }
-    progress.end();
-    if context.json() {
-        output::print(&output::json::imported(&args.table, done - skipped))?;
+    for warning in &import.warnings {
+        output::remark(&format!("warning: {warning}"));
+    }
+    for (name, table) in &import.tables {
+        let items = table.items;
+        let (remark, document) = if is_dry {
+            let document = json!({ "table": name, "imported": 0, "checked": items });
+            let remark = format!("checked {} for {name}, and wrote nothing", count(items));
+            (remark, document.to_string())
+        } else {
+            let remark = format!("imported {} into {name}", count(items));
+            (remark, output::json::imported(name, items))
+        };
+        output::remark(&remark);
+        if context.json() {
+            output::print(&document)?;
+        }
+    }
+    if import.tables.is_empty() {
+        output::remark("imported 0 items");
     }
     Ok(())
 }
 
-/// The members of `CreateTable` in a line that defines a table.
-fn definition(line: &str) -> Option<Value> {
-    let mut line: Value = serde_json::from_str(line).ok()?;
-    let definition = line.get_mut("Table")?.take();
-    definition["KeySchema"].is_array().then_some(definition)
-}
-
-/// The elements of a list that may be absent.
-fn elements(list: &Value) -> impl Iterator<Item = &Value> + Clone {
-    list.as_array().into_iter().flatten()
-}
-
-/// Creates the table without its global indexes, and waits until it takes items. Returns `false` if
-/// it exists.
-async fn create(client: &Client, table: &str, definition: &Value) -> Result<bool, Failure> {
-    let local = &definition["LocalSecondaryIndexes"];
-    let keys = elements(local).chain([definition]);
-    let keys = keys.flat_map(|it| elements(&it["KeySchema"]));
-    let is_key = |it: &&Value| {
-        keys.clone()
-            .any(|key| key["AttributeName"] == it["AttributeName"])
+fn advice(failure: &Failure, import: &Import<'_>, is_dry: bool) -> String {
+    let is_missing = failure.reason == Reason::TableNotFound.as_str();
+    let remedy = match import.missing.as_ref().filter(|_| is_missing) {
+        Some(table) => format!("create the table {table} first"),
+        None => "remove the cause".to_owned(),
     };
-    let attributes = elements(&definition["AttributeDefinitions"]).filter(is_key);
-    let request = json!({
-        "TableName": table,
-        "BillingMode": "PAY_PER_REQUEST",
-        "AttributeDefinitions": attributes.collect::<Vec<_>>(),
-        "KeySchema": definition["KeySchema"],
-        "LocalSecondaryIndexes": local,
-    });
-    match client.dynamodb("CreateTable", &request.to_string()).await {
-        Err(error) if error.reason() == Some(Reason::TableAlreadyExists) => return Ok(false),
-        created => created?,
+    let (items, skip) = (count(import.items()), import.done);
+    if is_dry {
+        format!("{remedy}; nothing was written")
+    } else if is_missing && import.items() == 0 {
+        remedy
+    } else {
+        format!("imported {items} before that; {remedy}, then continue with --skip {skip}")
+    }
+}
+
+fn count(items: usize) -> String {
+    format!("{items} item{}", if items == 1 { "" } else { "s" })
+}
+
+/// It is hidden unless standard error is a terminal.
+fn progress_bar(bytes: Option<u64>) -> ProgressBar {
+    let (bar, template) = match bytes {
+        Some(bytes) => (ProgressBar::new(bytes), "{wide_bar} {percent}%, {msg}"),
+        None => (ProgressBar::no_length(), "{spinner} {bytes}, {msg}"),
     };
-    let (request, deadline) = (json!({ "TableName": table }), Instant::now() + CREATION);
-    while execute(client, "DescribeTable", &request).await?["Table"]["TableStatus"] == "CREATING" {
-        if Instant::now() >= deadline {
-            return Err(Failure::new(format!(
-                "table {table} is still being created: import again when it is available"
-            )));
-        }
-        sleep(PAUSE.0).await;
-    }
-    Ok(true)
-}
-
-/// Adds the global indexes that the table lacks, and waits until they are filled. They come after
-/// the items, because an index refuses items whose attributes don't fit its key, and a table that
-/// got the index later may have such items.
-async fn add_global_indexes(
-    client: &Client,
-    table: &str,
-    definition: &Value,
-) -> Result<(), Failure> {
-    const LIST: &str = "GlobalSecondaryIndexes";
-    loop {
-        let described = execute(client, "DescribeTable", &json!({ "TableName": table })).await?;
-        let mut present = elements(&described["Table"][LIST]);
-        let is_missing = |it: &&Value| {
-            present
-                .clone()
-                .all(|other| other["IndexName"] != it["IndexName"])
-        };
-        if let Some(index) = elements(&definition[LIST]).find(is_missing) {
-            let request = json!({
-                "TableName": table,
-                "AttributeDefinitions": definition["AttributeDefinitions"],
-                "GlobalSecondaryIndexUpdates": [{ "Create": index }],
-            });
-            execute(client, "UpdateTable", &request).await?;
-        } else if present.all(|index| index["IndexStatus"] == "ACTIVE") {
-            return Ok(());
-        } else {
-            sleep(BACKFILL_PAUSE).await;
-        }
-    }
-}
-
-/// The item in a line: alone, or as the member `Item`.
-fn item_of(number: usize, line: std::io::Result<String>) -> Result<Value, Failure> {
-    let line = line.map_err(|error| Failure::new(format!("can't read standard input: {error}")))?;
-    let mut item: Value = serde_json::from_str(&line)
-        .map_err(|error| Failure::usage(format!("line {number} is no JSON: {error}")))?;
-    match item.get_mut("Item") {
-        // An attribute may have this name, but its value has one member, which is a type.
-        Some(Value::Object(inner)) if inner.values().all(Value::is_object) => {
-            Ok(Value::Object(std::mem::take(inner)))
-        }
-        _ => typed(item, &format!("line {number}: an item")),
-    }
-}
-
-/// Writes a batch, and sends again what the cluster could not take.
-async fn write(client: &Client, table: &str, items: Vec<Value>) -> Result<(), Failure> {
-    let puts = items
-        .into_iter()
-        .map(|item| json!({ "PutRequest": { "Item": item } }));
-    let mut requests = json!({ table: puts.collect::<Vec<_>>() });
-    let mut pause = PAUSE.0;
-    loop {
-        let request = json!({ "RequestItems": requests });
-        match execute(client, "BatchWriteItem", &request).await {
-            Ok(mut response) => requests = response["UnprocessedItems"].take(),
-            // The cluster could take none of the items.
-            Err(failure) if failure.reason == Reason::Overloaded.as_str() => {}
-            Err(failure) => return Err(failure),
-        }
-        if requests.as_object().is_none_or(serde_json::Map::is_empty) {
-            return Ok(());
-        }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE.1);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_line_is_an_item_alone_or_as_amazon_exports_it() {
-        let item = json!({ "id": { "S": "ada" } });
-        for line in [r#"{"id":{"S":"ada"}}"#, r#"{"Item":{"id":{"S":"ada"}}}"#] {
-            assert_eq!(item_of(1, Ok(line.to_owned())).unwrap(), item);
-        }
-        // Here `Item` is an attribute.
-        let line = r#"{"Item":{"S":"ada"}}"#;
-        let found = item_of(1, Ok(line.to_owned())).unwrap();
-        assert_eq!(found, json!({ "Item": { "S": "ada" } }));
-        for line in ["{", "7", r#"{"id":"ada"}"#] {
-            let failure = item_of(7, Ok(line.to_owned())).unwrap_err();
-            assert!(failure.message.contains("line 7"), "{}", failure.message);
-        }
-    }
+    let style = ProgressStyle::with_template(template);
+    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
 }

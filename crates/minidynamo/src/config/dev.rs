@@ -55,6 +55,10 @@ pub struct Settings {
     #[arg(long, value_name = "DIR", env = "MINIDYNAMO_DATA_DIR", hide_env = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<PathBuf>,
+    /// File or folder to import at the start, unless the database has tables. May be repeated
+    #[arg(long, value_name = "PATH", env = "MINIDYNAMO_SEED", hide_env = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seed: Option<Vec<PathBuf>>,
     /// ZooKeeper connect string [default: an embedded store instead]
     #[arg(
         long,
@@ -96,6 +100,7 @@ impl Settings {
             nodes: Some(3),
             routers: Some(1),
             data_dir: None,
+            seed: None,
             zookeeper: None,
             listen: Some(super::defaults::ROUTER_LISTEN),
             admin_listen: Some(super::defaults::ROUTER_ADMIN_LISTEN),

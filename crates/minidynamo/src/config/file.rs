@@ -123,6 +123,7 @@ mod tests {
             },
             dev: dev::Settings {
                 port: Some(1),
+                seed: Some(Vec::new()),
                 data_dir: Some("x".into()),
                 zookeeper: Some(String::new()),
                 ..dev::Settings::defaults()

@@ -40,6 +40,9 @@ pub struct Args {
     /// Directory for the data. Created if missing [default: ./minidynamo-local-PORT]
     #[arg(long = "dbPath", alias = "db-path", value_name = "DIR")]
     pub db_path: Option<PathBuf>,
+    /// File or folder to import at the start, unless the database has tables. May be repeated
+    #[arg(long, value_name = "PATH")]
+    pub seed: Vec<PathBuf>,
     /// Web pages that are let in besides those of this machine: origins with commas, or `*`
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
     pub cors: Vec<WebPage>,

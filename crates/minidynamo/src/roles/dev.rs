@@ -12,6 +12,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::Client;
@@ -23,12 +24,13 @@ use router::{DynamoDb, RouterService};
 
 use super::directory::{self, Directory};
 use super::greeting::Greeting;
-use super::health::Probe;
+use super::health::{Health, Probe};
 use super::metrics::Sources;
 use super::ports;
 use super::process::{self, Role};
 use super::zookeeper::Sessions;
 use super::{datanode as node_role, router as router_role};
+use crate::commands::import;
 use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
 use crate::config::dev::{Args, Settings};
 use crate::config::dynamodb::Listen;
@@ -144,6 +146,8 @@ pub(super) struct Plan {
     pub(super) nodes: u32,
     pub(super) routers: u32,
     pub(super) data: Data,
+    /// What to import if the database has no tables.
+    pub(super) seed: Vec<PathBuf>,
     pub(super) zookeeper: Option<Arc<Sessions>>,
     pub(super) listen: SocketAddr,
     pub(super) dynamodb: Option<DynamoDb>,
@@ -205,6 +209,7 @@ impl Plan {
             nodes: count(settings.nodes, defaults.nodes),
             routers: count(settings.routers, defaults.routers),
             data: settings.data_dir.clone().map_or(Data::Temporary, directory),
+            seed: settings.seed.clone().unwrap_or_default(),
             zookeeper: hosts.map(sessions).transpose()?,
             listen,
             dynamodb: dynamodb.options(listen)?,
@@ -243,6 +248,8 @@ struct Dev {
     /// `None` with the embedded store.
     sessions: Option<Arc<Sessions>>,
     has_access_keys: bool,
+    seed: Vec<PathBuf>,
+    is_seeded: Arc<AtomicBool>,
     /// `None` if the data is in memory.
     directory: Option<Directory>,
 }
@@ -314,6 +321,8 @@ impl Dev {
             routers,
             has_access_keys: plan.dynamodb.is_some_and(|it| it.access_keys.is_some()),
             sessions: plan.zookeeper,
+            seed: plan.seed,
+            is_seeded: Arc::default(),
             directory,
         })
     }
@@ -346,6 +355,25 @@ impl Dev {
             }
         }
         Ok(())
+    }
+
+    async fn import_seed(&self) -> Result<(), Failure> {
+        if !self.seed.is_empty() {
+            import::seed(&Client::connect(self.addresses())?, &self.seed).await?;
+        }
+        self.is_seeded.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Keeps `/health/ready` from succeeding before the seed is imported.
+    fn seed_probe(&self) -> Option<(String, Probe)> {
+        let is_seeded = Arc::clone(&self.is_seeded);
+        let probe: Probe = Box::new(move || {
+            let ready = is_seeded.load(Ordering::Relaxed);
+            let reason = if ready { "" } else { "not imported yet" }.to_owned();
+            Health { ready, reason }
+        });
+        (!self.seed.is_empty()).then(|| ("seed".to_owned(), probe))
     }
 
     /// See [`Sessions::refused`].
@@ -388,6 +416,10 @@ impl Role for Dev {
         }
         tokio::select! {
             acquainted = self.acquainted() => acquainted?,
+            reason = self.failed() => return Err(reason),
+        }
+        tokio::select! {
+            seeded = self.import_seed() => seeded.map_err(|it| format!("--seed: {}", it.message))?,
             reason = self.failed() => return Err(reason),
         }
         self.routers.iter().for_each(RouterService::open_dynamodb);
@@ -435,6 +467,7 @@ impl Role for Dev {
                 let name = format!("data node {number}");
                 (name, node_role::probe(node))
             }))
+            .chain(self.seed_probe())
             .collect()
     }
 

@@ -32,6 +32,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         nodes: 1,
         routers: 1,
         data,
+        seed: args.seed.clone(),
         zookeeper: None,
         listen: FREE_PORT,
         dynamodb: Some(DynamoDb {

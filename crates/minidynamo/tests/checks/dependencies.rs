@@ -26,7 +26,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["items", "model", "mutants"],
         &["tokio", "tonic", "zookeeper-client"],
     ),
-    ("transfer", &["dynamodb", "items"], &["tokio", "tonic"]),
+    ("transfer", &["items"], &["tokio", "tonic"]),
     (
         "legacy",
         &["model", "storage"],

@@ -11,6 +11,7 @@ mod dev;
 mod disks;
 mod dynamodb;
 mod failover;
+mod import;
 mod large_values;
 mod leases;
 mod lifecycle;

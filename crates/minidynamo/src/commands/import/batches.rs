@@ -1,0 +1,138 @@
+//! Packs the items into batches, on the thread that reads the input.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use tokio::sync::{mpsc, oneshot};
+use transfer::{Definition, Input, Item, Options, Place, Schema, Sink};
+
+use crate::failure::Failure;
+
+/// The largest number of items in one request.
+const MAX_ITEMS: usize = 25;
+/// The most JSON in a request that has several items.
+const MAX_BYTES: usize = 1 << 20;
+/// The error with which reading ends after the import has failed. Nobody sees it.
+const ENDED: &str = "the import has ended";
+
+/// What the reading thread reports, in the order of the input.
+pub(super) enum Event {
+    Define(String, Definition, Place),
+    /// Asks for the keys of a table.
+    Schema(String, oneshot::Sender<Schema>),
+    Batch(Batch),
+    Warning(String),
+    End(Result<(), transfer::Error>),
+}
+
+/// Items of one table with different keys.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub(super) table: String,
+    pub(super) entries: Vec<Entry>,
+    /// The number of items that were read, also those that a later one replaced.
+    pub(super) count: usize,
+    /// The length of their JSON.
+    pub(super) bytes: usize,
+    /// The lines to skip once this batch and all before it are written.
+    pub(super) end: u64,
+}
+
+pub(super) struct Entry {
+    key: String,
+    pub(super) key_hash: u64,
+    pub(super) item: Item,
+    pub(super) place: Place,
+}
+
+/// Starts the thread. It ends with the input, or when the receiver is dropped.
+pub(super) fn read(input: Input, options: Options) -> Result<mpsc::Receiver<Event>, Failure> {
+    let (events, receiver) = mpsc::channel(1);
+    let thread = std::thread::Builder::new().name("import".to_owned());
+    let started = thread.spawn(move || {
+        let mut packer = Packer {
+            events,
+            schemas: HashMap::new(),
+            batch: Batch::default(),
+        };
+        let result = input.read(&options, &mut packer);
+        if result.is_ok() {
+            _ = packer.flush(packer.batch.end);
+        }
+        _ = packer.send(Event::End(result));
+    });
+    started.map_err(|error| Failure::new(format!("can't start a thread: {error}")))?;
+    Ok(receiver)
+}
+
+struct Packer {
+    events: mpsc::Sender<Event>,
+    schemas: HashMap<String, Schema>,
+    batch: Batch,
+}
+
+impl Packer {
+    fn send(&self, event: Event) -> Result<(), String> {
+        let sent = self.events.blocking_send(event);
+        sent.map_err(|_| ENDED.to_owned())
+    }
+
+    fn flush(&mut self, end: u64) -> Result<(), String> {
+        let batch = std::mem::take(&mut self.batch);
+        if batch.entries.is_empty() {
+            return Ok(());
+        }
+        self.send(Event::Batch(Batch { end, ..batch }))
+    }
+
+    fn schema_of(&mut self, table: &str) -> Result<&Schema, String> {
+        if !self.schemas.contains_key(table) {
+            let (reply, answer) = oneshot::channel();
+            self.send(Event::Schema(table.to_owned(), reply))?;
+            let schema = answer.blocking_recv().map_err(|_| ENDED)?;
+            self.schemas.insert(table.to_owned(), schema);
+        }
+        Ok(&self.schemas[table])
+    }
+}
+
+impl Sink for Packer {
+    fn define(&mut self, table: &str, definition: Definition, at: Place) -> Result<(), String> {
+        self.flush(at.offset)?;
+        self.send(Event::Define(table.to_owned(), definition, at))
+    }
+
+    fn item(&mut self, table: &str, item: Item, place: Place) -> Result<(), String> {
+        let bytes = item.json.len();
+        if self.batch.count == MAX_ITEMS
+            || self.batch.bytes + bytes > MAX_BYTES
+            || self.batch.table != table
+        {
+            self.flush(place.offset)?;
+            table.clone_into(&mut self.batch.table);
+        }
+        let key = self.schema_of(table)?.key_of(&item)?;
+        let mut hasher = DefaultHasher::new();
+        (table, &key).hash(&mut hasher);
+        let batch = &mut self.batch;
+        batch.count += 1;
+        batch.bytes += bytes;
+        batch.end = place.offset;
+        batch.entries.retain(|earlier| earlier.key != key);
+        batch.entries.push(Entry {
+            key,
+            key_hash: hasher.finish(),
+            item,
+            place,
+        });
+        Ok(())
+    }
+
+    fn schema(&mut self, table: &str) -> Result<Schema, String> {
+        self.schema_of(table).cloned()
+    }
+
+    fn warn(&mut self, warning: String) {
+        _ = self.send(Event::Warning(warning));
+    }
+}

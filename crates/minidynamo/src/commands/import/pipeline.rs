@@ -1,0 +1,230 @@
+//! Writes several batches at once, with the same result as one after the other.
+
+use std::collections::{BTreeMap, HashSet};
+
+use client::{Client, Reason};
+use futures::StreamExt as _;
+use futures::stream::FuturesOrdered;
+use serde_json::Value;
+use transfer::{Definition, Input, Options, Place, Schema};
+
+use super::batches::{self, Batch, Event};
+use super::{tables, write};
+use crate::failure::Failure;
+
+/// How many requests run at the same time.
+const MAX_REQUESTS: usize = 32;
+/// The most JSON in them, unless it is in one. Sending needs several copies of it.
+const MAX_BYTES: usize = 4 << 20;
+
+/// An import, and how far it has come.
+pub(super) struct Import<'a> {
+    client: &'a Client,
+    is_dry: bool,
+    pub(super) tables: BTreeMap<String, Table>,
+    /// The tables that this import has created.
+    pub(super) created: Vec<String>,
+    /// The table that was needed, but does not exist.
+    pub(super) missing: Option<String>,
+    pub(super) warnings: Vec<String>,
+    /// The number of lines whose items are all written.
+    pub(super) done: u64,
+}
+
+pub(super) struct Table {
+    schema: Schema,
+    /// The descriptions in the input. Their global indexes are added at the end.
+    definitions: Vec<Value>,
+    pub(super) items: usize,
+}
+
+/// What the running requests contain.
+#[derive(Default)]
+struct Running {
+    keys: HashSet<u64>,
+    bytes: usize,
+    requests: usize,
+}
+
+impl Running {
+    /// A batch waits for those that have one of its keys, so that the later item stays.
+    fn admits(&self, event: &Event) -> bool {
+        let fits = |batch: &Batch| {
+            let mut keys = batch.entries.iter().map(|entry| entry.key_hash);
+            self.requests < MAX_REQUESTS
+                && self.bytes + batch.bytes <= MAX_BYTES
+                && !keys.any(|key| self.keys.contains(&key))
+        };
+        self.requests == 0 || matches!(event, Event::Batch(batch) if fits(batch))
+    }
+
+    fn add(&mut self, batch: &Batch) {
+        self.keys.extend(batch.entries.iter().map(|it| it.key_hash));
+        self.bytes += batch.bytes;
+        self.requests += 1;
+    }
+
+    fn remove(&mut self, batch: &Batch) {
+        for entry in &batch.entries {
+            self.keys.remove(&entry.key_hash);
+        }
+        self.bytes -= batch.bytes;
+        self.requests -= 1;
+    }
+}
+
+impl<'a> Import<'a> {
+    pub(super) fn new(client: &'a Client, is_dry: bool) -> Self {
+        Self {
+            client,
+            is_dry,
+            tables: BTreeMap::new(),
+            created: Vec::new(),
+            missing: None,
+            warnings: Vec::new(),
+            done: 0,
+        }
+    }
+
+    /// The number of items that were written.
+    pub(super) fn items(&self) -> usize {
+        self.tables.values().map(|table| table.items).sum()
+    }
+
+    /// Calls `show` with the number of items after each batch.
+    pub(super) async fn run(
+        &mut self,
+        input: Input,
+        options: Options,
+        show: &dyn Fn(usize),
+    ) -> Result<(), Failure> {
+        let wanted = options.table.clone();
+        self.write_items(input, options, show).await?;
+        if let Some(name) = wanted {
+            self.open(&name).await?;
+        }
+        for (name, table) in self.tables.iter().filter(|_| !self.is_dry) {
+            for definition in &table.definitions {
+                tables::add_global_indexes(self.client, name, definition).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn write_items(
+        &mut self,
+        input: Input,
+        options: Options,
+        show: &dyn Fn(usize),
+    ) -> Result<(), Failure> {
+        let (client, is_dry, skip) = (self.client, self.is_dry, options.skip);
+        self.done = skip;
+        let mut events = batches::read(input, options)?;
+        // In order, so that everything before the first failure is imported.
+        let (mut writes, mut running) = (FuturesOrdered::new(), Running::default());
+        let mut next: Option<Event> = None;
+        loop {
+            match next.take_if(|event| running.admits(event)) {
+                Some(Event::Batch(batch)) => {
+                    running.add(&batch);
+                    writes.push_back(async move {
+                        if !is_dry {
+                            write::batch(client, &batch).await?;
+                        }
+                        Ok::<_, Failure>(batch)
+                    });
+                }
+                Some(Event::Define(name, definition, at)) => {
+                    self.define(name, definition, &at, skip).await?;
+                }
+                Some(Event::Schema(name, reply)) => _ = reply.send(self.open(&name).await?),
+                Some(Event::Warning(warning)) => self.warnings.push(warning),
+                Some(Event::End(Ok(()))) => return Ok(()),
+                Some(Event::End(Err(error))) => {
+                    self.done = self.done.min(error.restart.unwrap_or(u64::MAX));
+                    return Err(Failure::usage(error.message));
+                }
+                None => {}
+            }
+            tokio::select! {
+                event = events.recv(), if next.is_none() => {
+                    next = Some(event.ok_or_else(|| Failure::new("reading has failed"))?);
+                }
+                Some(written) = writes.next() => {
+                    let batch: Batch = written?;
+                    running.remove(&batch);
+                    self.done = self.done.max(batch.end);
+                    if let Some(table) = self.tables.get_mut(&batch.table) {
+                        table.items += batch.count;
+                    }
+                    show(self.items());
+                }
+            }
+        }
+    }
+
+    /// Returns the keys of a table that must exist.
+    async fn open(&mut self, name: &str) -> Result<Schema, Failure> {
+        if let Some(table) = self.tables.get(name) {
+            return Ok(table.schema.clone());
+        }
+        let described = tables::describe(self.client, name).await;
+        let described = described.inspect_err(|_| self.missing = Some(name.to_owned()))?;
+        Ok(self.table(name.to_owned(), &described).schema.clone())
+    }
+
+    fn table(&mut self, name: String, description: &Value) -> &mut Table {
+        self.tables.entry(name).or_insert_with(|| Table {
+            schema: Schema::of(description),
+            definitions: Vec::new(),
+            items: 0,
+        })
+    }
+
+    /// Creates a missing table, unless its first items are skipped: it would lack them.
+    async fn define(
+        &mut self,
+        name: String,
+        definition: Definition,
+        at: &Place,
+        skip: u64,
+    ) -> Result<(), Failure> {
+        let client = self.client;
+        let described = match tables::describe(client, &name).await {
+            Ok(described) => {
+                let lacking = tables::lacking(client, &described, &definition).await?;
+                if !lacking.is_empty() {
+                    self.warnings.push(format!(
+                        "table {name} exists, and differs from its definition in {}: {}",
+                        at.file,
+                        lacking.join(", ")
+                    ));
+                }
+                described
+            }
+            Err(failure) if failure.reason != Reason::TableNotFound.as_str() => {
+                return Err(failure);
+            }
+            Err(failure) if at.offset < skip => {
+                self.missing = Some(name);
+                return Err(failure);
+            }
+            Err(_) if self.is_dry => definition.table.clone(),
+            Err(_) => {
+                let is_new = tables::create(client, &name, &definition).await;
+                let is_new = is_new.map_err(|failure| write::located(at, failure))?;
+                self.created.extend(is_new.then(|| name.clone()));
+                let described = tables::describe(client, &name).await?;
+                if let Some(attribute) = definition.expiry.as_ref().filter(|_| is_new) {
+                    tables::enable_expiry(client, &name, attribute).await?;
+                }
+                described
+            }
+        };
+        let table = self.table(name, &described);
+        if !table.definitions.contains(&definition.table) {
+            table.definitions.push(definition.table);
+        }
+        Ok(())
+    }
+}

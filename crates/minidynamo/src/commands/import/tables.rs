@@ -1,0 +1,198 @@
+//! Creates tables and indexes from their descriptions.
+
+use std::time::Duration;
+
+use client::{Client, Reason};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+use transfer::{Definition, Schema};
+
+use crate::commands::attributes::run as execute;
+use crate::failure::Failure;
+
+const GLOBAL: &str = "GlobalSecondaryIndexes";
+const LOCAL: &str = "LocalSecondaryIndexes";
+const THROUGHPUT: &str = "ProvisionedThroughput";
+const PROTECTION: &str = "DeletionProtectionEnabled";
+const STREAM: &str = "StreamSpecification";
+
+/// The pause between two checks whether a table is created, or its indexes are filled.
+const POLL: Duration = Duration::from_millis(100);
+/// How long to wait for a new table.
+const CREATION: Duration = Duration::from_mins(1);
+
+/// The elements of a list that may be absent.
+fn elements(list: &Value) -> impl Iterator<Item = &Value> + Clone {
+    list.as_array().into_iter().flatten()
+}
+
+/// Describes a table as soon as it takes items.
+pub(super) async fn describe(client: &Client, table: &str) -> Result<Value, Failure> {
+    let (request, deadline) = (json!({ "TableName": table }), Instant::now() + CREATION);
+    loop {
+        let described = execute(client, "DescribeTable", &request).await?["Table"].take();
+        if described["TableStatus"] != "CREATING" {
+            return Ok(described);
+        }
+        if Instant::now() >= deadline {
+            return Err(Failure::new(format!(
+                "table {table} is still being created"
+            )));
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Creates the table without its global indexes. Returns `false` if it exists.
+pub(super) async fn create(
+    client: &Client,
+    table: &str,
+    definition: &Definition,
+) -> Result<bool, Failure> {
+    let request = creation(table, definition).to_string();
+    match client.dynamodb("CreateTable", &request).await {
+        Err(error) if error.reason() == Some(Reason::TableAlreadyExists) => Ok(false),
+        created => Ok(created.map(|_| true)?),
+    }
+}
+
+fn creation(name: &str, definition: &Definition) -> Value {
+    let table = &definition.table;
+    let keys = elements(&table[LOCAL]).chain([table]);
+    let keys = keys.flat_map(|it| elements(&it["KeySchema"]));
+    let is_key = |it: &&Value| {
+        keys.clone()
+            .any(|key| key["AttributeName"] == it["AttributeName"])
+    };
+    let attributes = elements(&table["AttributeDefinitions"]).filter(is_key);
+    let mut request = json!({
+        "TableName": name,
+        "AttributeDefinitions": attributes.collect::<Vec<_>>(),
+        "KeySchema": table["KeySchema"],
+        PROTECTION: table[PROTECTION] == true,
+        "TableClass": table["TableClassSummary"]["TableClass"],
+    });
+    match throughput(table) {
+        Some(units) => request[THROUGHPUT] = units,
+        None => request["BillingMode"] = "PAY_PER_REQUEST".into(),
+    }
+    if elements(&table[LOCAL]).next().is_some() {
+        request[LOCAL] = elements(&table[LOCAL]).map(index_of).collect();
+    }
+    if table[STREAM]["StreamEnabled"] == true {
+        request[STREAM] = table[STREAM].clone();
+    }
+    if !definition.tags.is_empty() {
+        request["Tags"] = definition.tags.clone().into();
+    }
+    request
+}
+
+/// The members of an index's description that create it.
+fn index_of(index: &Value) -> Value {
+    let members = ["IndexName", "KeySchema", "Projection"].into_iter();
+    members.map(|name| (name, index[name].clone())).collect()
+}
+
+/// The throughput of a table or an index. `None` on demand, where descriptions have zeros.
+fn throughput(of: &Value) -> Option<Value> {
+    let units = |name: &str| of[THROUGHPUT][name].as_u64().filter(|units| *units > 0);
+    let (read, write) = (units("ReadCapacityUnits")?, units("WriteCapacityUnits")?);
+    Some(json!({ "ReadCapacityUnits": read, "WriteCapacityUnits": write }))
+}
+
+async fn expiry(client: &Client, table: &Value) -> Result<Value, Failure> {
+    let request = json!({ "TableName": table });
+    let mut response = execute(client, "DescribeTimeToLive", &request).await?;
+    Ok(response["TimeToLiveDescription"]["AttributeName"].take())
+}
+
+pub(super) async fn enable_expiry(
+    client: &Client,
+    table: &str,
+    attribute: &str,
+) -> Result<(), Failure> {
+    // A table of plain values may have it from the start.
+    if expiry(client, &table.into()).await? != attribute {
+        let wanted = json!({ "AttributeName": attribute, "Enabled": true });
+        let request = json!({ "TableName": table, "TimeToLiveSpecification": wanted });
+        execute(client, "UpdateTimeToLive", &request).await?;
+    }
+    Ok(())
+}
+
+/// What the definition has and an existing table lacks, and an import does not add.
+pub(super) async fn lacking(
+    client: &Client,
+    table: &Value,
+    definition: &Definition,
+) -> Result<Vec<&'static str>, Failure> {
+    let wanted = &definition.table;
+    let lacks = |index: &Value| !has_index(table, LOCAL, index);
+    let has_stream = |of: &Value| of[STREAM]["StreamEnabled"] == true;
+    let lacks_expiry = match &definition.expiry {
+        Some(attribute) => expiry(client, &table["TableName"]).await? != *attribute,
+        None => false,
+    };
+    let differences = [
+        (
+            Schema::of(table).keys != Schema::of(wanted).keys,
+            "other keys",
+        ),
+        (elements(&wanted[LOCAL]).any(lacks), "a missing local index"),
+        (has_stream(wanted) && !has_stream(table), "no stream"),
+        (lacks_expiry, "not the same expiry"),
+        (
+            wanted[PROTECTION] == true && table[PROTECTION] != true,
+            "no protection",
+        ),
+    ];
+    let differences = differences.into_iter().filter(|(differs, _)| *differs);
+    Ok(differences.map(|(_, text)| text).collect())
+}
+
+fn has_index(table: &Value, list: &str, index: &Value) -> bool {
+    elements(&table[list]).any(|other| other["IndexName"] == index["IndexName"])
+}
+
+/// Adds the global indexes that the table lacks, and waits until they are filled. They come after
+/// the items, because an index refuses items whose attributes don't fit its key, and a table that
+/// got the index later may have such items.
+pub(super) async fn add_global_indexes(
+    client: &Client,
+    name: &str,
+    definition: &Value,
+) -> Result<(), Failure> {
+    let wanted = elements(&definition[GLOBAL]);
+    loop {
+        let table = describe(client, name).await?;
+        let is_done = |index: &Value| {
+            index["IndexStatus"] == "ACTIVE" || !has_index(definition, GLOBAL, index)
+        };
+        if let Some(index) = wanted.clone().find(|it| !has_index(&table, GLOBAL, it)) {
+            let mut create = index_of(index);
+            if let Some(units) = throughput(&table) {
+                create[THROUGHPUT] = throughput(index).unwrap_or(units);
+            }
+            let request = json!({
+                "TableName": name,
+                "AttributeDefinitions": definition["AttributeDefinitions"],
+                "GlobalSecondaryIndexUpdates": [{ "Create": create }],
+            });
+            execute(client, "UpdateTable", &request).await?;
+        } else if elements(&table[GLOBAL]).all(is_done) {
+            return Ok(());
+        } else {
+            sleep(POLL).await;
+        }
+    }
+}
+
+/// Deletes a table that this import has created, also if it is protected.
+pub(super) async fn delete(client: &Client, table: &str) -> Result<(), Failure> {
+    if describe(client, table).await?[PROTECTION] == true {
+        let request = json!({ "TableName": table, PROTECTION: false });
+        execute(client, "UpdateTable", &request).await?;
+    }
+    Ok(client.delete_table(table).await?)
+}

@@ -1,0 +1,92 @@
+//! Writes one batch.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use client::{Client, Reason};
+use model::limits::MAX_ITEM_BYTES;
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+use tokio::time::sleep;
+use transfer::{Item, Place};
+
+use super::batches::Batch;
+use super::large;
+use crate::failure::Failure;
+
+/// Pause before items are sent again that the cluster could not take: initial and maximum.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+
+/// If the router refuses the batch, this writes the items one by one, to find the line.
+pub(super) async fn batch(client: &Client, batch: &Batch) -> Result<(), Failure> {
+    let items = batch.entries.iter().map(|entry| &entry.item);
+    match put(client, &batch.table, items).await {
+        Err(failure) if failure.reason == Reason::InvalidRequest.as_str() => {}
+        written => return written,
+    }
+    for entry in &batch.entries {
+        let written = single(client, &batch.table, &entry.item).await;
+        written.map_err(|failure| located(&entry.place, failure))?;
+    }
+    Ok(())
+}
+
+/// Puts the place in the input before the message.
+pub(super) fn located(place: &Place, mut failure: Failure) -> Failure {
+    failure.message = format!("{place}: {}", failure.message);
+    failure
+}
+
+async fn single(client: &Client, table: &str, item: &Item) -> Result<(), Failure> {
+    // The JSON of a plain value is mostly base64, so its tree is small.
+    if item.size > MAX_ITEM_BYTES
+        && item.json.len() < 2 * item.size
+        && let Ok(tree) = serde_json::from_str(&item.json)
+        && large::write_if_large(client, table, &tree).await?
+    {
+        return Ok(());
+    }
+    put(client, table, std::iter::once(item)).await
+}
+
+/// Sends again what the cluster could not take.
+async fn put(
+    client: &Client,
+    table: &str,
+    items: impl Iterator<Item = &Item>,
+) -> Result<(), Failure> {
+    let table = Value::from(table);
+    let mut request = format!(r#"{{"RequestItems":{{{table}:["#);
+    for (index, item) in items.enumerate() {
+        let comma = if index == 0 { "" } else { "," };
+        request.extend([comma, r#"{"PutRequest":{"Item":"#, item.json.as_str(), "}}"]);
+    }
+    request.push_str("]}}");
+    let mut pause = PAUSE.0;
+    loop {
+        match client.dynamodb("BatchWriteItem", &request).await {
+            Ok(response) => match unprocessed(&response)? {
+                Some(rest) => request = format!(r#"{{"RequestItems":{{{table}:{rest}}}}}"#),
+                None => return Ok(()),
+            },
+            // The cluster could take none of the items.
+            Err(error) if error.reason() == Some(Reason::Overloaded) => {}
+            Err(error) => return Err(error.into()),
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE.1);
+    }
+}
+
+/// The list of requests that a response returns.
+fn unprocessed(response: &[u8]) -> Result<Option<&RawValue>, Failure> {
+    #[derive(Deserialize)]
+    struct Response<'a> {
+        #[serde(borrow, default, rename = "UnprocessedItems")]
+        tables: BTreeMap<String, &'a RawValue>,
+    }
+    let response: Response<'_> = serde_json::from_slice(response)
+        .map_err(|error| Failure::new(format!("the router's answer is no JSON: {error}")))?;
+    Ok(response.tables.into_values().next())
+}

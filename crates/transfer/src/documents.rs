@@ -1,0 +1,199 @@
+//! Reads a file of JSON: any number of values, each in any of the forms of [`Shape`], or an array
+//! of them. Arrays, pages and batches are streamed.
+
+use crate::definition::Definition;
+use crate::error::Problem;
+use crate::input::Receiver;
+use crate::json;
+use crate::scanner::{self, Scanner};
+use crate::shape::{self, Shape};
+use crate::text::Bytes;
+
+/// How deep arrays may be nested around items.
+const MAX_ARRAYS: usize = 4;
+
+/// Returns the number of lines.
+pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Problem> {
+    let mut scanner = Scanner::new(text);
+    while let Some(first) = scanner.peek()? {
+        if to.skips(scanner.line) && skip_line(&mut scanner)? {
+            to.count += 1;
+        } else if matches!(first, b'{' | b'[') {
+            document(&mut scanner, to, 0)?;
+        } else {
+            return Err(no_json(&scanner));
+        }
+    }
+    Ok(scanner.lines())
+}
+
+fn no_json(scanner: &Scanner<'_>) -> Problem {
+    let text = match scanner.unread() {
+        [b'$', b'i', b'o', ..] | [0xe0, 1, 0, ..] => shape::ION,
+        [b'P', b'K', 3, ..] | [0x28, 0xb5, 0x2f, ..] => "only gzip is supported: unpack the file",
+        _ if scanner.line == 1 => "this is no JSON object or array. For CSV, add --format csv",
+        _ => "this is no JSON object or array",
+    };
+    Problem::at(scanner.line, text)
+}
+
+/// Passes a skipped line without checking it, since it may be damaged. Returns `false` for a line
+/// that defines a table, or that begins a value of several lines.
+fn skip_line(scanner: &mut Scanner<'_>) -> Result<bool, Problem> {
+    let Some(length) = scanner.measure_line()? else {
+        return Ok(false);
+    };
+    let (line, next) = (scanner.preview(length), scanner.unread().get(length + 1));
+    let is_open = json::End::default().find(line.as_bytes()).is_none();
+    let ends_open = line.trim_end().ends_with(['[', '{', ',', ':']);
+    let is_needed = match (line.as_bytes().first(), shape::of(line)) {
+        (Some(b'{'), Shape::Item(_) | Shape::Refused(_)) => {
+            is_open && (ends_open || next.is_some_and(|it| b" \t,]}".contains(it)))
+        }
+        (first, _) => matches!(first, Some(b'{' | b'[')),
+    };
+    if !is_needed {
+        scanner.advance(length);
+    }
+    Ok(!is_needed)
+}
+
+fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> Result<(), Problem> {
+    if depth < MAX_ARRAYS && scanner.accept(b'[')? {
+        let mut is_first = true;
+        while scanner.has_next(b']', &mut is_first)? {
+            document(scanner, to, depth + 1)?;
+        }
+        return Ok(());
+    }
+    let (line, length) = (scanner.line, scanner.measure()?);
+    match shape::of(scanner.preview(length)) {
+        Shape::Item(part) => to.item(line, &scanner.value(length)?[part])?,
+        Shape::Definition(part) => {
+            let definition = Definition::parse(&scanner.value(length)?[part]);
+            to.define(line, definition.map_err(|text| Problem::at(line, text))?)?;
+        }
+        Shape::Model if length > scanner::MAX_VALUE_BYTES => {
+            return Err(Problem::at(line, "the model is larger than 16 MiB"));
+        }
+        Shape::Model => model(line, scanner.value(length)?, to)?,
+        Shape::Page => return page(scanner, to),
+        Shape::Batch(tables) => return batch(scanner, to, tables),
+        Shape::Request(tables) => return request(scanner, to, &tables),
+        Shape::Refused(reason) => return Err(Problem::at(line, reason)),
+    }
+    scanner.advance(length);
+    Ok(())
+}
+
+/// Passes a value. Returns whether it is not `null`.
+fn pass(scanner: &mut Scanner<'_>) -> Result<bool, Problem> {
+    let length = scanner.measure()?;
+    let is_set = scanner.value(length)? != "null";
+    scanner.advance(length);
+    Ok(is_set)
+}
+
+fn page(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>) -> Result<(), Problem> {
+    scanner.expect(b'{')?;
+    to.has_next_page = false;
+    let mut is_first = true;
+    while scanner.has_next(b'}', &mut is_first)? {
+        match scanner.name()?.as_str() {
+            "Items" => {
+                scanner.expect(b'[')?;
+                let mut is_first = true;
+                while scanner.has_next(b']', &mut is_first)? {
+                    let length = scanner.measure()?;
+                    to.item(scanner.line, scanner.value(length)?)?;
+                    scanner.advance(length);
+                }
+            }
+            "LastEvaluatedKey" | "NextToken" => to.has_next_page |= pass(scanner)?,
+            _ => _ = pass(scanner)?,
+        }
+    }
+    Ok(())
+}
+
+fn request(
+    scanner: &mut Scanner<'_>,
+    to: &mut Receiver<'_>,
+    tables: &[String],
+) -> Result<(), Problem> {
+    scanner.expect(b'{')?;
+    let mut is_first = true;
+    while scanner.has_next(b'}', &mut is_first)? {
+        if scanner.name()? == "RequestItems" {
+            batch(scanner, to, tables.to_vec())?;
+        } else {
+            pass(scanner)?;
+        }
+    }
+    Ok(())
+}
+
+fn batch(
+    scanner: &mut Scanner<'_>,
+    to: &mut Receiver<'_>,
+    tables: Vec<String>,
+) -> Result<(), Problem> {
+    to.selection.announce(tables);
+    let outer = to.name.take();
+    scanner.expect(b'{')?;
+    let mut is_first = true;
+    while scanner.has_next(b'}', &mut is_first)? {
+        to.name = Some(scanner.name()?);
+        scanner.expect(b'[')?;
+        let mut is_first = true;
+        while scanner.has_next(b']', &mut is_first)? {
+            let (line, length) = (scanner.line, scanner.measure()?);
+            let put = json::member(scanner.value(length)?, "PutRequest");
+            match put.and_then(|put| json::member(put, "Item")) {
+                Some(item) => to.item(line, item)?,
+                None if to.skips(line) || to.table(line)?.is_none() => {}
+                None => {
+                    let text = "only a PutRequest with an Item can be imported, no DeleteRequest";
+                    return Err(Problem::at(line, text));
+                }
+            }
+            scanner.advance(length);
+        }
+    }
+    to.name = outer;
+    Ok(())
+}
+
+/// Reads a model of NoSQL Workbench. A table has items of its own, and more in its facets.
+fn model(mut line: u64, text: &str, to: &mut Receiver<'_>) -> Result<(), Problem> {
+    let mut counted = 0;
+    let mut line_of = |part: &str| {
+        let start = shape::offset(text, part);
+        line += scanner::newlines(&text.as_bytes()[counted..start]);
+        counted = start;
+        line
+    };
+    let tables = json::member(text, "DataModel").unwrap_or_default();
+    let names = json::elements(tables).filter_map(|it| json::member(it, "TableName"));
+    let names = names.filter_map(json::string).map(String::from);
+    to.selection.announce(names);
+    for table in json::elements(tables) {
+        let line = line_of(table);
+        let definition = Definition::of_model(table).map_err(|text| Problem::at(line, text))?;
+        to.define(line, definition)?;
+        for (name, value) in json::members(table) {
+            let lists: Vec<_> = match json::bare(name) {
+                Some("TableData") => vec![value],
+                Some("TableFacets") => json::elements(value)
+                    .filter_map(|facet| json::member(facet, "TableData"))
+                    .collect(),
+                _ => continue,
+            };
+            for item in lists.into_iter().flat_map(json::elements) {
+                to.item(line_of(item), item)?;
+            }
+        }
+    }
+    to.name = None;
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! Why reading has stopped.
+
+use std::fmt::Display;
+
+/// One line that names the file, and the line if there is one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    /// What is wrong, and where.
+    pub message: String,
+    /// If a whole file must be replaced: the number of lines before it. Another attempt must not
+    /// skip more.
+    pub restart: Option<u64>,
+}
+
+impl Error {
+    pub(crate) fn new(place: impl Display, problem: impl Display) -> Self {
+        Self {
+            message: format!("{place}: {problem}"),
+            restart: None,
+        }
+    }
+}
+
+/// What is wrong in a file whose name the caller knows.
+#[derive(Debug)]
+pub(crate) struct Problem {
+    pub(crate) line: u64,
+    pub(crate) text: String,
+    /// The lines before it may be wrong too: gzip checks its data only at the end.
+    pub(crate) spoils_file: bool,
+}
+
+impl Problem {
+    pub(crate) fn at(line: u64, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self {
+            line,
+            text,
+            spoils_file: false,
+        }
+    }
+
+    pub(crate) fn unreadable(line: u64, error: &dyn Display) -> Self {
+        Self {
+            spoils_file: true,
+            ..Self::at(line, format!("can't read it: {error}"))
+        }
+    }
+}
+
+/// The beginning of a text from the input, for a message.
+pub(crate) fn quoted(text: &str) -> String {
+    match text.char_indices().nth(60) {
+        Some((end, _)) => format!("`{}…`", &text[..end]),
+        None => format!("`{text}`"),
+    }
+}

@@ -1,0 +1,259 @@
+//! Lists the files in a folder, and checks that an export has all its parts.
+//!
+//! | a folder with | is |
+//! |---|---|
+//! | `export.json` and `tables`, or `table.json` | an export of ours, or one table of it |
+//! | `manifest-summary.json` | DynamoDB's export to S3 |
+//! | `schema.json` and `data` | a table of dynamodump |
+//! | none of these | its files and folders, in the order of their names |
+
+use std::fs::{self, File};
+use std::io::{BufReader, Read as _};
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::definition::Definition;
+use crate::error::{Error, quoted};
+use crate::{folder, shape, text};
+
+/// Ends the search in folders that link to each other.
+const MAX_DEPTH: usize = 8;
+const MAX_MANIFEST_BYTES: u64 = 16 << 20;
+const SUMMARY: &str = "manifest-summary.json";
+const FILES: &str = "manifest-files.json";
+
+/// Files that belong together.
+#[derive(Debug, Default)]
+pub(crate) struct Source {
+    /// The table's name in a manifest.
+    pub(crate) name: Option<String>,
+    /// A definition, and the file that has it.
+    pub(crate) definition: Option<(PathBuf, Definition)>,
+    /// Each file, and the number of its items if a manifest has it.
+    pub(crate) files: Vec<(PathBuf, Option<u64>)>,
+    /// Whether the files must be all pages of a scan.
+    pub(crate) is_whole_scan: bool,
+}
+
+pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Result<(), Error> {
+    let has = |name: &str| path.join(name).exists();
+    let metadata = fs::metadata(path).map_err(|error| unreadable(path, error))?;
+    if !metadata.is_dir() {
+        found.push(Source {
+            files: vec![(path.to_owned(), None)],
+            ..Source::default()
+        });
+    } else if is_our_export(path) {
+        our_export(path, found)?;
+    } else if is_our_table(path) {
+        found.push(our_table(path)?);
+    } else if has(SUMMARY) || has(FILES) || has("_started") {
+        found.push(s3_export(path)?);
+    } else if has("schema.json") && has("data") {
+        found.push(dynamodump(path)?);
+    } else if depth == MAX_DEPTH {
+        return Err(Error::new(
+            path.display(),
+            "the folders are nested too deep",
+        ));
+    } else {
+        // A definition comes before the items beside it.
+        let mut entries = entries(path)?;
+        entries.sort_by_key(|entry| !entry.ends_with("schema.json"));
+        for entry in entries {
+            sources(&entry, depth + 1, found)?;
+        }
+    }
+    Ok(())
+}
+
+fn unreadable(path: &Path, error: impl std::fmt::Display) -> Error {
+    Error::new(path.display(), format!("can't read it: {error}"))
+}
+
+/// Leaves out hidden files and Markdown. `page-9` comes before `page-10`.
+fn entries(folder: &Path) -> Result<Vec<PathBuf>, Error> {
+    let mut entries = Vec::new();
+    for entry in fs::read_dir(folder).map_err(|error| unreadable(folder, error))? {
+        let entry = entry.map_err(|error| unreadable(folder, error))?;
+        let (name, path) = (entry.file_name().into_encoded_bytes(), entry.path());
+        if !name.starts_with(b".") && path.extension().is_none_or(|it| it != "md") {
+            let runs = name.chunk_by(|a, b| a.is_ascii_digit() && b.is_ascii_digit());
+            let order: Vec<_> = runs.map(|run| (run.len(), run.to_vec())).collect();
+            entries.push((order, path));
+        }
+    }
+    entries.sort();
+    Ok(entries.into_iter().map(|(_, path)| path).collect())
+}
+
+/// The JSON values in a manifest.
+fn manifests<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
+    if !path.exists() {
+        return Err(missing(path));
+    }
+    let text = File::open(path).and_then(|file| text::decode(Box::new(file)));
+    let text = text.map_err(|error| unreadable(path, error))?;
+    let text = BufReader::new(text.take(MAX_MANIFEST_BYTES));
+    let values = serde_json::Deserializer::from_reader(text).into_iter();
+    let values: Result<_, _> = values.collect();
+    values.map_err(|error| unreadable(path, error))
+}
+
+fn manifest<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
+    let last = manifests(path)?.pop();
+    last.ok_or_else(|| unreadable(path, "it is empty"))
+}
+
+fn missing(path: &Path) -> Error {
+    Error::new(path.display(), "this part of the export is missing")
+}
+
+/// A file or folder that a manifest names. It must be in this folder, and may be unzipped.
+fn part(folder: &Path, name: &str) -> Result<PathBuf, Error> {
+    if name.contains('/') || matches!(name, "" | "." | "..") {
+        let problem = format!("the manifest names {}, which is not in it", quoted(name));
+        return Err(Error::new(folder.display(), problem));
+    }
+    let paths = [name, name.trim_end_matches(".gz")].map(|name| folder.join(name));
+    let found = paths.iter().find(|path| path.exists());
+    found.cloned().ok_or_else(|| missing(&paths[0]))
+}
+
+fn check_total(manifest: &Path, total: u64, source: Source) -> Result<Source, Error> {
+    let counts = source.files.iter().filter_map(|(_, count)| *count);
+    let sum = counts.fold(0, u64::saturating_add);
+    if sum != total {
+        let problem = format!("the manifest counts {total} items, but {sum} in the parts");
+        return Err(Error::new(manifest.display(), problem));
+    }
+    Ok(source)
+}
+
+/// Also one that is incomplete.
+fn is_our_export(path: &Path) -> bool {
+    let tables = entries(&path.join(folder::TABLES)).unwrap_or_default();
+    tables.iter().any(|table| is_our_table(table))
+        || manifest::<folder::Export>(&path.join(folder::EXPORT_FILE)).is_ok()
+}
+
+fn is_our_table(path: &Path) -> bool {
+    #[derive(Deserialize)]
+    struct Marks {
+        #[serde(rename = "Parts")]
+        _parts: serde::de::IgnoredAny,
+    }
+    let is_in_export = path.parent().is_some_and(|it| it.ends_with(folder::TABLES));
+    is_in_export && path.join("part-00000.json.gz").exists()
+        || manifest::<Marks>(&path.join(folder::TABLE_FILE)).is_ok()
+}
+
+fn our_export(path: &Path, found: &mut Vec<Source>) -> Result<(), Error> {
+    let file = path.join(folder::EXPORT_FILE);
+    let export: folder::Export = manifest(&file)?;
+    if export.minidynamo_export != folder::FORMAT {
+        let format = export.minidynamo_export;
+        let problem = format!("this version can't read exports of format {format}");
+        return Err(Error::new(file.display(), problem));
+    }
+    for name in &export.tables {
+        found.push(our_table(&part(&path.join(folder::TABLES), name)?)?);
+    }
+    Ok(())
+}
+
+fn our_table(path: &Path) -> Result<Source, Error> {
+    let file = path.join(folder::TABLE_FILE);
+    let table: folder::Table = manifest(&file)?;
+    let expiry = &table.time_to_live_description;
+    let expires = matches!(
+        expiry["TimeToLiveStatus"].as_str(),
+        Some("ENABLED" | "ENABLING")
+    );
+    let expiry = expiry["AttributeName"].as_str().filter(|_| expires);
+    let definition = Definition {
+        expiry: expiry.map(str::to_owned),
+        table: table.table,
+        tags: table.tags,
+    };
+    let mut source = defined(path, &file, definition);
+    for it in &table.parts {
+        source
+            .files
+            .push((part(path, &it.file)?, Some(it.item_count)));
+    }
+    check_total(&file, table.item_count, source)
+}
+
+/// A table in a folder. It has the folder's name if its definition has none.
+fn defined(folder: &Path, file: &Path, definition: Definition) -> Source {
+    let name = definition.name().or_else(|| folder.file_name()?.to_str());
+    Source {
+        name: name.map(str::to_owned),
+        definition: Some((file.to_owned(), definition)),
+        ..Source::default()
+    }
+}
+
+fn s3_export(path: &Path) -> Result<Source, Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Summary {
+        table_arn: String,
+        item_count: u64,
+        output_format: Option<String>,
+        export_type: Option<String>,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Part {
+        item_count: u64,
+        data_file_s3_key: String,
+    }
+    let file = path.join(SUMMARY);
+    let summary: Summary = manifest(&file)?;
+    if summary.export_type.as_deref() == Some("INCREMENTAL_EXPORT") {
+        return Err(Error::new(file.display(), shape::INCREMENTAL));
+    }
+    if summary.output_format.as_deref() == Some("ION") {
+        return Err(Error::new(file.display(), shape::ION));
+    }
+    let mut source = Source {
+        name: summary.table_arn.rsplit('/').next().map(str::to_owned),
+        ..Source::default()
+    };
+    for it in manifests::<Part>(&path.join(FILES))? {
+        let name = it.data_file_s3_key.rsplit('/').next().unwrap_or_default();
+        let file = part(&path.join("data"), name)?;
+        source.files.push((file, Some(it.item_count)));
+    }
+    check_total(&file, summary.item_count, source)
+}
+
+/// The count in its schema is an estimate. But its pages are numbered.
+fn dynamodump(path: &Path) -> Result<Source, Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Described {
+        table: Value,
+    }
+    let (file, data) = (path.join("schema.json"), path.join("data"));
+    let definition = Definition {
+        table: manifest::<Described>(&file)?.table,
+        ..Definition::default()
+    };
+    let mut source = defined(path, &file, definition);
+    source.is_whole_scan = true;
+    for (page, expected) in entries(&data)?.into_iter().zip(1_u64..) {
+        let name = page.file_name().unwrap_or_default().to_string_lossy();
+        let number = name.split('.').next().and_then(|it| it.parse::<u64>().ok());
+        if number.is_some_and(|number| number > expected) {
+            return Err(missing(&data.join(format!("{expected:04}.json"))));
+        }
+        source.files.push((page, None));
+    }
+    Ok(source)
+}

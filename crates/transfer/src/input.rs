@@ -1,0 +1,304 @@
+//! Reads files one after the other, and passes their content to a sink.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use items::Kind;
+
+use crate::definition::Definition;
+use crate::error::{Error, Problem};
+use crate::find::{self, Source};
+use crate::item::Item;
+use crate::schema::Schema;
+use crate::selection::Selection;
+use crate::text::{self, Bytes};
+use crate::{documents, rows};
+
+/// The path that stands for standard input.
+const STDIN: &str = "-";
+
+/// What kind of text the files have.
+#[derive(Debug, Clone, Default)]
+pub enum Format {
+    /// Any of the forms of JSON.
+    #[default]
+    Json,
+    /// CSV, with the types of the columns that are no strings.
+    Csv(Vec<(String, Kind)>),
+}
+
+/// How to read.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// Replaces the table's name in the input, or selects one of several.
+    pub table: Option<String>,
+    /// A file that names no table gives it its own name, without `.json` and the like.
+    pub names_from_files: bool,
+    /// What kind of text the files have.
+    pub format: Format,
+    /// Items that begin in this many first lines are left out. The lines of all files count.
+    pub skip: u64,
+}
+
+/// Where an item or a definition begins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Place {
+    /// The file's path.
+    pub file: Arc<str>,
+    /// The line in the file, from 1.
+    pub line: u64,
+    /// The number of lines before it in all files. As [`Options::skip`], it continues here.
+    pub offset: u64,
+}
+
+impl std::fmt::Display for Place {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}, line {}", self.file, self.line)
+    }
+}
+
+/// Takes what the input has. An error ends the reading.
+pub trait Sink {
+    /// Takes a table's definition, also one in a skipped line.
+    fn define(&mut self, table: &str, definition: Definition, at: Place) -> Result<(), String>;
+    /// Takes an item.
+    fn item(&mut self, table: &str, item: Item, at: Place) -> Result<(), String>;
+    /// Returns a table's keys, which give columns of CSV their types.
+    fn schema(&mut self, table: &str) -> Result<Schema, String>;
+    /// Takes a hint that the input may be incomplete.
+    fn warn(&mut self, warning: String);
+}
+
+/// The files to read.
+#[derive(Debug)]
+pub struct Input {
+    sources: Vec<Source>,
+    bytes_read: Arc<AtomicU64>,
+}
+
+impl Input {
+    /// Lists the files in these files and folders. No path, or `-`, means standard input.
+    pub fn find(paths: &[PathBuf]) -> Result<Self, Error> {
+        let stdin = || Source {
+            files: vec![(STDIN.into(), None)],
+            ..Source::default()
+        };
+        let mut sources = Vec::from_iter(paths.is_empty().then(stdin));
+        for path in paths {
+            let before = sources.len();
+            if path == Path::new(STDIN) {
+                sources.push(stdin());
+            } else {
+                find::sources(path, 0, &mut sources)?;
+            }
+            if sources.len() == before && !path.join(crate::folder::EXPORT_FILE).exists() {
+                return Err(Error::new(path.display(), "the folder has no files"));
+            }
+        }
+        Ok(Self {
+            sources,
+            bytes_read: Arc::default(),
+        })
+    }
+
+    /// The size of all files. `None` if one is a pipe.
+    pub fn bytes(&self) -> Option<u64> {
+        let files = self.sources.iter().flat_map(|source| &source.files);
+        let sizes = files.map(|(path, _)| {
+            let metadata = fs::metadata(path).ok()?;
+            (metadata.is_file() && path != Path::new(STDIN)).then_some(metadata.len())
+        });
+        sizes.sum()
+    }
+
+    /// A counter of the bytes that were read so far.
+    pub fn bytes_read(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.bytes_read)
+    }
+
+    /// Passes all definitions and items to the sink.
+    pub fn read(&self, options: &Options, sink: &mut dyn Sink) -> Result<(), Error> {
+        let mut to = Receiver {
+            sink,
+            selection: Selection::new(options.table.clone()),
+            skip: options.skip,
+            file: "".into(),
+            offset: 0,
+            name: None,
+            count: 0,
+            has_next_page: false,
+        };
+        let names = self.sources.iter().filter_map(|it| it.name.clone());
+        to.selection.announce(names);
+        for source in &self.sources {
+            self.read_source(source, options, &mut to)?;
+        }
+        if to.has_next_page {
+            let file = to.file;
+            to.sink.warn(format!(
+                "{file}: the last page has a continuation key, so the scan may have more items"
+            ));
+        }
+        Ok(())
+    }
+
+    fn read_source(
+        &self,
+        source: &Source,
+        options: &Options,
+        to: &mut Receiver<'_>,
+    ) -> Result<(), Error> {
+        to.name.clone_from(&source.name);
+        if let Some(name) = &source.name {
+            let table = to.selection.table(Some(name));
+            let table = table.map_err(|message| Error {
+                message,
+                restart: None,
+            })?;
+            let Some(table) = table else { return Ok(()) };
+            if let Some((file, definition)) = &source.definition {
+                to.file = file.to_string_lossy().into();
+                let defined = to.sink.define(&table, definition.clone(), to.place(1));
+                defined.map_err(|text| Error::new(&to.file, text))?;
+            }
+        }
+        for (path, expected) in &source.files {
+            if options.names_from_files && source.name.is_none() {
+                to.name = table_in_file_name(path);
+            }
+            let (start, before) = (to.offset, self.bytes_read.load(Ordering::Relaxed));
+            self.read_file(path, &options.format, to)
+                .map_err(|error| Error {
+                    restart: expected.map(|_| start).or(error.restart),
+                    ..error
+                })?;
+            if expected.is_none() && self.bytes_read.load(Ordering::Relaxed) == before {
+                to.sink.warn(format!("{} is empty", to.file));
+            }
+            if let Some(expected) = expected.filter(|expected| *expected != to.count) {
+                let text = format!(
+                    "it has {} items, but the manifest says {expected}",
+                    to.count
+                );
+                return Err(Error {
+                    restart: Some(start),
+                    ..Error::new(&to.file, text)
+                });
+            }
+        }
+        if source.is_whole_scan && to.has_next_page {
+            let text =
+                "the page after this one is missing. To do without, import the folder `data`";
+            return Err(Error::new(&to.file, text));
+        }
+        Ok(())
+    }
+
+    fn read_file(&self, path: &Path, format: &Format, to: &mut Receiver<'_>) -> Result<(), Error> {
+        let bytes: Bytes<'_> = if path == Path::new(STDIN) {
+            to.file = "standard input".into();
+            Box::new(io::stdin().lock())
+        } else {
+            to.file = path.to_string_lossy().into();
+            let opened = File::open(path);
+            Box::new(opened.map_err(|it| Error::new(&to.file, format!("can't read it: {it}")))?)
+        };
+        to.count = 0;
+        let text = text::decode(Box::new(Counted(bytes, &self.bytes_read)));
+        let text = text.map_err(|error| Problem::unreadable(1, &error));
+        let lines = text.and_then(|text| match format {
+            Format::Json => documents::read(text, to),
+            Format::Csv(types) => rows::read(text, types, to),
+        });
+        let lines = lines.map_err(|problem| Error {
+            restart: problem.spoils_file.then_some(to.offset),
+            ..Error::new(to.place(problem.line), problem.text)
+        })?;
+        to.offset += lines;
+        Ok(())
+    }
+}
+
+fn table_in_file_name(path: &Path) -> Option<String> {
+    let name = path.file_name()?.to_str()?.trim_end_matches(".gz");
+    Some(name.rsplit_once('.').map_or(name, |it| it.0).to_owned())
+}
+
+struct Counted<'a>(Bytes<'a>, &'a AtomicU64);
+
+impl Read for Counted<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        self.1.fetch_add(count as u64, Ordering::Relaxed);
+        Ok(count)
+    }
+}
+
+/// Takes what the reader of a file finds, and passes on what is selected and not skipped.
+pub(crate) struct Receiver<'a> {
+    sink: &'a mut dyn Sink,
+    pub(crate) selection: Selection,
+    skip: u64,
+    file: Arc<str>,
+    /// The number of lines in the files before this one.
+    offset: u64,
+    /// The name that the input gives to the table of the next items.
+    pub(crate) name: Option<String>,
+    /// The number of items in this file so far.
+    pub(crate) count: u64,
+    /// Whether the last page of a scan had a continuation key.
+    pub(crate) has_next_page: bool,
+}
+
+impl Receiver<'_> {
+    fn place(&self, line: u64) -> Place {
+        Place {
+            file: Arc::clone(&self.file),
+            line,
+            offset: self.offset + line - 1,
+        }
+    }
+
+    pub(crate) fn skips(&self, line: u64) -> bool {
+        self.offset + line <= self.skip
+    }
+
+    /// The table for the next items. `None` if they are not selected.
+    pub(crate) fn table(&mut self, line: u64) -> Result<Option<String>, Problem> {
+        let table = self.selection.table(self.name.as_deref());
+        table.map_err(|text| Problem::at(line, text))
+    }
+
+    pub(crate) fn schema(&mut self, line: u64) -> Result<Option<Schema>, Problem> {
+        let schema = self.table(line)?.map(|table| self.sink.schema(&table));
+        schema.transpose().map_err(|text| Problem::at(line, text))
+    }
+
+    pub(crate) fn define(&mut self, line: u64, definition: Definition) -> Result<(), Problem> {
+        if let Some(name) = definition.name() {
+            self.name = Some(name.to_owned());
+        }
+        let Some(table) = self.table(line)? else {
+            return Ok(());
+        };
+        let defined = self.sink.define(&table, definition, self.place(line));
+        defined.map_err(|text| Problem::at(line, text))
+    }
+
+    /// Takes valid JSON.
+    pub(crate) fn item(&mut self, line: u64, json: &str) -> Result<(), Problem> {
+        self.count += 1;
+        if self.skips(line) {
+            return Ok(());
+        }
+        let Some(table) = self.table(line)? else {
+            return Ok(());
+        };
+        let place = self.place(line);
+        let taken = Item::parse(json).and_then(|item| self.sink.item(&table, item, place));
+        taken.map_err(|text| Problem::at(line, text))
+    }
+}

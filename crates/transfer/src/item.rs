@@ -1,0 +1,197 @@
+//! Checks an item, and gives it types if it has none.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use items::limits::{MAX_DEPTH, MAX_ITEM_BYTES, MAX_NAME_BYTES};
+use items::{Kind, Number};
+
+use crate::error::quoted;
+use crate::json;
+
+/// The key of a plain value does not count towards its limit, so it may add this much.
+const KEY_ALLOWANCE: usize = 4096;
+
+pub(crate) const TOO_LARGE: &str = "the item is larger than 409,600 bytes";
+
+/// An item whose values are valid.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Item {
+    /// Its attributes in DynamoDB's JSON.
+    pub json: String,
+    /// Its size, as DynamoDB counts it.
+    pub size: usize,
+}
+
+impl Item {
+    /// Reads valid JSON. A key attribute without a type is no object. So an item has types if all
+    /// its attributes are objects.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if !text.starts_with('{') {
+            return Err(format!("an item is a JSON object, not {}", quoted(text)));
+        }
+        let has_types = json::members(text).all(|(_, value)| value.starts_with('{'));
+        let mut item = Self::default();
+        item.json.reserve(text.len().min(MAX_ITEM_BYTES));
+        item.map(text, has_types, 0)?;
+        Ok(item)
+    }
+
+    /// Gives types to a valid JSON value.
+    pub(crate) fn with_types(value: &str) -> Result<String, String> {
+        let mut item = Self::default();
+        item.value(value, false, 1)?;
+        Ok(item.json)
+    }
+
+    fn grow(&mut self, bytes: usize) -> Result<(), String> {
+        self.size += bytes;
+        if self.size > MAX_ITEM_BYTES + KEY_ALLOWANCE {
+            return Err(TOO_LARGE.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Adds a comma, unless a bracket was just opened.
+    fn separate(&mut self) {
+        if !self.json.ends_with(['{', '[']) {
+            self.json.push(',');
+        }
+    }
+
+    fn map(&mut self, text: &str, has_types: bool, depth: usize) -> Result<(), String> {
+        self.json.push('{');
+        for (quoted_name, value) in json::members(text) {
+            let name = string(quoted_name)?;
+            if name.is_empty() || name.len() > MAX_NAME_BYTES {
+                return Err("the name of an attribute has 1 to 65,535 bytes".to_owned());
+            }
+            self.grow(name.len() + usize::from(depth > 0))?;
+            self.separate();
+            self.json.extend([quoted_name, ":"]);
+            self.value(value, has_types, depth + 1)
+                .map_err(|problem| match depth {
+                    0 => format!("attribute {}: {problem}", quoted(&name)),
+                    _ => problem,
+                })?;
+        }
+        self.json.push('}');
+        Ok(())
+    }
+
+    fn value(&mut self, text: &str, has_types: bool, depth: usize) -> Result<(), String> {
+        if depth > MAX_DEPTH {
+            return Err(format!("a value has more than {MAX_DEPTH} levels"));
+        }
+        let (kind, content) = if has_types {
+            typed(text).ok_or_else(|| {
+                let text = quoted(text);
+                format!("{text} is no value with one type, like {{\"S\":\"ada\"}}")
+            })?
+        } else {
+            untyped(text)
+        };
+        self.json.extend(["{\"", kind.name(), "\":"]);
+        match (kind, content.as_bytes()) {
+            (Kind::N, _) if !has_types => {
+                self.grow(number(content)?.size())?;
+                self.json.extend(["\"", content, "\""]);
+            }
+            (Kind::S | Kind::N | Kind::B, _) => drop(self.scalar(kind, content)?),
+            (Kind::Bool, b"true" | b"false") | (Kind::Null, b"true") => {
+                self.grow(1)?;
+                self.json.push_str(content);
+            }
+            (Kind::SS, [b'[', ..]) => self.set(Kind::S, content)?,
+            (Kind::NS, [b'[', ..]) => self.set(Kind::N, content)?,
+            (Kind::BS, [b'[', ..]) => self.set(Kind::B, content)?,
+            (Kind::L, [b'[', ..]) => {
+                self.grow(3)?;
+                self.json.push('[');
+                for element in json::elements(content) {
+                    self.grow(1)?;
+                    self.separate();
+                    self.value(element, has_types, depth + 1)?;
+                }
+                self.json.push(']');
+            }
+            (Kind::M, [b'{', ..]) => {
+                self.grow(3)?;
+                self.map(content, has_types, depth)?;
+            }
+            _ => return Err(format!("{} is no {}", quoted(content), kind.name())),
+        }
+        self.json.push('}');
+        Ok(())
+    }
+
+    fn scalar<'a>(&mut self, kind: Kind, text: &'a str) -> Result<Cow<'a, str>, String> {
+        let (canonical, size) = scalar(kind, text)?;
+        self.grow(size)?;
+        self.json.push_str(text);
+        Ok(canonical)
+    }
+
+    fn set(&mut self, kind: Kind, text: &str) -> Result<(), String> {
+        let mut members = BTreeSet::new();
+        self.json.push('[');
+        for member in json::elements(text) {
+            self.separate();
+            if !members.insert(self.scalar(kind, member)?) {
+                return Err(format!("a set has {} twice", quoted(member)));
+            }
+        }
+        self.json.push(']');
+        if members.is_empty() {
+            return Err("a set can't be empty".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// The type and the content of a value like `{"S":"ada"}`. Some SDKs add the other types as `null`.
+pub(crate) fn typed(text: &str) -> Option<(Kind, &str)> {
+    let mut members = json::members(text).filter(|(_, content)| *content != "null");
+    let (name, content) = members.next()?;
+    let kind = Kind::from_name(&json::string(name)?)?;
+    members.next().is_none().then_some((kind, content))
+}
+
+fn untyped(text: &str) -> (Kind, &str) {
+    match text.as_bytes() {
+        [b'"', ..] => (Kind::S, text),
+        [b'{', ..] => (Kind::M, text),
+        [b'[', ..] => (Kind::L, text),
+        b"true" | b"false" => (Kind::Bool, text),
+        b"null" => (Kind::Null, "true"),
+        _ => (Kind::N, text),
+    }
+}
+
+/// For the JSON string of an S, N or B: a text that is equal for equal values, and the size.
+pub(crate) fn scalar(kind: Kind, text: &str) -> Result<(Cow<'_, str>, usize), String> {
+    let content = string(text)?;
+    let size = match kind {
+        Kind::N => {
+            let number = number(&content)?;
+            return Ok((number.to_string().into(), number.size()));
+        }
+        Kind::B => STANDARD
+            .decode(content.as_bytes())
+            .map_err(|_| format!("{} is no base64", quoted(&content)))?
+            .len(),
+        _ => content.len(),
+    };
+    Ok((content, size))
+}
+
+fn string(text: &str) -> Result<Cow<'_, str>, String> {
+    json::string(text).ok_or_else(|| format!("{} is no valid JSON string", quoted(text)))
+}
+
+fn number(text: &str) -> Result<Number, String> {
+    text.parse()
+        .map_err(|error| format!("{}: {error}", quoted(text)))
+}

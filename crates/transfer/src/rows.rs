@@ -1,0 +1,232 @@
+//! Reads CSV. The first row names the attributes, and an empty cell is an absent attribute.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::io::{self, Read};
+
+use csv::{ByteRecord, Reader, ReaderBuilder};
+use items::Kind;
+
+use crate::error::{Problem, quoted};
+use crate::input::Receiver;
+use crate::item::{self, Item};
+use crate::scanner::NO_UTF_8;
+use crate::schema::Schema;
+use crate::text::{self, Bytes};
+use crate::{json, shape};
+
+/// The longest row. Each of its cells needs 8 bytes more.
+const MAX_ROW_BYTES: usize = 4 << 20;
+/// How much of the file is searched for the delimiter.
+const HEADER_BYTES: u64 = 64 << 10;
+
+/// Returns the number of lines.
+pub(crate) fn read(
+    text: Bytes<'_>,
+    types: &[(String, Kind)],
+    to: &mut Receiver<'_>,
+) -> Result<u64, Problem> {
+    let peeked = text::peek(text, HEADER_BYTES);
+    let (start, text) = peeked.map_err(|error| Problem::unreadable(1, &error))?;
+    let rows = Rows {
+        text,
+        delimiter: delimiter(&start),
+        state: State::BetweenRows,
+        previous: b'\n',
+        line: 1,
+        row_bytes: 0,
+        starts: VecDeque::new(),
+    };
+    let mut builder = ReaderBuilder::new();
+    builder.delimiter(rows.delimiter);
+    let mut reader = builder.has_headers(false).flexible(true).from_reader(rows);
+    let mut row = ByteRecord::new();
+    // Excel reads a first line like `sep=;`.
+    if start.starts_with(b"sep=") {
+        next(&mut reader, &mut row)?;
+    }
+    let Some(line) = next(&mut reader, &mut row)? else {
+        return Ok(reader.get_ref().line - 1);
+    };
+    let Some(schema) = to.schema(line)? else {
+        return Ok(0);
+    };
+    let columns = columns(&row, types, &schema).map_err(|text| Problem::at(line, text))?;
+    while let Some(line) = next(&mut reader, &mut row)? {
+        if !to.skips(line) {
+            let item = item_of(&row, &columns).map_err(|text| Problem::at(line, text))?;
+            to.item(line, &item)?;
+        }
+    }
+    let rows = reader.get_ref();
+    Ok(rows.line - u64::from(rows.state == State::BetweenRows))
+}
+
+/// Reads the next row that has any text, and returns its line.
+fn next(reader: &mut Reader<Rows<'_>>, row: &mut ByteRecord) -> Result<Option<u64>, Problem> {
+    loop {
+        let result = reader.read_byte_record(row);
+        let rows = reader.get_mut();
+        let line = rows.starts.pop_front().unwrap_or(rows.line);
+        if !result.map_err(|error| Problem::unreadable(line, &error))? {
+            return Ok(None);
+        }
+        if !row.as_slice().trim_ascii().is_empty() {
+            return Ok(Some(line));
+        }
+    }
+}
+
+/// The most frequent delimiter outside of quotes in the first line.
+fn delimiter(start: &[u8]) -> u8 {
+    let mut counts = [(b'\t', 0), (b';', 0), (b',', 0)];
+    let mut is_quoted = false;
+    for byte in start.iter().skip_while(|byte| b"\r\n".contains(byte)) {
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            _ if is_quoted => {}
+            b'\r' | b'\n' => break,
+            _ => {
+                for (delimiter, count) in &mut counts {
+                    *count += usize::from(*delimiter == *byte);
+                }
+            }
+        }
+    }
+    let most = counts.into_iter().max_by_key(|(_, count)| *count);
+    most.map_or(b',', |(delimiter, _)| delimiter)
+}
+
+fn columns(
+    header: &ByteRecord,
+    types: &[(String, Kind)],
+    schema: &Schema,
+) -> Result<Vec<(String, Kind)>, String> {
+    if header.len() > 65_536 {
+        return Err("there are more than 65,536 columns".to_owned());
+    }
+    let (mut columns, mut names) = (Vec::new(), BTreeSet::new());
+    for name in header {
+        let name = str::from_utf8(name).map_err(|_| NO_UTF_8)?.trim();
+        if !names.insert(name) && !name.is_empty() {
+            return Err(format!("two columns are named {}", quoted(name)));
+        }
+        let given = types.iter().find(|it| it.0 == name).map(|it| it.1);
+        let kind = given.or_else(|| schema.type_of(name)).unwrap_or(Kind::S);
+        columns.push((name.to_owned(), kind));
+    }
+    for (needed, by) in [(&schema.keys[..], "the table's key"), (types, "--types")] {
+        if let Some((name, _)) = needed.iter().find(|it| !names.contains(it.0.as_str())) {
+            let name = quoted(name);
+            return Err(format!("this row must name the column {name}, for {by}"));
+        }
+    }
+    Ok(columns)
+}
+
+/// The row in DynamoDB's JSON.
+fn item_of(row: &ByteRecord, columns: &[(String, Kind)]) -> Result<String, String> {
+    if row.len() != columns.len() {
+        let (cells, columns) = (row.len(), columns.len());
+        return Err(format!(
+            "the row has {cells} cells, but the first has {columns}"
+        ));
+    }
+    let mut attributes = Vec::new();
+    for (cell, (name, kind)) in row.iter().zip(columns) {
+        let cell = str::from_utf8(cell).map_err(|_| NO_UTF_8)?;
+        let cell = if *kind == Kind::S { cell } else { cell.trim() };
+        if !cell.is_empty() {
+            let value = value_of(cell, *kind);
+            let value = value.map_err(|text| format!("column {}: {text}", quoted(name)))?;
+            attributes.push(format!("{}:{value}", json::quote(name)));
+        }
+    }
+    Ok(format!("{{{}}}", attributes.join(",")))
+}
+
+/// Lists, maps and sets are JSON, with or without types inside.
+fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
+    let is = |word: &str| cell.eq_ignore_ascii_case(word);
+    let is_json = |bracket| cell.starts_with(bracket) && json::check(cell).is_ok();
+    let content = match kind {
+        Kind::S | Kind::N | Kind::B => json::quote(cell),
+        Kind::Bool if is("true") || is("false") => cell.to_ascii_lowercase(),
+        Kind::Null if is("null") || is("true") => "true".to_owned(),
+        Kind::L if is_json('[') => {
+            if !json::elements(cell).all(|it| item::typed(it).is_some()) {
+                return Item::with_types(cell);
+            }
+            cell.to_owned()
+        }
+        Kind::M if is_json('{') => {
+            if !shape::has_types(cell) {
+                return Item::with_types(cell);
+            }
+            cell.to_owned()
+        }
+        Kind::SS | Kind::NS | Kind::BS if is_json('[') => {
+            let mut set = String::from("[");
+            for member in json::elements(cell) {
+                let member = item::typed(member).map_or(member, |(_, content)| content);
+                let is_number = member.starts_with(|it: char| it == '-' || it.is_ascii_digit());
+                let quote = if is_number { "\"" } else { "" };
+                set.extend([if set.len() > 1 { "," } else { "" }, quote, member, quote]);
+            }
+            set + "]"
+        }
+        _ => return Err(format!("{} is no {}", quoted(cell), kind.name())),
+    };
+    Ok(format!("{{\"{}\":{content}}}", kind.name()))
+}
+
+/// Watches the text on its way to the parser. The parser has no limit for a row, accepts a quote
+/// that is never closed, and does not tell in which line a row begins.
+struct Rows<'a> {
+    text: Bytes<'a>,
+    delimiter: u8,
+    state: State,
+    previous: u8,
+    line: u64,
+    row_bytes: usize,
+    /// The lines of the rows that the parser has not yet returned.
+    starts: VecDeque<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    BetweenRows,
+    /// At the beginning of a cell or after a closing quote, where a quote opens.
+    MayQuote,
+    Unquoted,
+    Quoted,
+}
+
+impl Read for Rows<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.text.read(buffer)?;
+        if count == 0 && self.state == State::Quoted {
+            return Err(io::Error::other("a quote is never closed"));
+        }
+        if self.row_bytes > MAX_ROW_BYTES {
+            return Err(io::Error::other("the row is longer than 4 MiB"));
+        }
+        for &byte in &buffer[..count] {
+            let is_newline = matches!(byte, b'\r' | b'\n');
+            if self.state == State::BetweenRows {
+                self.row_bytes = 0;
+                self.starts.extend((!is_newline).then_some(self.line));
+            }
+            self.state = match (self.state, byte) {
+                (State::Quoted, b'"') => State::MayQuote,
+                (State::Quoted, _) | (State::BetweenRows | State::MayQuote, b'"') => State::Quoted,
+                _ if is_newline => State::BetweenRows,
+                _ if byte == self.delimiter => State::MayQuote,
+                _ => State::Unquoted,
+            };
+            self.line += u64::from(is_newline && (self.previous, byte) != (b'\r', b'\n'));
+            self.row_bytes += 1;
+            self.previous = byte;
+        }
+        Ok(count)
+    }
+}

@@ -1,0 +1,142 @@
+//! Recognises what a JSON object is, by its members.
+//!
+//! An item may have attributes with names like `Items`. But it also has a key, so it has a member
+//! that the other forms lack.
+
+use std::ops::Range;
+
+use crate::{item, json};
+
+/// What tools add to any request or response.
+const EXTRAS: [&str; 5] = [
+    "ConsumedCapacity",
+    "ResponseMetadata",
+    "$metadata",
+    "ReturnConsumedCapacity",
+    "ReturnItemCollectionMetrics",
+];
+const PAGE: [&str; 5] = [
+    "Items",
+    "Count",
+    "ScannedCount",
+    "LastEvaluatedKey",
+    "NextToken",
+];
+
+pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
+pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
+const MANIFEST: &str = "this is the manifest of an export: import the folder that contains it";
+
+pub(crate) enum Shape {
+    /// An item, in this part of the text.
+    Item(Range<usize>),
+    /// A table's definition, in this part of the text.
+    Definition(Range<usize>),
+    /// The response to a scan or a query.
+    Page,
+    /// The `RequestItems` of `BatchWriteItem`, for these tables.
+    Batch(Vec<String>),
+    /// A whole request of `BatchWriteItem`, for these tables.
+    Request(Vec<String>),
+    /// A model of NoSQL Workbench.
+    Model,
+    Refused(&'static str),
+}
+
+/// The beginning of a long object is enough.
+pub(crate) fn of(text: &str) -> Shape {
+    // No form but a batch has more members.
+    let members = json::members(text).take(32);
+    let members: Vec<_> = members
+        .map(|(name, value)| (json::bare(name).unwrap_or(name), value))
+        .filter(|(name, _)| !EXTRAS.contains(name))
+        .collect();
+    let get = |wanted: &str| members.iter().find(|it| it.0 == wanted).map(|it| it.1);
+    let has = |name: &str| get(name).is_some();
+    let has_only = |names: &[&str]| members.iter().all(|(name, _)| names.contains(name));
+    let is_list = |name: &str| get(name).is_some_and(|it| it.starts_with('['));
+    let range = |part: &str| offset(text, part)..offset(text, part) + part.len();
+
+    if let Some(inner) = get("Item")
+        && inner.starts_with('{')
+        && is_wrapped(inner, has_only(&["Item"]))
+    {
+        return Shape::Item(range(inner));
+    }
+    let is_manifest = has("dataFileS3Key") && has("md5Checksum")
+        || has("manifestFilesS3Key") && has("exportArn")
+        || has("MinidynamoExport")
+        || has("Table") && has("Parts") && has("TimeToLiveDescription");
+    if is_manifest {
+        return Shape::Refused(MANIFEST);
+    }
+    if let Some(table) = get("Table").or_else(|| get("TableDescription"))
+        && json::member(table, "KeySchema").is_some_and(|it| it.starts_with('['))
+    {
+        return Shape::Definition(range(table));
+    }
+    if let [("PutRequest", put)] = members[..]
+        && let Some(inner) = json::member(put, "Item")
+    {
+        return Shape::Item(range(inner));
+    }
+    if let [("RequestItems", batch)] = members[..]
+        && let Some(tables) = tables_of_batch(batch)
+    {
+        return Shape::Request(tables);
+    }
+    let is_change = has_only(&["Metadata", "Keys", "NewImage", "OldImage"]);
+    if is_list("KeySchema") && is_list("AttributeDefinitions") {
+        Shape::Definition(0..text.len())
+    } else if is_list("DataModel") && has("ModelName") {
+        Shape::Model
+    } else if is_change && has("Metadata") && has("Keys") {
+        Shape::Refused(INCREMENTAL)
+    } else if has("DeleteRequest") && members.len() == 1 {
+        Shape::Refused("a DeleteRequest can't be imported: remove it")
+    } else if text.starts_with("{Item:") {
+        Shape::Refused(ION)
+    } else if let Some(tables) = tables_of_batch(text) {
+        Shape::Batch(tables)
+    } else if is_list("Items") && has_only(&PAGE) {
+        Shape::Page
+    } else {
+        Shape::Item(0..text.len())
+    }
+}
+
+/// Whether the member `Item` is the item, and not one of its attributes.
+fn is_wrapped(inner: &str, is_alone: bool) -> bool {
+    match item::typed(inner) {
+        // Such an attribute can't be the key, which an item needs.
+        Some((_, content)) => is_alone && content.starts_with('{'),
+        None => is_alone || has_types(inner),
+    }
+}
+
+/// Whether an object has members, and each is a value with a type.
+pub(crate) fn has_types(text: &str) -> bool {
+    let mut members = json::members(text).peekable();
+    members.peek().is_some() && members.all(|(_, value)| item::typed(value).is_some())
+}
+
+/// The names of the members, if all are lists of write requests, and one has some.
+fn tables_of_batch(text: &str) -> Option<Vec<String>> {
+    let (mut tables, mut has_requests) = (Vec::new(), false);
+    for (name, requests) in json::members(text).take(1000) {
+        if !requests.starts_with('[') {
+            return None;
+        }
+        if let Some(first) = json::elements(requests).next() {
+            json::member(first, "PutRequest").or_else(|| json::member(first, "DeleteRequest"))?;
+            has_requests = true;
+        }
+        tables.push(json::string(name)?.into_owned());
+    }
+    has_requests.then_some(tables)
+}
+
+/// Where a part of a text begins.
+pub(crate) fn offset(text: &str, part: &str) -> usize {
+    part.as_ptr().addr() - text.as_ptr().addr()
+}

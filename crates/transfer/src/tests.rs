@@ -1,0 +1,250 @@
+//! Files and folders, and what a sink gets from them.
+
+use std::fs;
+use std::io::Write as _;
+
+use flate2::{Compression, write::GzEncoder};
+use serde_json::json;
+
+use super::*;
+
+const ADA: &str = r#"{"id":{"S":"ada"},"n":{"N":"1.00000000000000000000001"}}"#;
+const BOB: &str = r#"{"id":{"S":"b😀"}}"#;
+const KEYS: &str = r#""KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]"#;
+
+/// What a sink got, as lines.
+struct Log(Vec<String>);
+
+impl Sink for Log {
+    fn define(&mut self, table: &str, _: Definition, _: Place) -> Result<(), String> {
+        self.0.push(format!("{table} defined"));
+        Ok(())
+    }
+
+    fn item(&mut self, table: &str, item: Item, _: Place) -> Result<(), String> {
+        self.schema(table)?.key_of(&item)?;
+        self.0.push(format!("{table} {}", item.json));
+        Ok(())
+    }
+
+    fn schema(&mut self, _: &str) -> Result<Schema, String> {
+        let table = serde_json::from_str(&format!("{{{KEYS}}}")).unwrap();
+        Ok(Schema::of(&table))
+    }
+
+    fn warn(&mut self, _: String) {
+        self.0.push("warning".to_owned());
+    }
+}
+
+fn fill(text: &str) -> String {
+    let text = text.replace("ADA", ADA).replace("BOB", BOB);
+    text.replace("KEYS", KEYS)
+}
+
+fn gzip(text: &str) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(fill(text).as_bytes()).unwrap();
+    encoder.finish().unwrap()
+}
+
+fn into(table: &str) -> Options {
+    Options {
+        table: Some(table.to_owned()),
+        ..Options::default()
+    }
+}
+
+/// The log, or the error.
+fn read_folder(files: &[(&str, Vec<u8>)], options: &Options) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, content) in files {
+        let path = folder.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+    let mut log = Log(Vec::new());
+    let input = Input::find(&[folder.path().to_owned()]);
+    let result = input.and_then(|input| input.read(options, &mut log));
+    result.map_or_else(|error| error.message, |()| log.0.join(" "))
+}
+
+fn read(text: &str, options: &Options) -> String {
+    read_folder(&[("file", fill(text).into())], options)
+}
+
+#[test]
+fn every_form_of_json_has_the_same_items() {
+    for text in [
+        "ADA\nBOB",
+        "\u{feff}{\"Item\":ADA}\r\n\r\n\u{feff}{\"Item\": BOB}\r\n",
+        "[ADA,\n BOB]",
+        r#"{"Count":2,"Items":[ADA,BOB],"ConsumedCapacity":null}"#,
+        r#"{"Items":[ADA],"LastEvaluatedKey":BOB}{"Items":[]}[{"Items":[BOB]}]"#,
+        r#"{"old":[{"PutRequest":{"Item":ADA}},{"PutRequest":{"Item":BOB}}]}"#,
+        r#"{"RequestItems":{"u":[{"PutRequest":{"Item":ADA}}],
+            "t":[{"PutRequest":{"Item":ADA}},{"PutRequest":{"Item":BOB}}]}}"#,
+        r#"{"id": "ada", "n": 1.00000000000000000000001} {"id":"b😀"}"#,
+    ] {
+        assert_eq!(read(text, &into("t")), fill("t ADA t BOB"), "{text}");
+    }
+}
+
+#[test]
+fn the_encoding_makes_no_difference() {
+    let text = fill(&"BOB\n".repeat(999));
+    let marked = format!("\u{feff}{text}");
+    for bytes in [
+        [gzip(""), gzip(&marked)].concat(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ] {
+        let expected = fill(&["t BOB"; 999].join(" "));
+        assert_eq!(read_folder(&[("file", bytes)], &into("t")), expected);
+    }
+    let mut cut = gzip(&text);
+    cut.pop();
+    assert!(read_folder(&[("file", cut)], &into("t")).contains("gzip data is cut off"));
+}
+
+#[test]
+fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
+    let model = r#"{"ModelName":"m","DataModel":[{"TableName":"m",
+        "TableFacets":[{"TableData":[BOB]}],"TableData":[ADA]}]}"#;
+    let long = format!("{{\"id\":\"{}", "x".repeat(17 << 20));
+    for (text, expected) in [
+        (
+            r#"{"Items":[1],"id":"a"}"#,
+            r#"t {"Items":{"L":[{"N":"1"}]},"#,
+        ),
+        (r#"{"id":{"S":"a"},"Item":{"M":{}}}"#, r#""Item":{"M":{}}}"#),
+        ("{\"Table\":{KEYS}}\nADA", "t defined t ADA"),
+        (model, "t defined t BOB t ADA"),
+        (r#"{"Items":[ADA],"NextToken":"x"}"#, "t ADA warning"),
+        ("", "warning"),
+        ("ADA\n{\"id\":{\"S\":\"a\"}\nBOB", "line 2: this is no JSON"),
+        ("{\"Items\":[ADA,\nBOB", "line 2: the JSON is cut off"),
+        (
+            "ADA\n\n{\"n\":1}",
+            "line 3: the key attribute `id` is missing",
+        ),
+        (r#"{"id":1}"#, "has the type N, not S"),
+        (r#"{"n":{"N":"1,5"}}"#, "attribute `n`: `1,5`: not a number"),
+        (r#"{"n":{"NS":["1","1.0"]}}"#, "twice"),
+        (r#"{"t":[{"DeleteRequest":{"Key":BOB}}]}"#, "DeleteRequest"),
+        (r#"{"Metadata":{},"Keys":BOB}"#, "incremental"),
+        ("$ion_1_0 {Item:{}}", "Ion"),
+        ("id,n", "--format csv"),
+        (
+            "{\"Table\":{\"TableName\":\"a\",KEYS}}{\"TableName\":\"b\",KEYS}",
+            "several tables",
+        ),
+        (&long, "16 MiB"),
+    ] {
+        let found = read(text, &into("t"));
+        assert!(found.contains(&fill(expected)), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn skipped_lines_may_be_damaged_and_still_define_the_table() {
+    for (text, expected) in [
+        ("{\"Table\":{KEYS}}\n{\"id\":{\"S\nBOB", "t defined t BOB"),
+        ("{\n\"Items\":[ADA,\nBOB]}", "t BOB"),
+        ("ADA\n\nBOB", "t BOB"),
+    ] {
+        let options = Options {
+            skip: 2,
+            ..into("t")
+        };
+        assert_eq!(read(text, &options), fill(expected), "{text}");
+    }
+}
+
+#[test]
+fn csv_has_any_delimiter_and_the_given_types() {
+    for (text, kind, expected) in [
+        (
+            "id,n\nada,1.00000000000000000000001\nb😀,",
+            Kind::N,
+            "t ADA t BOB",
+        ),
+        (
+            "\u{feff}sep=;\r\nn; id\r\n;\r\n;\"b😀\"\r\n",
+            Kind::N,
+            "t BOB",
+        ),
+        ("id\tn\na\tTRUE", Kind::Bool, r#"{"BOOL":true}"#),
+        ("id;n\na;[1,2]", Kind::NS, r#"{"NS":["1","2"]}"#),
+        ("id;n\na;[1]", Kind::L, r#"{"L":[{"N":"1"}]}"#),
+        ("id;n\na;[{\"N\":\"1\"}]", Kind::L, r#"{"L":[{"N":"1"}]}"#),
+        (
+            "id,n\r\n\"a\r\nb\",1\r\n\r\nc,x",
+            Kind::N,
+            "line 5: attribute `n`",
+        ),
+        (
+            "id,n\na,\"open\nb,c",
+            Kind::S,
+            "line 2: can't read it: a quote",
+        ),
+        ("id,n\na,b,c", Kind::S, "line 2: the row has 3 cells"),
+        ("id,m\na,b", Kind::S, "column `n`, for --types"),
+    ] {
+        let options = Options {
+            format: Format::Csv(vec![("n".to_owned(), kind)]),
+            ..into("t")
+        };
+        let found = read(text, &options);
+        assert!(found.contains(&fill(expected)), "{text}: {found}");
+    }
+}
+
+#[test]
+fn an_export_needs_all_its_parts_and_items() {
+    let text = |text: &str| fill(text).into_bytes();
+    let table = json!({
+        "Table": { "TableName": "t" }, "TimeToLiveDescription": {}, "Tags": [], "ItemCount": 2,
+        "Parts": [{ "File": "part-00000.json.gz", "ItemCount": 2 }],
+    });
+    let ours = [
+        (
+            "export.json",
+            text(r#"{"MinidynamoExport":1,"Tables":["t"]}"#),
+        ),
+        ("tables/t/table.json", text(&table.to_string())),
+        ("tables/t/part-00000.json.gz", gzip("ADA\nBOB")),
+    ];
+    let s3 = [
+        (
+            "x/manifest-summary.json",
+            text(r#"{"tableArn":"table/t","itemCount":2}"#),
+        ),
+        (
+            "x/manifest-files.json",
+            text(r#"{"itemCount":2,"dataFileS3Key":"data/a.gz"}"#),
+        ),
+        ("x/data/a.gz", gzip("ADA\nBOB")),
+    ];
+    let dump = [
+        ("t/schema.json", text(r#"{"Table":{KEYS}}"#)),
+        (
+            "t/data/0001.json",
+            text(r#"{"Items":[ADA],"LastEvaluatedKey":ADA}"#),
+        ),
+        ("t/data/0002.json", text(r#"{"Items":[BOB]}"#)),
+    ];
+    let options = Options::default();
+    for (mut files, first_needed) in [(ours, 0), (s3, 0), (dump, 1)] {
+        assert!(read_folder(&files, &options).ends_with(&fill("t ADA t BOB")));
+        for index in first_needed..files.len() {
+            let mut rest = files.to_vec();
+            let (name, _) = rest.remove(index);
+            assert!(read_folder(&rest, &options).contains("missing"), "{name}");
+        }
+        if first_needed == 0 {
+            files[2].1 = gzip("ADA");
+            assert!(read_folder(&files, &options).contains("the manifest says 2"));
+        }
+    }
+}
