@@ -359,7 +359,14 @@ impl Dev {
 
     async fn import_seed(&self) -> Result<(), Failure> {
         if !self.seed.is_empty() {
-            import::seed(&Client::connect(self.addresses())?, &self.seed).await?;
+            // A busy machine must not fail the start.
+            let defaults = client::Options::default();
+            let options = client::Options {
+                data_timeout: defaults.admin_timeout,
+                ..defaults
+            };
+            let client = Client::with_options(self.addresses(), &options)?;
+            import::seed(&client, &self.seed).await?;
         }
         self.is_seeded.store(true, Ordering::Relaxed);
         Ok(())
