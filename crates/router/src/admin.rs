@@ -1,14 +1,19 @@
-//! The parts of a router that administration needs. The [`Database`](crate::database::Database)
-//! passes them to the modules below it, so that these don't depend on it.
+//! The parts of a router that administration needs. The [gate](crate::database::gate) hands them
+//! to callers that have the right. These pass them to [`tables`](crate::tables) and
+//! [`cluster`](crate::cluster).
 
 use std::sync::Arc;
 
-use tokio::time::Instant;
+use api::Error;
+use model::{Level, Table};
+use tokio::time::{Instant, timeout_at};
 
 use crate::data_nodes::DataNodes;
-use crate::directory::Directory;
+use crate::directory::{Directory, unavailable};
 use crate::options::Options;
 use crate::session::Sessions;
+use crate::tables::describe::{self, TableReport};
+use crate::tables::{settings, verify};
 
 pub(crate) struct Admin {
     pub(crate) options: Options,
@@ -30,5 +35,26 @@ impl Admin {
         } else {
             deadline
         }
+    }
+
+    /// The state of the table's replicas. With `compare`, also compares their content.
+    pub(crate) async fn describe_table(
+        &self,
+        table: &Table,
+        compare: bool,
+        deadline: Instant,
+    ) -> TableReport {
+        let mut report = describe::describe(self, table).await;
+        if compare {
+            verify::verify(self, table, &mut report, deadline).await;
+        }
+        report
+    }
+
+    /// Fails unless all live processes know this level.
+    pub(crate) async fn check_level(&self, needed: Level, deadline: Instant) -> Result<(), Error> {
+        let checked = timeout_at(deadline, settings::check_level(self, needed));
+        let late = |_| Err(unavailable("it did not answer in time"));
+        checked.await.unwrap_or_else(late)
     }
 }

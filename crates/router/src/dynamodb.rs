@@ -4,12 +4,15 @@
 //! connects it to the database; [`server`] speaks HTTP.
 //!
 //! Some SDKs give up after a second. So the router does not return an error while a shard elects a
-//! leader: it repeats the operation for up to [`PATIENCE`].
+//! leader: its calls [wait for one](Call::waits_for_leader).
+//!
+//! This module only finds out which access key has signed a request. The database's
+//! [gate](crate::database::gate) checks the key's rights when an operation opens a table.
 
 mod batch;
 mod compression;
 mod cost;
-mod error;
+pub(crate) mod error;
 mod item;
 mod page;
 mod retries;
@@ -19,31 +22,23 @@ mod stream;
 mod table;
 mod transaction;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use ::dynamodb::access::{AccessKey, AccessKeys};
+use ::dynamodb::access::{AccessKey, AccessKeys, Right};
 use ::dynamodb::json::Json;
-use ::dynamodb::operation::tables;
 use ::dynamodb::signature::{SignedRequest, Verifier};
-use ::dynamodb::{Error, OperationName, Region, constant};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant};
 use api::Reason;
 use items::KeySchema;
-use model::{RequestId, TableName, Write};
-use tokio::time::{Instant, sleep};
+use model::{TableName, Write};
+use tokio::time::Instant;
 
 use crate::database::Database;
-use crate::directory::TableEntry;
-use crate::table_ref::TableRef;
-use error::translate;
+use crate::database::call::{Call, Caller};
+use crate::database::gate::OpenTable;
+use error::Failure;
 use retries::Retries;
-
-/// How long an operation is repeated while its shard can't serve it. An election takes about a
-/// second.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// See the [module](self).
 pub(crate) struct Service {
@@ -53,21 +48,31 @@ pub(crate) struct Service {
     retries: Retries,
 }
 
-/// What is known of the client that has sent a request.
-#[derive(Default)]
-pub(crate) struct Caller<'a> {
-    /// Identifies all attempts of the same write.
-    identity: Option<RequestId>,
-    /// `None`: the client may do everything.
-    key: Option<&'a AccessKey>,
-    /// `None`: the request came through gRPC.
-    headers: Option<&'a http::HeaderMap>,
+/// What is known of a request besides its JSON.
+pub(crate) struct Context<'a> {
+    call: Call<'a>,
+    /// The headers and the unpacked body. `None`: the request came through gRPC.
+    http: Option<(&'a http::HeaderMap, &'a [u8])>,
     /// The region that the request was signed for.
     region: Region<'a>,
 }
 
+impl<'a> Context<'a> {
+    /// For a request that came through gRPC.
+    pub(crate) fn tunnelled(call: Call<'a>) -> Self {
+        Self {
+            call: Call {
+                waits_for_leader: true,
+                ..call
+            },
+            http: None,
+            region: Region::default(),
+        }
+    }
+}
+
 /// The tables of a request, with their schemas.
-type Tables = BTreeMap<TableName, Arc<TableEntry>>;
+type Tables = BTreeMap<TableName, OpenTable>;
 
 impl Service {
     pub(crate) fn new(database: Arc<Database>, access_keys: Option<Arc<AccessKeys>>) -> Self {
@@ -91,26 +96,27 @@ impl Service {
         let target = head.headers.get("x-amz-target");
         let target = target.and_then(|target| target.to_str().ok());
         let operation = OperationName::from_target(target.unwrap_or_default())?;
-        let key = self.check_access(head, sent, operation, &request)?;
-        let now_millis = self.database.now_millis();
-        let identity = if operation.writes_one_item() {
-            let now = Instant::now();
-            self.retries
-                .identify(&head.headers, body, now, now_millis)?
-        } else {
-            None
-        };
-        let caller = Caller {
-            identity,
-            key,
-            headers: Some(&head.headers),
+        let key = self.signer(head, sent)?;
+        let context = Context {
+            call: Call {
+                caller: key.map_or(Caller::Trusted, |key| Caller::Key(key, operation)),
+                deadline,
+                waits_for_leader: true,
+            },
+            http: Some((&head.headers, body)),
             region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
         };
-        let result = self.run(operation, &request, caller, deadline).await;
-        if let (Some(identity), Err(error)) = (identity, &result) {
-            self.retries.failed(identity, error);
-        }
-        result
+        let result = self.run(operation, &request, &context).await;
+        result.map_err(|Failure { error, .. }| {
+            if error.exception == Exception::AccessDenied {
+                return error;
+            }
+            // An invalid request does not reach the gate, but a missing right comes first.
+            let permitted = self.database.permit(context.call, None, operation.right());
+            permitted
+                .err()
+                .map_or(error, |denied| Failure::from(denied).error)
+        })
     }
 
     /// Executes an operation and returns the body of the response.
@@ -118,29 +124,26 @@ impl Service {
         &self,
         operation: OperationName,
         request: &Json<'_>,
-        caller: Caller<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         match operation {
-            OperationName::GetItem => self.get(request, deadline).await,
+            OperationName::GetItem => self.get(request, call).await,
             OperationName::PutItem | OperationName::UpdateItem | OperationName::DeleteItem => {
-                self.write(operation, request, caller.identity, deadline)
-                    .await
+                self.write(operation, request, context).await
             }
-            OperationName::Query | OperationName::Scan => {
-                self.page(operation, request, deadline).await
-            }
-            OperationName::BatchGetItem => self.batch_get(request, deadline).await,
-            OperationName::BatchWriteItem => self.batch_write(request, deadline).await,
-            OperationName::TransactGetItems => self.transact_get(request, deadline).await,
-            OperationName::TransactWriteItems => self.transact_write(request, deadline).await,
-            OperationName::ListStreams => self.list_streams(request, &caller, deadline).await,
-            OperationName::DescribeStream => self.describe_stream(request, deadline).await,
-            OperationName::GetShardIterator => self.shard_iterator(request, deadline).await,
-            OperationName::GetRecords => self.records(request, deadline).await,
+            OperationName::Query | OperationName::Scan => self.page(operation, request, call).await,
+            OperationName::BatchGetItem => self.batch_get(request, call).await,
+            OperationName::BatchWriteItem => self.batch_write(request, call).await,
+            OperationName::TransactGetItems => self.transact_get(request, call).await,
+            OperationName::TransactWriteItems => self.transact_write(request, call).await,
+            OperationName::ListStreams => self.list_streams(request, context).await,
+            OperationName::DescribeStream => self.describe_stream(request, call).await,
+            OperationName::GetShardIterator => self.shard_iterator(request, call).await,
+            OperationName::GetRecords => self.records(request, call).await,
             OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
             OperationName::DescribeEndpoints => {
-                let address = caller.headers.map(constant::address);
+                let address = context.http.map(|(headers, _)| constant::address(headers));
                 Ok(constant::describe_endpoints(address.as_deref().unwrap_or("localhost")).into())
             }
             OperationName::CreateTable
@@ -153,37 +156,8 @@ impl Service {
             | OperationName::TagResource
             | OperationName::UntagResource
             | OperationName::UpdateTable
-            | OperationName::UpdateTimeToLive => {
-                self.administer(operation, request, &caller, deadline).await
-            }
+            | OperationName::UpdateTimeToLive => self.administer(operation, request, context).await,
         }
-    }
-
-    /// Checks the signature and the rights of the access key.
-    fn check_access(
-        &self,
-        head: &http::request::Parts,
-        body: &[u8],
-        operation: OperationName,
-        request: &Json<'_>,
-    ) -> Result<Option<&AccessKey>, Error> {
-        let Some(key) = self.signer(head, body)? else {
-            return Ok(None);
-        };
-        let denied = |table: Option<&str>| {
-            server::count_refusal(self, Reason::PermissionDenied);
-            key.denied(operation.name(), table)
-        };
-        let tables = tables(request);
-        if tables.is_empty() && !key.allows(operation.right(), None) {
-            return Err(denied(None));
-        }
-        for table in tables {
-            if !key.allows(operation.right(), Some(&table)) {
-                return Err(denied(Some(&table)));
-            }
-        }
-        Ok(Some(key))
     }
 
     /// The access key that has signed a request with this body. `None`: every key is accepted.
@@ -209,28 +183,34 @@ impl Service {
         key.map(Some)
     }
 
-    /// Looks up a table for an operation on its items.
-    async fn table(&self, name: &TableName, deadline: Instant) -> Result<Arc<TableEntry>, Error> {
-        let directory = &self.database.directory;
-        let find = || directory.table_for_data(name.as_str(), deadline);
-        patiently(deadline, find).await.map_err(translate)
+    /// Opens a table for an operation on its items.
+    async fn table(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+        right: Right,
+    ) -> Result<OpenTable, Failure> {
+        Ok(self.database.open(call, name.as_str(), right).await?)
     }
 
-    /// Looks up all tables of a request. Tables that don't exist are absent from the result.
+    /// Opens all tables of a request. Tables that don't exist are absent from the result.
     async fn tables(
         &self,
+        call: Call<'_>,
         names: impl Iterator<Item = &TableName>,
-        deadline: Instant,
-    ) -> Result<Tables, Error> {
+        right: Right,
+    ) -> Result<Tables, Failure> {
+        let names: BTreeSet<_> = names.collect();
+        // A refusal for any table comes before all other errors.
+        for name in &names {
+            self.database.permit(call, Some(name.as_str()), right)?;
+        }
         let mut tables = Tables::new();
         for name in names {
-            if tables.contains_key(name) {
-                continue;
-            }
-            match self.table(name, deadline).await {
+            match self.table(call, name, right).await {
                 Ok(table) => drop(tables.insert(name.clone(), table)),
-                Err(error) if error == Error::table_not_found() => {}
-                Err(error) => return Err(error),
+                Err(failure) if failure.is_table_not_found() => {}
+                Err(failure) => return Err(failure),
             }
         }
         Ok(tables)
@@ -246,39 +226,9 @@ fn schema_of<'t>(tables: &'t Tables, name: &TableName) -> Option<&'t KeySchema> 
 fn with_tables<'a>(
     tables: &'a Tables,
     writes: &'a [(&TableName, Write)],
-) -> Vec<(&'a TableEntry, &'a Write)> {
+) -> Vec<(&'a OpenTable, &'a Write)> {
     let writes = writes.iter();
     writes
-        .filter_map(|(name, write)| Some((&**tables.get(*name)?, write)))
+        .filter_map(|(name, write)| Some((tables.get(*name)?, write)))
         .collect()
-}
-
-fn reference(table: &TableEntry) -> TableRef<'_> {
-    TableRef {
-        name: table.value.name.as_str(),
-        schema: &table.value.settings.schema,
-    }
-}
-
-/// Repeats an operation that was certainly not applied, because no replica can serve it at the
-/// moment.
-async fn patiently<T, F: Future<Output = Result<T, api::Error>>>(
-    deadline: Instant,
-    operation: impl Fn() -> F,
-) -> Result<T, api::Error> {
-    let give_up_at = deadline.min(Instant::now() + PATIENCE);
-    loop {
-        let result = operation().await;
-        let passes = |error: &api::Error| {
-            use Reason::{CoordinationUnavailable, NoLeader, NoQuorum, ShardNotHosted};
-            matches!(
-                error.reason,
-                CoordinationUnavailable | NoLeader | NoQuorum | ShardNotHosted
-            )
-        };
-        if !result.as_ref().is_err_and(passes) || Instant::now() + PAUSE > give_up_at {
-            return result;
-        }
-        sleep(PAUSE).await;
-    }
 }

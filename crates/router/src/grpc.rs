@@ -66,8 +66,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::GetRequest>,
     ) -> Result<Response<v1::GetResponse>, Status> {
-        call::data(request, |message, deadline| {
-            get::get(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            get::get(&self.database, message, call)
         })
         .await
     }
@@ -76,8 +76,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::PutRequest>,
     ) -> Result<Response<v1::PutResponse>, Status> {
-        call::data(request, |message, deadline| {
-            put::put(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            put::put(&self.database, message, call)
         })
         .await
     }
@@ -86,8 +86,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::DeleteResponse>, Status> {
-        call::data(request, |message, deadline| {
-            delete::delete(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            delete::delete(&self.database, message, call)
         })
         .await
     }
@@ -96,8 +96,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::BatchGetRequest>,
     ) -> Result<Response<v1::BatchGetResponse>, Status> {
-        call::data(request, |message, deadline| {
-            batch_get::batch_get(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            batch_get::batch_get(&self.database, message, call)
         })
         .await
     }
@@ -106,8 +106,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::BatchPutRequest>,
     ) -> Result<Response<v1::BatchPutResponse>, Status> {
-        call::data(request, |message, deadline| {
-            batch_put::batch_put(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            batch_put::batch_put(&self.database, message, call)
         })
         .await
     }
@@ -116,8 +116,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::ScanRequest>,
     ) -> Result<Response<v1::ScanResponse>, Status> {
-        call::data(request, |message, deadline| {
-            scan::scan(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            scan::scan(&self.database, message, call)
         })
         .await
     }
@@ -126,8 +126,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::DynamodbRequest>,
     ) -> Result<Response<v1::DynamodbResponse>, Status> {
-        call::data(request, |message, deadline| {
-            dynamodb::dynamodb(&self.dynamodb, message, deadline)
+        call::data(request, |message, call| {
+            dynamodb::dynamodb(&self.dynamodb, message, call)
         })
         .await
     }
@@ -136,8 +136,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::TransactPutRequest>,
     ) -> Result<Response<v1::TransactPutResponse>, Status> {
-        call::data(request, |message, deadline| {
-            transact_put::transact_put(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            transact_put::transact_put(&self.database, message, call)
         })
         .await
     }
@@ -146,8 +146,8 @@ impl v1::key_value_server::KeyValue for Services {
         &self,
         request: Request<v1::TransactGetRequest>,
     ) -> Result<Response<v1::TransactGetResponse>, Status> {
-        call::data(request, |message, deadline| {
-            transact_get::transact_get(&self.database, message, deadline)
+        call::data(request, |message, call| {
+            transact_get::transact_get(&self.database, message, call)
         })
         .await
     }
@@ -159,8 +159,8 @@ impl v1::tables_server::Tables for Services {
         &self,
         request: Request<v1::CreateTableRequest>,
     ) -> Result<Response<v1::TableDescription>, Status> {
-        call::admin(request, |message, deadline| {
-            create_table::create_table(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            create_table::create_table(&self.database, message, call)
         })
         .await
     }
@@ -169,8 +169,8 @@ impl v1::tables_server::Tables for Services {
         &self,
         request: Request<v1::DeleteTableRequest>,
     ) -> Result<Response<v1::DeleteTableResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            delete_table::delete_table(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            delete_table::delete_table(&self.database, message, call)
         })
         .await
     }
@@ -179,8 +179,8 @@ impl v1::tables_server::Tables for Services {
         &self,
         request: Request<v1::DescribeTableRequest>,
     ) -> Result<Response<v1::TableDescription>, Status> {
-        call::admin(request, |message, deadline| {
-            describe_table::describe_table(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            describe_table::describe_table(&self.database, message, call)
         })
         .await
     }
@@ -189,8 +189,8 @@ impl v1::tables_server::Tables for Services {
         &self,
         request: Request<v1::ListTablesRequest>,
     ) -> Result<Response<v1::ListTablesResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            list_tables::list_tables(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            list_tables::list_tables(&self.database, message, call)
         })
         .await
     }
@@ -202,8 +202,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            status::status(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            status::status(&self.database, message, call)
         })
         .await
     }
@@ -212,8 +212,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::ListNodesRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            nodes::list_nodes(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            nodes::list_nodes(&self.database, message, call)
         })
         .await
     }
@@ -222,8 +222,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::ForgetNodeRequest>,
     ) -> Result<Response<v1::ForgetNodeResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            nodes::forget_node(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            nodes::forget_node(&self.database, message, call)
         })
         .await
     }
@@ -232,8 +232,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            nodes::drain_node(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            nodes::drain_node(&self.database, message, call)
         })
         .await
     }
@@ -242,8 +242,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::MoveReplicaRequest>,
     ) -> Result<Response<v1::MoveReplicaResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            shards::move_replica(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            shards::move_replica(&self.database, message, call)
         })
         .await
     }
@@ -252,8 +252,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::RecoverShardRequest>,
     ) -> Result<Response<v1::RecoverShardResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            shards::recover_shard(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            shards::recover_shard(&self.database, message, call)
         })
         .await
     }
@@ -262,8 +262,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::ListQuarantinedRequest>,
     ) -> Result<Response<v1::ListQuarantinedResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            quarantined::list_quarantined(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            quarantined::list_quarantined(&self.database, message, call)
         })
         .await
     }
@@ -272,8 +272,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::DropQuarantinedRequest>,
     ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
-        call::admin(request, |message, deadline| {
-            quarantined::drop_quarantined(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            quarantined::drop_quarantined(&self.database, message, call)
         })
         .await
     }
@@ -282,8 +282,8 @@ impl v1::cluster_server::Cluster for Services {
         &self,
         request: Request<v1::KeepQuarantinedRequest>,
     ) -> Result<Response<v1::TableDescription>, Status> {
-        call::admin(request, |message, deadline| {
-            quarantined::keep_quarantined(&self.database, message, deadline)
+        call::admin(request, |message, call| {
+            quarantined::keep_quarantined(&self.database, message, call)
         })
         .await
     }

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | [`grpc`] | translates the gRPC calls; no other module uses their messages |
 //! | [`dynamodb`] | the same for DynamoDB's protocol |
-//! | [`database`] | the core: the operations on items, tables and nodes, on our own types |
+//! | [`database`] | the core: checks rights, and executes the operations on our own types |
 //! | [`directory`] | keeps a copy of the tables, members and live nodes up to date |
 //! | [`data_nodes`] | chooses the replica for an operation and determines the operation's outcome |
 //! | [`own_writes`] | lets clients read their own writes |
@@ -63,7 +63,6 @@ mod recent;
 mod registration;
 mod router;
 mod session;
-mod table_ref;
 mod tables;
 mod transaction;
 

@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::dynamodb::access::Right;
 use api::Error;
 use coordination::registry;
 use coordination::tree::Node;
@@ -35,13 +36,15 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::pace::Pace;
+use crate::admin::Admin;
 use crate::data_nodes::describe::Answers;
 use crate::database::Database;
+use crate::database::call::Call;
 use crate::directory::{Snapshot, TableEntry, read, unavailable};
 use crate::session::Session;
-use crate::tables::Wait;
-use crate::tables::create::NewTable;
+use crate::tables::create::{self, NewTable};
 use crate::tables::quarantined::is_held;
+use crate::tables::{Wait, delete, settings};
 
 /// The first and the longest pause between two checks.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(1));
@@ -181,14 +184,23 @@ async fn delete_orphan(
             && is_named_after(index, owner.name.as_str())
             && let Some(shard) = owner.shards.first()
         {
-            let progress = database.progress(owner, shard.number, Consistency::Strong, soon());
+            let progress = database.progress(call(), owner, shard.number, Consistency::Strong);
             let (features, _) = progress.await?;
             if features.version > owner.features.version {
                 return Ok(());
             }
         }
     }
-    database.delete_table(&index.name, Wait::No, soon()).await
+    delete::delete(admin(database)?, &index.name, Wait::No, soon()).await
+}
+
+fn call() -> Call<'static> {
+    Call::trusted(soon())
+}
+
+/// The controller may administer every table.
+pub(super) fn admin(database: &Database) -> Result<&Admin, Error> {
+    database.admin(call(), None, Right::Admin)
 }
 
 fn is_alive(table: &Table) -> bool {
@@ -241,7 +253,7 @@ pub(super) async fn configure(
         }
     }
     if next != *table {
-        database.update_table(entry, next, soon()).await?;
+        settings::change(admin(database)?, entry, next, soon()).await?;
         // The next check must know this, or it would take new index tables for orphans.
         database
             .directory
@@ -309,7 +321,7 @@ async fn create_index_table(
         settings: TableSettings::default(),
         features: Features::default(),
     };
-    database.create_table(&new, Wait::No, soon()).await?;
+    create::create(admin(database)?, &new, Wait::No, soon()).await?;
     Ok(id)
 }
 
@@ -319,7 +331,7 @@ async fn configure_shard(
     table: &Table,
     number: u32,
 ) -> Result<(Features, Progress), Error> {
-    let progress = || database.progress(table, number, Consistency::Strong, soon());
+    let progress = || database.progress(call(), table, number, Consistency::Strong);
     let found = progress().await?;
     if found.0.version >= table.features.version {
         return Ok(found);
@@ -330,7 +342,7 @@ async fn configure_shard(
         max_collection_bytes: limits::MAX_COLLECTION_BYTES,
     }));
     database
-        .ask_shard(table, number, configure.into(), soon())
+        .ask_shard(call(), table, number, configure.into())
         .await?;
     progress().await
 }

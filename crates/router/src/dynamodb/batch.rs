@@ -6,15 +6,17 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use ::dynamodb::access::Right;
 use ::dynamodb::batch::{BatchGetItem, BatchWriteItem, Unprocessed};
 use ::dynamodb::json::Json;
 use ::dynamodb::{Error, Exception, index};
+use api::Reason;
 use futures::stream::{self, StreamExt as _};
 use items::EncodedItem;
-use tokio::time::Instant;
 
-use super::error::translate;
-use super::{Service, patiently, reference, schema_of, with_tables};
+use super::error::Failure;
+use super::{Service, schema_of, with_tables};
+use crate::database::call::Call;
 
 /// The size of the items at which the response to a `BatchGetItem` is full, in bytes.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -27,33 +29,28 @@ enum Part<T> {
     Done(T),
     /// The response is full.
     NoRoom,
-    Failed(Error),
+    Failed(Failure),
 }
 
 impl Service {
     pub(super) async fn batch_get(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let batch = BatchGetItem::parse(request)?;
-        let tables = self.tables(batch.tables(), deadline).await?;
+        let tables = self.tables(call, batch.tables(), Right::Read).await?;
         let keys = batch.keys(|name| schema_of(&tables, name))?;
         let used = AtomicUsize::new(0);
         let reads = keys.iter().map(|key| async {
             let Some(table) = tables.get(key.table) else {
-                return Part::Failed(Error::table_not_found());
+                return Part::Failed(Error::table_not_found().into());
             };
             if used.load(Ordering::Relaxed) >= MAX_RESPONSE_BYTES {
                 return Part::NoRoom;
             }
-            let read = || {
-                let table = reference(table);
-                self.database
-                    .get(table, key.key.clone(), key.consistency, deadline)
-            };
-            let item = match patiently(deadline, read).await.map_err(translate) {
-                Ok(item) => item.map(|item| EncodedItem::from_bytes(item.value)),
+            let item = match self.get_one(call, table, &key.key, key.consistency).await {
+                Ok(item) => item,
                 Err(error) => return Part::Failed(error),
             };
             let size = item.as_ref().map_or(0, EncodedItem::size);
@@ -71,18 +68,18 @@ impl Service {
     pub(super) async fn batch_write(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let batch = BatchWriteItem::parse(request)?;
-        let tables = self.tables(batch.tables(), deadline).await?;
+        let tables = self.tables(call, batch.tables(), Right::Write).await?;
         let writes = batch.writes(|name| schema_of(&tables, name))?;
         let writes = with_tables(&tables, &writes);
         for (table, write) in &writes {
             index::check(write, &table.value.features)?;
         }
-        let costs = self.costs(&writes, batch.wanted, false, deadline).await;
+        let costs = self.costs(call, &writes, batch.wanted, false).await;
         let writes = writes.iter().map(|&(table, write)| async move {
-            let written = self.write_one(reference(table), write.clone(), None, deadline);
+            let written = self.write_one(call, table, write, None);
             written.await.map_or_else(Part::Failed, Part::Done)
         });
         let results = outcome(futures::future::join_all(writes).await)?;
@@ -98,29 +95,36 @@ pub(super) async fn some_at_a_time<F: Future>(reads: impl Iterator<Item = F>) ->
 }
 
 /// The result of each part, or the error of the whole request.
-fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Error> {
+fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failure> {
     let mut results = Vec::with_capacity(parts.len());
-    let (mut unknown, mut refused) = (None, None);
+    let (mut unknown, mut failed, mut refused) = (None, None, None);
     for part in parts {
         results.push(match part {
             Part::Done(value) => Ok(value),
             Part::NoRoom => Err(Unprocessed),
-            Part::Failed(error) => {
-                match error.exception {
-                    Exception::InternalServer => unknown = unknown.or(Some(error)),
-                    // Batches have no error for conflicts, and SDKs repeat this one.
-                    Exception::Throttling | Exception::TransactionConflict => {
-                        let error = Error::new(Exception::Throttling, error.message);
-                        refused = refused.or(Some(error));
+            Part::Failed(failure) => {
+                let reason = failure.cause.as_ref().map(|cause| cause.reason);
+                match failure.error.exception {
+                    Exception::InternalServer
+                        if reason.is_some_and(Reason::certainly_not_applied) =>
+                    {
+                        failed = failed.or(Some(failure))
                     }
-                    _ => return Err(error),
+                    Exception::InternalServer => unknown = unknown.or(Some(failure)),
+                    Exception::Throttling => refused = refused.or(Some(failure)),
+                    // Batches have no error for conflicts, and SDKs repeat this one.
+                    Exception::TransactionConflict => {
+                        let error = Error::new(Exception::Throttling, failure.error.message);
+                        refused = refused.or(Some(error.into()));
+                    }
+                    _ => return Err(failure),
                 }
                 Err(Unprocessed)
             }
         });
     }
-    // Throttling promises that nothing was written, so an unknown outcome comes first.
-    match unknown.or(refused) {
+    // The others promise that nothing was written, so an unknown outcome comes first.
+    match unknown.or(failed).or(refused) {
         Some(error) if results.iter().all(Result::is_err) => Err(error),
         _ => Ok(results),
     }
@@ -131,7 +135,7 @@ mod tests {
     use super::*;
 
     fn failed(exception: Exception) -> Part<u8> {
-        Part::Failed(Error::new(exception, "why"))
+        Part::Failed(Error::new(exception, "why").into())
     }
 
     #[test]
@@ -146,10 +150,21 @@ mod tests {
             ),
             (vec![Part::Done(1), failed(Validation)], Validation),
         ] {
-            assert_eq!(outcome(parts), Err(Error::new(expected, "why")));
+            assert_eq!(
+                outcome(parts).unwrap_err().error,
+                Error::new(expected, "why")
+            );
         }
         let parts = vec![failed(InternalServer), Part::Done(1), Part::NoRoom];
         let expected = vec![Err(Unprocessed), Ok(1), Err(Unprocessed)];
-        assert_eq!(outcome(parts), Ok(expected));
+        assert_eq!(outcome(parts).unwrap(), expected);
+    }
+
+    #[test]
+    fn an_unknown_outcome_comes_before_a_certain_failure() {
+        let parts = [Reason::NoQuorum, Reason::OutcomeUnknown];
+        let parts = parts.map(|it| Part::<u8>::Failed(api::Error::new(it, "why").into()));
+        let cause = outcome(parts.into()).unwrap_err().cause;
+        assert_eq!(cause.unwrap().reason, Reason::OutcomeUnknown);
     }
 }

@@ -3,8 +3,46 @@
 use ::dynamodb::{Error, Exception};
 use api::Reason;
 
+/// Why an operation has failed.
+#[derive(Debug, Clone)]
+pub(crate) struct Failure {
+    /// What a client of DynamoDB's protocol gets.
+    pub(crate) error: Error,
+    /// The database's error, if the failure began there. The gRPC tunnel passes it on.
+    pub(crate) cause: Option<Box<api::Error>>,
+}
+
+impl Failure {
+    /// A failure of the database that the protocol reports as this exception.
+    pub(super) fn reported_as(exception: Exception, cause: api::Error) -> Self {
+        Self {
+            error: Error::new(exception, cause.message.clone()),
+            cause: Some(Box::new(cause)),
+        }
+    }
+
+    pub(super) fn is_table_not_found(&self) -> bool {
+        self.error == Error::table_not_found()
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { error, cause: None }
+    }
+}
+
+impl From<api::Error> for Failure {
+    fn from(cause: api::Error) -> Self {
+        Self {
+            error: translate(cause.clone()),
+            cause: Some(Box::new(cause)),
+        }
+    }
+}
+
 /// The error for a client of DynamoDB's protocol. The table is in docs/dynamodb.md.
-pub(super) fn translate(error: api::Error) -> Error {
+fn translate(error: api::Error) -> Error {
     let exception = match error.reason {
         Reason::InvalidRequest => Exception::Validation,
         Reason::IdempotencyMismatch => {

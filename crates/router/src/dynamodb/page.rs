@@ -1,58 +1,73 @@
 //! `Query` and `Scan`.
 
+use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::page::ReadPage;
-use ::dynamodb::{Error, OperationName, index};
+use ::dynamodb::{OperationName, index};
 use api::Reason;
-use model::IndexSource;
-use tokio::time::Instant;
+use model::{Consistency, IndexSource, Page, Scan, TableId};
 
-use super::error::translate;
-use super::{Service, patiently, reference};
+use super::Service;
+use super::error::Failure;
+use crate::database::call::Call;
+use crate::database::gate::OpenTable;
 
 impl Service {
     pub(super) async fn page(
         &self,
         operation: OperationName,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let read = match operation {
             OperationName::Query => ReadPage::query(request),
             _ => ReadPage::scan(request),
         }?;
-        let mut table = self.table(&read.table, deadline).await?;
+        let mut table = self.table(call, &read.table, Right::Read).await?;
         let plan = match read.read(&table.value) {
             // This router may not have heard of the index yet, or that it is complete.
             Err(_) if request.get("IndexName").is_some() => {
-                table = self.find(&read.table, deadline).await?.unwrap_or(table);
+                table = self
+                    .find(call, &read.table, Right::Read)
+                    .await?
+                    .unwrap_or(table);
                 read.read(&table.value)?
             }
             plan => plan?,
         };
-        let page = || async {
-            let (database, scan) = (&self.database, plan.scan.clone());
-            match plan.index {
-                Some((id, source)) => {
-                    database
-                        .scan_index(&table.value, id, source, scan, read.consistency, deadline)
-                        .await
-                }
-                None => {
-                    database
-                        .scan(reference(&table), scan, read.consistency, deadline)
-                        .await
-                }
+        let page = self
+            .read_page(call, &table, plan.index, &plan.scan, read.consistency)
+            .await?;
+        Ok(read.response(&table.value, &page))
+    }
+
+    /// Reads a page of a table, or of one of its indexes.
+    pub(super) async fn read_page(
+        &self,
+        call: Call<'_>,
+        table: &OpenTable,
+        index: Option<(TableId, IndexSource)>,
+        scan: &Scan,
+        consistency: Consistency,
+    ) -> Result<Page, Failure> {
+        let database = &self.database;
+        let page = match index {
+            Some(index) => {
+                database
+                    .scan_index(call, table, index, scan, consistency)
+                    .await
+            }
+            None => {
+                database
+                    .scan(call, table.reference(), scan, consistency)
+                    .await
             }
         };
-        let page = patiently(deadline, page)
-            .await
-            .map_err(|error| match plan.index {
-                Some((_, IndexSource::Items)) if error.reason == Reason::TableNotFound => {
-                    index::being_replaced()
-                }
-                _ => translate(error),
-            })?;
-        Ok(read.response(&table.value, &page))
+        page.map_err(|error| match index {
+            Some((_, IndexSource::Items)) if error.reason == Reason::TableNotFound => {
+                index::being_replaced().into()
+            }
+            _ => error.into(),
+        })
     }
 }

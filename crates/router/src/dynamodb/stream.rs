@@ -1,75 +1,65 @@
 //! The operations on streams.
 
-use std::sync::Arc;
-
+use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName};
-use ::dynamodb::{Error, table};
+use ::dynamodb::table;
 use model::{Consistency, Progress, Stream, Table};
-use tokio::time::Instant;
 
 use super::batch::some_at_a_time;
-use super::error::translate;
-use super::{Caller, Service, patiently};
-use crate::directory::TableEntry;
+use super::error::Failure;
+use super::{Context, Service};
+use crate::database::call::Call;
+use crate::database::gate::OpenTable;
 
 impl Service {
     pub(super) async fn list_streams(
         &self,
         request: &Json<'_>,
-        caller: &Caller<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let list = ListStreams::parse(request)?;
-        let tables = match &list.table {
-            Some(name) => vec![
-                self.find(name, deadline)
-                    .await?
-                    .ok_or_else(|| table::not_found(name))?,
-            ],
-            None => {
-                self.visible_tables("", usize::MAX, caller.key, deadline)
-                    .await?
-                    .0
-            }
-        };
+        let (call, region) = (context.call, context.region);
+        let now_millis = self.database.now_millis();
+        if let Some(name) = &list.table {
+            let table = self.find(call, name, Right::Read).await?;
+            let table = table.ok_or_else(|| table::not_found(name))?;
+            let tables = std::iter::once(&table.value);
+            return Ok(list.response_in(tables, region, now_millis).into());
+        }
+        let (tables, _) = self.visible_tables(call, "", usize::MAX).await?;
         let tables = tables.iter().map(|table| &table.value);
-        Ok(list
-            .response_in(tables, caller.region, self.database.now_millis())
-            .into())
+        Ok(list.response_in(tables, region, now_millis).into())
     }
 
     pub(super) async fn describe_stream(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let describe = DescribeStream::parse(request)?;
-        let (table, stream) = self.find_stream(&describe.name, deadline).await?;
+        let (table, stream) = self.find_stream(&describe.name, call).await?;
         let table = &table.value;
         // Only the leader knows for certain that a shard of the stream has ended.
         let consistency = Consistency::strong_if(stream.disabled.is_some());
         let shards = describe.shards(table, &stream).into_iter();
         let shards = shards.map(|shard| async move {
-            Ok((
-                shard,
-                self.progress(table, shard, consistency, deadline).await?,
-            ))
+            Ok((shard, self.progress(table, shard, consistency, call).await?))
         });
-        let shards: Result<Vec<_>, Error> = some_at_a_time(shards).await.into_iter().collect();
+        let shards: Result<Vec<_>, Failure> = some_at_a_time(shards).await.into_iter().collect();
         Ok(describe.response(table, &stream, &shards?).into())
     }
 
     pub(super) async fn shard_iterator(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let get = GetShardIterator::parse(request)?;
-        let (table, stream) = self.find_stream(&get.name, deadline).await?;
+        let (table, stream) = self.find_stream(&get.name, call).await?;
         let shard = get.shard(&table.value, &stream)?;
         let progress = self
-            .progress(&table.value, shard, Consistency::Strong, deadline)
+            .progress(&table.value, shard, Consistency::Strong, call)
             .await?;
         Ok(get
             .response(&stream, shard, &progress, self.database.now_millis())?
@@ -79,43 +69,32 @@ impl Service {
     pub(super) async fn records(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let now_millis = self.database.now_millis();
         let get = GetRecords::parse(request, now_millis)?;
         // Consumers ask all the time, so the directory's copy must do if it has the stream.
         let known = self
             .database
-            .directory
-            .snapshot()
-            .by_name(get.name.table.as_str())
-            .cloned();
+            .open_known(call, get.name.table.as_str(), Right::Read)?;
         let known =
             known.and_then(|table| Some((get.name.find(&table.value, now_millis).ok()?, table)));
         let (table, stream) = match known {
             Some((stream, table)) => (table, stream),
-            None => self.find_stream(&get.name, deadline).await?,
+            None => self.find_stream(&get.name, call).await?,
         };
-        let table = &table.value;
-        get.check_shard(table)?;
-        let read = || {
-            self.database.changes(
-                (table, get.shard),
-                stream.id,
-                (get.after, get.limit),
-                deadline,
-            )
-        };
-        let page = patiently(deadline, read).await.map_err(translate)?;
-        get.response(table, &stream, page, now_millis)
+        get.check_shard(&table.value)?;
+        let (shard, range) = ((&table, get.shard), (get.after, get.limit));
+        let page = self.database.changes(call, shard, stream.id, range).await?;
+        Ok(get.response(&table.value, &stream, page, now_millis)?)
     }
 
     async fn find_stream(
         &self,
         name: &StreamName,
-        deadline: Instant,
-    ) -> Result<(Arc<TableEntry>, Stream), Error> {
-        let table = self.find(&name.table, deadline).await?;
+        call: Call<'_>,
+    ) -> Result<(OpenTable, Stream), Failure> {
+        let table = self.find(call, &name.table, Right::Read).await?;
         let table = table.ok_or_else(|| name.not_found())?;
         let stream = name.find(&table.value, self.database.now_millis())?;
         Ok((table, stream))
@@ -126,9 +105,12 @@ impl Service {
         table: &Table,
         shard: u32,
         consistency: Consistency,
-        deadline: Instant,
-    ) -> Result<Progress, Error> {
-        let read = || self.database.progress(table, shard, consistency, deadline);
-        Ok(patiently(deadline, read).await.map_err(translate)?.1)
+        call: Call<'_>,
+    ) -> Result<Progress, Failure> {
+        Ok(self
+            .database
+            .progress(call, table, shard, consistency)
+            .await?
+            .1)
     }
 }

@@ -2,56 +2,55 @@
 
 use std::sync::Arc;
 
-use ::dynamodb::access::{AccessKey, Right};
+use ::dynamodb::access::Right;
 use ::dynamodb::expiry::{self, UpdateTimeToLive};
 use ::dynamodb::json::Json;
 use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response_in};
 use ::dynamodb::tags::{self, TagResource, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant};
+use api::Reason;
 use model::{Consistency, Features, Level, Table, TableName, TableState};
-use tokio::time::Instant;
 
-use super::error::translate;
-use super::{Caller, Service, patiently};
+use super::error::Failure;
+use super::{Context, Service};
+use crate::database::call::Call;
+use crate::database::gate::OpenTable;
 use crate::directory::TableEntry;
-use crate::tables::Wait;
-use crate::tables::create::NewTable;
+use crate::tables::create::{self, NewTable};
+use crate::tables::{Wait, delete, settings};
 
 impl Service {
     pub(super) async fn administer(
         &self,
         operation: OperationName,
         request: &Json<'_>,
-        caller: &Caller<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
-        let (key, region) = (caller.key, caller.region);
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let (call, region) = (context.call, context.region);
         let body = match operation {
-            OperationName::CreateTable => self.create_table(request, region, deadline).await?,
-            OperationName::DeleteTable => self.delete_table(request, region, deadline).await?,
+            OperationName::CreateTable => self.create_table(request, region, call).await?,
+            OperationName::DeleteTable => self.delete_table(request, region, call).await?,
             OperationName::UpdateTable => {
                 let update = UpdateTable::parse(request)?;
                 let change = |table: &mut Table| update.apply(table, self.database.now_millis());
-                let changed = self.change(&update.name, change, table::not_found, deadline);
+                let changed = self.change(&update.name, change, table::not_found, call);
                 let (before, table) = changed.await?;
-                self.describe(operation, &table, &before.value.features, region, deadline)
-                    .await
+                self.describe(operation, &table, &before.value.features, region, call)
+                    .await?
             }
             OperationName::UpdateTimeToLive => {
                 let update = UpdateTimeToLive::parse(request)?;
                 let change = |table: &mut Table| {
                     update.apply(&mut table.features, self.database.now_millis())
                 };
-                self.change(&update.name, change, table::not_found, deadline)
+                self.change(&update.name, change, table::not_found, call)
                     .await?;
                 update.response()
             }
             OperationName::ListTables => {
                 let list = ListTables::parse(request)?;
                 let after = list.after.as_ref().map_or("", TableName::as_str);
-                let (tables, has_more) = self
-                    .visible_tables(after, list.limit, key, deadline)
-                    .await?;
+                let (tables, has_more) = self.visible_tables(call, after, list.limit).await?;
                 let mut names = tables.iter().map(|table| &table.value.name);
                 ListTables::response(names.clone(), names.next_back().filter(|_| has_more))
             }
@@ -59,7 +58,7 @@ impl Service {
                 let tag = TagResource::parse(request)?;
                 let change = |table: &mut Table| tag.apply(&mut table.settings);
                 let not_found = |name: &TableName| tags::resource_not_found_in(name, region);
-                self.change(&tag.table, change, not_found, deadline).await?;
+                self.change(&tag.table, change, not_found, call).await?;
                 String::new()
             }
             OperationName::UntagResource => {
@@ -69,31 +68,30 @@ impl Service {
                     Ok(())
                 };
                 let not_found = |name: &TableName| tags::resource_not_found_in(name, region);
-                self.change(&untag.table, change, not_found, deadline)
-                    .await?;
+                self.change(&untag.table, change, not_found, call).await?;
                 String::new()
             }
             OperationName::ListTagsOfResource => {
                 let name = tags::resource(request)?;
-                let table = self.find(&name, deadline).await?;
+                let table = self.find(call, &name, Right::Read).await?;
                 let table = table.ok_or_else(|| tags::resource_not_found_in(&name, region))?;
                 tags::list(&table.value.settings)
             }
             OperationName::DescribeContinuousBackups => {
                 let name = table::name(request)?;
-                let table = self.find(&name, deadline).await?;
+                let table = self.find(call, &name, Right::Read).await?;
                 table.ok_or_else(|| table::not_found_for_backups(&name))?;
                 constant::DESCRIBE_CONTINUOUS_BACKUPS.to_owned()
             }
             _ => {
                 let name = table::name(request)?;
-                let table = self.find(&name, deadline).await?;
+                let table = self.find(call, &name, Right::Read).await?;
                 let table = table.ok_or_else(|| table::not_found(&name))?;
                 if operation == OperationName::DescribeTimeToLive {
                     expiry::describe(&table.value.features)
                 } else {
-                    self.describe(operation, &table, &table.value.features, region, deadline)
-                        .await
+                    self.describe(operation, &table, &table.value.features, region, call)
+                        .await?
                 }
             }
         };
@@ -106,19 +104,20 @@ impl Service {
         &self,
         request: &Json<'_>,
         region: Region<'_>,
-        deadline: Instant,
-    ) -> Result<String, Error> {
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
         let CreateTable {
             name,
             settings,
             features,
             shards,
         } = CreateTable::parse(request, self.database.now_millis())?;
-        if self.find(&name, deadline).await?.is_some() {
-            return Err(table::already_exists(&name));
+        if self.find(call, &name, Right::Admin).await?.is_some() {
+            return Err(table::already_exists(&name).into());
         }
+        let admin = self.database.admin(call, Some(&name), Right::Admin)?;
         if features.version > 0 {
-            self.check_level(deadline).await?;
+            admin.check_level(Level::FEATURES, call.deadline).await?;
         }
         let options = self.database.options.dynamodb.as_ref();
         let new = NewTable {
@@ -129,10 +128,10 @@ impl Service {
             features,
             id: None,
         };
-        let created = self.database.create_table(&new, Wait::AMoment, deadline);
-        let mut created = created.await.map_err(|error| match translate(error) {
-            error if error.exception == Exception::ResourceInUse => table::already_exists(&name),
-            error => error,
+        let created = create::create(admin, &new, Wait::AMoment, call.deadline);
+        let mut created = created.await.map_err(|error| match error.reason {
+            Reason::TableAlreadyExists => Failure::from(table::already_exists(&name)),
+            _ => error.into(),
         })?;
         if !options.is_some_and(|it| it.is_local) {
             (created.state, created.features) = (TableState::Creating, new.features);
@@ -152,16 +151,16 @@ impl Service {
         &self,
         request: &Json<'_>,
         region: Region<'_>,
-        deadline: Instant,
-    ) -> Result<String, Error> {
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
         let name = table::name(request)?;
-        let entry = self.find(&name, deadline).await?;
+        let entry = self.find(call, &name, Right::Admin).await?;
         let entry = entry.ok_or_else(|| table::not_found(&name))?;
         match entry.value.state {
-            TableState::Creating => return Err(table::being_created(&name)),
-            TableState::Deleting => return Err(table::being_deleted(&name)),
+            TableState::Creating => return Err(table::being_created(&name).into()),
+            TableState::Deleting => return Err(table::being_deleted(&name).into()),
             TableState::Available if entry.value.settings.protected => {
-                return Err(table::protected());
+                return Err(table::protected().into());
             }
             TableState::Available => {}
         }
@@ -171,25 +170,26 @@ impl Service {
                 &entry,
                 &entry.value.features,
                 region,
-                deadline,
+                call,
             )
-            .await;
-        let begun = self.database.delete_table(&name, Wait::AMoment, deadline);
-        begun.await.map_err(translate)?;
+            .await?;
+        let admin = self.database.admin(call, Some(&name), Right::Admin)?;
+        delete::delete(admin, &name, Wait::AMoment, call.deadline).await?;
         Ok(description)
     }
 
+    /// Opens a table in any state, with its latest record. `None` if there is no such table.
     pub(super) async fn find(
         &self,
+        call: Call<'_>,
         name: &TableName,
-        deadline: Instant,
-    ) -> Result<Option<Arc<TableEntry>>, Error> {
-        match self.database.find_table(name, deadline).await {
-            Ok((entry, _)) => Ok(Some(entry).filter(|entry| !entry.value.is_index())),
-            Err(error) => match translate(error) {
-                error if error == Error::table_not_found() => Ok(None),
-                error => Err(error),
-            },
+        right: Right,
+    ) -> Result<Option<OpenTable>, Failure> {
+        let found = self.database.open_latest(call, name, right).await;
+        match found.map_err(Failure::from) {
+            Ok((table, _)) => Ok(Some(table).filter(|table| !table.value.is_index())),
+            Err(failure) if failure.is_table_not_found() => Ok(None),
+            Err(failure) => Err(failure),
         }
     }
 
@@ -197,21 +197,17 @@ impl Service {
     /// and an access key for some tables does not see the others.
     pub(super) async fn visible_tables(
         &self,
+        call: Call<'_>,
         after: &str,
         limit: usize,
-        key: Option<&AccessKey>,
-        deadline: Instant,
-    ) -> Result<(Vec<Arc<TableEntry>>, bool), Error> {
-        let is_visible = |entry: &Arc<TableEntry>| {
-            let name = Some(entry.value.name.as_str());
-            !entry.value.is_index() && key.is_none_or(|key| key.allows(Right::Read, name))
-        };
+    ) -> Result<(Vec<Arc<TableEntry>>, bool), Failure> {
+        let is_visible = |entry: &Arc<TableEntry>| !entry.value.is_index();
         let (mut tables, mut after) = (Vec::new(), Some(after.to_owned()));
         while let Some(name) = after.filter(|_| tables.len() <= limit) {
             let page = self
                 .database
-                .list_tables(&name, limit.saturating_add(1), deadline);
-            let page = page.await.map_err(translate)?;
+                .list_tables(call, &name, limit.saturating_add(1))
+                .await?;
             tables.extend(page.tables.into_iter().filter(is_visible));
             after = page.next.map(String::from);
         }
@@ -227,39 +223,34 @@ impl Service {
         table: &TableEntry,
         before: &Features,
         region: Region<'_>,
-        deadline: Instant,
-    ) -> String {
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
         let mut sizes = Sizes::default();
         if table.value.state == TableState::Available {
-            (sizes.table, sizes.indexes) = self.database.table_sizes(&table.value, deadline).await;
+            (sizes.table, sizes.indexes) = self.database.table_sizes(call, &table.value).await?;
         }
-        response_in(
+        let now_millis = self.database.now_millis();
+        Ok(response_in(
             operation,
             &table.value,
             before,
             &sizes,
             region,
-            self.database.now_millis(),
-        )
-    }
-
-    async fn check_level(&self, deadline: Instant) -> Result<(), Error> {
-        let checked = self.database.check_level(Level::FEATURES, deadline).await;
-        checked.map_err(translate)
+            now_millis,
+        ))
     }
 
     /// A new version of the features must not replace one that ZooKeeper has lost. The controller
     /// gets that back from the shards.
-    async fn check_not_lost(&self, table: &Table, deadline: Instant) -> Result<(), Error> {
+    async fn check_not_lost(&self, table: &Table, call: Call<'_>) -> Result<(), Failure> {
         let shard = table.shards.first().map_or(0, |shard| shard.number);
-        let read = || {
-            self.database
-                .progress(table, shard, Consistency::Eventual, deadline)
-        };
-        let (known, _) = patiently(deadline, read).await.map_err(translate)?;
+        let read = self
+            .database
+            .progress(call, table, shard, Consistency::Eventual);
+        let (known, _) = read.await?;
         if known.version > table.features.version {
             let message = "The table's indexes, stream or expiry are changing: try again";
-            return Err(Error::new(Exception::InternalServer, message));
+            return Err(Error::new(Exception::InternalServer, message).into());
         }
         Ok(())
     }
@@ -271,33 +262,35 @@ impl Service {
         name: &TableName,
         change: impl Fn(&mut Table) -> Result<(), Error>,
         not_found: impl Fn(&TableName) -> Error,
-        deadline: Instant,
-    ) -> Result<(Arc<TableEntry>, Arc<TableEntry>), Error> {
+        call: Call<'_>,
+    ) -> Result<(OpenTable, TableEntry), Failure> {
+        let admin = self.database.admin(call, Some(name), Right::Admin)?;
         loop {
-            let entry = self.find(name, deadline).await?;
+            let entry = self.find(call, name, Right::Admin).await?;
             let entry = entry.ok_or_else(|| not_found(name))?;
             match entry.value.state {
                 TableState::Available => {}
-                TableState::Creating => return Err(table::being_created(name)),
-                TableState::Deleting => return Err(table::being_deleted(name)),
+                TableState::Creating => return Err(table::being_created(name).into()),
+                TableState::Deleting => return Err(table::being_deleted(name).into()),
             }
             let mut next = entry.value.clone();
             change(&mut next)?;
             if next == entry.value {
-                return Ok((Arc::clone(&entry), entry));
+                let unchanged = TableEntry::clone(&entry);
+                return Ok((entry, unchanged));
             }
             let has_new_features = next.features != entry.value.features;
             if has_new_features {
-                self.check_level(deadline).await?;
-                self.check_not_lost(&entry.value, deadline).await?;
+                admin.check_level(Level::FEATURES, call.deadline).await?;
+                self.check_not_lost(&entry.value, call).await?;
             }
-            let changed = self.database.update_table(&entry, next, deadline);
+            let changed = settings::change(admin, &entry, next, call.deadline);
             // `None`: another request has changed the table meanwhile.
-            if let Some(changed) = changed.await.map_err(translate)? {
+            if let Some(changed) = changed.await? {
                 if has_new_features {
-                    self.database.await_features(&changed, deadline).await;
+                    settings::await_features(admin, &changed, call.deadline).await;
                 }
-                return Ok((entry, Arc::new(changed)));
+                return Ok((entry, changed));
             }
         }
     }

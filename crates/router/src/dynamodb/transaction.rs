@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
+use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled};
-use ::dynamodb::{Error, Exception, index};
+use ::dynamodb::{Exception, index};
 use api::Reason;
 use items::EncodedItem;
-use model::{CancellationReason, Rejected};
+use model::{CancellationReason, Key, Rejected, Write};
 use tokio::time::{Instant, sleep};
 
-use super::error::translate;
-use super::{PAUSE, Service, patiently, reference, schema_of, with_tables};
+use super::error::Failure;
+use super::{Service, schema_of, with_tables};
+use crate::database::call::{Call, PAUSE};
+use crate::database::gate::OpenTable;
 use crate::transaction::tokens;
-use crate::transaction::write::WriteFailure;
 
 /// How long a transaction is repeated that fails only because of others. SDKs don't repeat it, so
 /// callers would see conflicts that DynamoDB would not have had.
@@ -23,29 +25,42 @@ impl Service {
     pub(super) async fn transact_get(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let transaction = TransactGetItems::parse(request)?;
-        let tables = self.tables(transaction.tables(), deadline).await?;
+        let tables = self.tables(call, transaction.tables(), Right::Read).await?;
         let keys = transaction.keys(|name| schema_of(&tables, name))?;
         let keys = keys.into_iter();
-        let keys = keys.filter_map(|(name, key)| Some((reference(tables.get(name)?), key)));
+        let keys = keys.filter_map(|(name, key)| Some((tables.get(name)?, key)));
         let keys: Vec<_> = keys.collect();
-        let read = || self.database.transact_get(&keys, deadline);
-        let items = patiently(deadline, read).await;
+        Ok(transaction.response(&self.get_atomically(call, &keys).await?))
+    }
+
+    /// Reads items at a single point in time.
+    pub(super) async fn get_atomically(
+        &self,
+        call: Call<'_>,
+        keys: &[(&OpenTable, Key)],
+    ) -> Result<Vec<Option<EncodedItem>>, Failure> {
+        let keys = keys.iter();
+        let keys = keys.map(|(table, key)| (table.reference(), key.clone()));
+        let keys: Vec<_> = keys.collect();
+        let items = self.database.transact_get(call, &keys).await;
         let items = items.map_err(|error| not_read(error, keys.len()))?;
         let items = items.into_iter();
         let items = items.map(|item| item.map(|item| EncodedItem::from_bytes(item.value)));
-        Ok(transaction.response(&items.collect::<Vec<_>>()))
+        Ok(items.collect())
     }
 
     pub(super) async fn transact_write(
         &self,
         request: &Json<'_>,
-        deadline: Instant,
-    ) -> Result<Vec<u8>, Error> {
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
         let transaction = TransactWriteItems::parse(request)?;
-        let tables = self.tables(transaction.tables(), deadline).await?;
+        let tables = self
+            .tables(call, transaction.tables(), Right::Write)
+            .await?;
         let writes = transaction.writes(|name| schema_of(&tables, name))?;
         let writes = with_tables(&tables, &writes);
         index::check_transaction(
@@ -53,32 +68,28 @@ impl Service {
                 .iter()
                 .map(|(table, write)| (*write, &table.value.features)),
         )?;
-        let costs = self
-            .costs(&writes, transaction.wanted, true, deadline)
-            .await;
-        let writes = writes.into_iter();
-        let writes = writes.map(|(table, write)| (reference(table), write.clone()));
-        let writes: Vec<_> = writes.collect();
+        let costs = self.costs(call, &writes, transaction.wanted, true).await;
         let token = transaction.token.as_deref().unwrap_or_default();
-        let conflicts_until = deadline.min(Instant::now() + CONFLICT_PATIENCE);
+        let is_repeat = self.write_atomically(call, &writes, token).await?;
+        Ok(transaction.response(&costs, is_repeat))
+    }
+
+    /// Writes all items or none. Returns whether an earlier request with this token wrote them. An
+    /// empty token is none.
+    pub(super) async fn write_atomically(
+        &self,
+        call: Call<'_>,
+        writes: &[(&OpenTable, &Write)],
+        token: &str,
+    ) -> Result<bool, Failure> {
+        let writes = writes.iter();
+        let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
+        let writes: Vec<_> = writes.collect();
+        let conflicts_until = call.deadline.min(Instant::now() + CONFLICT_PATIENCE);
         loop {
-            let write = || async {
-                let result = self
-                    .database
-                    .transact_write(writes.clone(), token, deadline)
-                    .await;
-                match result {
-                    Err(WriteFailure {
-                        rejected: None,
-                        error,
-                    }) => Err(error),
-                    result => Ok(result),
-                }
-            };
-            let failure = match patiently(deadline, write).await {
-                Ok(Ok(versions)) => return Ok(transaction.response(&costs, versions.is_empty())),
-                Ok(Err(failure)) => failure,
-                Err(error) => return Err(not_refused(error)),
+            let failure = match self.database.transact_write(call, &writes, token).await {
+                Ok(versions) => return Ok(versions.is_empty()),
+                Err(failure) => failure,
             };
             let rejected = failure.rejected.unwrap_or_default();
             if only_conflicts(&rejected) && Instant::now() + PAUSE < conflicts_until {
@@ -87,7 +98,7 @@ impl Service {
             }
             // Without a reason, a shard was not reached, and nothing was applied.
             return Err(if rejected.reasons.iter().any(Option::is_some) {
-                canceled(rejected)
+                canceled(rejected).into()
             } else {
                 not_refused(failure.error)
             });
@@ -97,12 +108,12 @@ impl Service {
 
 /// The error for a `TransactGetItems` of this many items. A conflict cancels it, as in DynamoDB. The
 /// router does not know which items kept changing, so it names all.
-fn not_read(error: api::Error, items: usize) -> Error {
+fn not_read(error: api::Error, items: usize) -> Failure {
     if error.reason == Reason::TransactionConflict {
         let reasons = vec![Some(CancellationReason::TransactionConflict); items];
-        return canceled(Rejected::from(reasons));
+        return canceled(Rejected::from(reasons)).into();
     }
-    translate(error)
+    error.into()
 }
 
 fn only_conflicts(rejected: &Rejected) -> bool {
@@ -112,13 +123,13 @@ fn only_conflicts(rejected: &Rejected) -> bool {
 }
 
 /// The error for a transaction that no shard has refused.
-fn not_refused(error: api::Error) -> Error {
+fn not_refused(error: api::Error) -> Failure {
     match error.reason {
-        Reason::TransactionCancelled => Error::new(Exception::InternalServer, error.message),
+        Reason::TransactionCancelled => Failure::reported_as(Exception::InternalServer, error),
         Reason::OutcomeUnknown if tokens::is_still_running(&error) => {
-            Error::new(Exception::TransactionInProgress, error.message)
+            Failure::reported_as(Exception::TransactionInProgress, error)
         }
-        _ => translate(error),
+        _ => error.into(),
     }
 }
 
@@ -128,14 +139,14 @@ mod tests {
 
     #[test]
     fn a_conflict_cancels_a_read_with_a_reason_for_each_item() {
-        let error = not_read(api::Error::new(Reason::TransactionConflict, "why"), 2);
+        let error = not_read(api::Error::new(Reason::TransactionConflict, "why"), 2).error;
         assert!(matches!(error.exception, Exception::TransactionCanceled(_)));
         assert!(
             error
                 .message
                 .ends_with("[TransactionConflict, TransactionConflict]")
         );
-        let error = not_read(api::Error::new(Reason::NoQuorum, "why"), 2);
+        let error = not_read(api::Error::new(Reason::NoQuorum, "why"), 2).error;
         assert_eq!(error.exception, Exception::InternalServer);
     }
 }

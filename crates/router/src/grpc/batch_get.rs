@@ -11,9 +11,9 @@ use api::v1::{
 use api::{Error, Reason, convert};
 use futures::stream::{self, StreamExt as _};
 use model::limits::MAX_BATCH_BYTES;
-use tokio::time::Instant;
 
 use crate::database::Database;
+use crate::database::call::Call;
 
 /// Limit on concurrent gets of one batch. It bounds the data that is read although the response has
 /// no room for it.
@@ -22,7 +22,7 @@ const CONCURRENT_GETS: usize = 32;
 pub(crate) async fn batch_get(
     database: &Database,
     request: BatchGetRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<BatchGetResponse, Error> {
     convert::batch_len("keys", request.keys.len())?;
     let used = AtomicUsize::new(0);
@@ -33,7 +33,7 @@ pub(crate) async fn batch_get(
             key: of.key,
             consistent: request.consistent,
         };
-        gets.push(get_if_room(database, get, deadline, &used));
+        gets.push(get_if_room(database, get, call, &used));
     }
     let gets = stream::iter(gets).buffered(CONCURRENT_GETS);
     let results = gets.map(|result| BatchGetResult {
@@ -50,13 +50,13 @@ pub(crate) async fn batch_get(
 async fn get_if_room(
     database: &Database,
     get: GetRequest,
-    deadline: Instant,
+    call: Call<'_>,
     used: &AtomicUsize,
 ) -> Result<GetResponse, Error> {
     if used.load(Ordering::Relaxed) >= MAX_BATCH_BYTES {
         return Err(full());
     }
-    let item = super::get::get(database, get, deadline).await?;
+    let item = super::get::get(database, get, call).await?;
     let before = used.fetch_add(item.value.len(), Ordering::Relaxed);
     if before + item.value.len() > MAX_BATCH_BYTES {
         return Err(full());

@@ -4,22 +4,22 @@ use api::v1::{BatchPutRequest, BatchPutResponse, BatchPutResult, PutRequest, bat
 use api::{Error, convert};
 use futures::future::join_all;
 use model::limits::MAX_BATCH_BYTES;
-use tokio::time::Instant;
 
 use crate::database::Database;
+use crate::database::call::Call;
 
 /// Writes up to 100 items with at most 4 MiB together.
 pub(crate) async fn batch_put(
     database: &Database,
     request: BatchPutRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<BatchPutResponse, Error> {
     convert::batch_len("items", request.items.len())?;
     check_bytes(&request.items)?;
     let puts = request
         .items
         .into_iter()
-        .map(|item| super::put::put(database, item, deadline));
+        .map(|item| super::put::put(database, item, call));
     let results = join_all(puts).await.into_iter().map(|result| {
         let result = match result {
             Ok(item) => batch_put_result::Result::Item(item),

@@ -1,4 +1,4 @@
-//! What all calls share: they determine the deadline and convert errors.
+//! What all calls share: they determine the caller and the deadline, and convert errors.
 
 use std::time::Duration;
 
@@ -7,10 +7,17 @@ use model::limits::MAX_MESSAGE_BYTES;
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
+use crate::database::call::Call;
+
+/// A call through gRPC. It has no access keys, so every client may do everything.
+pub(super) fn until(deadline: Instant) -> Call<'static> {
+    Call::trusted(deadline)
+}
+
 /// Executes a data operation.
 pub(crate) async fn data<R, T, F>(
     request: Request<R>,
-    handler: impl FnOnce(R, Instant) -> F,
+    handler: impl FnOnce(R, Call<'static>) -> F,
 ) -> Result<Response<T>, Status>
 where
     F: Future<Output = Result<T, Error>>,
@@ -22,7 +29,7 @@ where
 /// Executes an administrative operation.
 pub(crate) async fn admin<R, T, F>(
     request: Request<R>,
-    handler: impl FnOnce(R, Instant) -> F,
+    handler: impl FnOnce(R, Call<'static>) -> F,
 ) -> Result<Response<T>, Status>
 where
     F: Future<Output = Result<T, Error>>,
@@ -34,13 +41,13 @@ where
 async fn serve<R, T, F>(
     request: Request<R>,
     time: Duration,
-    handler: impl FnOnce(R, Instant) -> F,
+    handler: impl FnOnce(R, Call<'static>) -> F,
 ) -> Result<Response<T>, Status>
 where
     F: Future<Output = Result<T, Error>>,
 {
     let deadline = Instant::now() + time;
-    let answer = handler(request.into_inner(), deadline).await?;
+    let answer = handler(request.into_inner(), until(deadline)).await?;
     Ok(Response::new(answer))
 }
 

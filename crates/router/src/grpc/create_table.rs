@@ -1,22 +1,23 @@
 //! `Tables.CreateTable`.
 
+use ::dynamodb::access::Right;
 use api::v1::{self, CreateTableRequest, TableDescription};
 use api::{Error, convert};
 use items::limits::MAX_KEY_NAME_BYTES;
 use items::{KeyAttribute, KeySchema, Kind};
 use model::{Features, Level, TableSettings};
-use tokio::time::Instant;
 
 use super::describe_table::description;
 use super::plain;
 use crate::database::Database;
+use crate::database::call::Call;
 use crate::tables::Wait;
-use crate::tables::create::NewTable;
+use crate::tables::create::{self, NewTable};
 
 pub(crate) async fn create_table(
     database: &Database,
     request: CreateTableRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<TableDescription, Error> {
     let mut settings = TableSettings::default();
     if let Some(partition) = request.partition_key {
@@ -37,10 +38,12 @@ pub(crate) async fn create_table(
         let message = "the partition key and the sort key are different attributes";
         return Err(Error::invalid("sort_key", message));
     }
+    let name = convert::table_name("name", &request.name)?;
+    let admin = database.admin(call, Some(&name), Right::Admin)?;
     // In the middle of an upgrade, the table gets no expiry.
     let may_expire = settings.schema == KeySchema::plain()
-        && database
-            .check_level(Level::FEATURES, deadline)
+        && admin
+            .check_level(Level::FEATURES, call.deadline)
             .await
             .is_ok();
     let table = NewTable {
@@ -49,15 +52,13 @@ pub(crate) async fn create_table(
             expiry: may_expire.then(|| plain::EXPIRES.to_owned()),
             ..Features::default()
         },
-        name: convert::table_name("name", &request.name)?,
+        name,
         shards: Some(convert::shard_count(request.shards)?),
         replicas: Some(request.replicas),
         settings,
     };
-    let table = database
-        .create_table(&table, Wait::UntilDone, deadline)
-        .await?;
-    let report = database.describe_table(&table, false, deadline).await;
+    let table = create::create(admin, &table, Wait::UntilDone, call.deadline).await?;
+    let report = admin.describe_table(&table, false, call.deadline).await;
     Ok(description(&table, report, String::new()))
 }
 

@@ -1,20 +1,20 @@
 //! `Tables.DeleteTable`.
 
+use ::dynamodb::access::Right;
 use api::v1::{DeleteTableRequest, DeleteTableResponse};
 use api::{Error, convert};
-use tokio::time::Instant;
 
 use crate::database::Database;
-use crate::tables::Wait;
+use crate::database::call::Call;
+use crate::tables::{Wait, delete};
 
 pub(crate) async fn delete_table(
     database: &Database,
     request: DeleteTableRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<DeleteTableResponse, Error> {
     let name = convert::table_name("name", &request.name)?;
-    database
-        .delete_table(&name, Wait::UntilDone, deadline)
-        .await?;
+    let admin = database.admin(call, Some(&name), Right::Admin)?;
+    delete::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
     Ok(DeleteTableResponse {})
 }

@@ -1,25 +1,27 @@
 //! `Tables.DescribeTable`.
 
+use ::dynamodb::access::Right;
 use api::v1::{
     self, DescribeTableRequest, ReplicaDescription, ReplicaState, ShardDescription,
     TableDescription,
 };
 use api::{Error, convert};
 use model::{NodeId, Shard, Table};
-use tokio::time::Instant;
 
 use super::list_tables::summary;
 use crate::database::Database;
+use crate::database::call::Call;
 use crate::tables::describe::{ReplicaReport, ShardReport, TableReport};
 
 pub(crate) async fn describe_table(
     database: &Database,
     request: DescribeTableRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<TableDescription, Error> {
     let name = convert::table_name("name", &request.name)?;
-    let (entry, outdated) = database.find_table(&name, deadline).await?;
-    let report = database.describe_table(&entry.value, request.verify, deadline);
+    let (entry, outdated) = database.open_latest(call, &name, Right::Read).await?;
+    let admin = database.admin(call, Some(&name), Right::Read)?;
+    let report = admin.describe_table(&entry.value, request.verify, call.deadline);
     Ok(description(&entry.value, report.await, outdated))
 }
 

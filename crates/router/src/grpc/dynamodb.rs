@@ -7,22 +7,33 @@ use ::dynamodb::json::Json;
 use ::dynamodb::{Exception, OperationName};
 use api::v1::{DynamodbRequest, DynamodbResponse};
 use api::{Error, Reason};
-use tokio::time::Instant;
 
-use crate::dynamodb::{Caller, Service};
+use crate::database::call::Call;
+use crate::dynamodb::error::Failure;
+use crate::dynamodb::{Context, Service};
 
 pub(crate) async fn dynamodb(
     service: &Arc<Service>,
     request: DynamodbRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<DynamodbResponse, Error> {
     let operation = OperationName::from_name(&request.operation);
     let operation = operation.map_err(|error| named(error, Right::Read))?;
-    let named = |error| named(error, operation.right());
-    let json = Json::parse(&request.body).map_err(named)?;
-    let run = service.run(operation, &json, Caller::default(), deadline);
-    let body = run.await.map_err(named)?;
+    let json = Json::parse(&request.body).map_err(|error| named(error, operation.right()))?;
+    let context = Context::tunnelled(call);
+    let body = service.run(operation, &json, &context).await;
+    let body = body.map_err(|failure| ours(failure, operation.right()))?;
     Ok(DynamodbResponse { body: body.into() })
+}
+
+/// DynamoDB's protocol has only a few errors for the state of the cluster. The database's own error
+/// says more: whether a write may have been applied, and whether a retry can help.
+fn ours(failure: Failure, right: Right) -> Error {
+    use Exception::{InternalServer, Throttling, TransactionInProgress};
+    match (&failure.error.exception, failure.cause) {
+        (InternalServer | Throttling | TransactionInProgress, Some(cause)) => *cause,
+        _ => named(failure.error, right),
+    }
 }
 
 /// An error of DynamoDB's protocol as one of ours.
@@ -43,4 +54,23 @@ fn named(error: ::dynamodb::Error, right: Right) -> Error {
         _ => return Error::invalid("body", error),
     };
     Error::new(reason, error.message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_about_the_cluster_pass_unchanged() {
+        use Reason::{Corruption, NoQuorum, Overloaded, StorageFull};
+        let errors =
+            [Corruption, NoQuorum, Overloaded, StorageFull].map(|it| Error::new(it, "why"));
+        for error in errors.into_iter().chain([Error::outcome_unknown("why")]) {
+            let passed = ours(error.clone().into(), Right::Write);
+            assert_eq!(
+                (passed.reason, passed.message),
+                (error.reason, error.message)
+            );
+        }
+    }
 }

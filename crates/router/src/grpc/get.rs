@@ -1,22 +1,23 @@
 //! `KeyValue.Get`.
 
+use ::dynamodb::access::Right;
 use api::v1::{GetRequest, GetResponse};
 use api::{Error, convert};
 use model::{Consistency, Key, VersionedValue};
-use tokio::time::Instant;
 
 use super::plain;
 use crate::database::Database;
+use crate::database::call::Call;
 
 pub(crate) async fn get(
     database: &Database,
     request: GetRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<GetResponse, Error> {
     let key = convert::key(request.key)?;
     let consistency = Consistency::strong_if(request.consistent);
-    let table = plain::table(&request.table);
-    let item = database.get(table, key.clone(), consistency, deadline);
+    let table = plain::open(database, call, &request.table, Right::Read)?;
+    let item = database.get(call, table, &key, consistency);
     response(&key, item.await?)
 }
 

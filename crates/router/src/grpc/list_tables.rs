@@ -3,22 +3,20 @@
 use api::Error;
 use api::v1::{self, ListTablesRequest, ListTablesResponse, TableSummary};
 use model::Table;
-use tokio::time::Instant;
 
 use crate::database::Database;
+use crate::database::call::Call;
 
 pub(crate) async fn list_tables(
     database: &Database,
     request: ListTablesRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<ListTablesResponse, Error> {
     let limit = match request.limit as usize {
         0 => usize::MAX,
         limit => limit,
     };
-    let page = database
-        .list_tables(&request.after, limit, deadline)
-        .await?;
+    let page = database.list_tables(call, &request.after, limit).await?;
     Ok(ListTablesResponse {
         tables: page
             .tables

@@ -1,22 +1,25 @@
 //! `Cluster.ListNodes`, `Cluster.DrainNode` and `Cluster.ForgetNode`.
 
+use ::dynamodb::access::Right;
 use api::Error;
 use api::v1::{
     DrainNodeRequest, DrainNodeResponse, ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest,
     ListNodesResponse, NodeDescription, NodeStatus,
 };
-use tokio::time::Instant;
 
 use super::ids;
+use crate::cluster;
 use crate::cluster::list_nodes::NodeReport;
 use crate::database::Database;
+use crate::database::call::Call;
 
 pub(crate) async fn list_nodes(
     database: &Database,
     _request: ListNodesRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<ListNodesResponse, Error> {
-    let nodes = database.list_nodes(deadline).await?;
+    let admin = database.admin(call, None, Right::Read)?;
+    let nodes = cluster::list_nodes::list_nodes(admin, call.deadline).await?;
     let nodes = nodes.iter().map(|node| NodeDescription {
         status: Some(node_status(&node.report)),
         member: node.is_member,
@@ -56,20 +59,23 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
 pub(crate) async fn drain_node(
     database: &Database,
     request: DrainNodeRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<DrainNodeResponse, Error> {
     let node = ids::node("node", &request.node)?;
-    let replicas = database.drain_node(node, request.undo, deadline).await?;
+    let admin = database.admin(call, None, Right::Admin)?;
+    let replicas =
+        cluster::drain_node::drain_node(admin, node, request.undo, call.deadline).await?;
     Ok(DrainNodeResponse { replicas })
 }
 
 pub(crate) async fn forget_node(
     database: &Database,
     request: ForgetNodeRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<ForgetNodeResponse, Error> {
     let node = ids::node("node", &request.node)?;
-    let forgotten = database.forget_node(node, deadline).await?;
+    let admin = database.admin(call, None, Right::Admin)?;
+    let forgotten = cluster::forget_node::forget_node(admin, node, call.deadline).await?;
     Ok(ForgetNodeResponse {
         lost_replicas: forgotten.lost_replicas,
         tombstones: forgotten.tombstones,

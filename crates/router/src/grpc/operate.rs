@@ -279,23 +279,20 @@ async fn carry_out(
             "the operation is missing, or this version does not support it",
         ));
     };
+    let call = super::call::until(deadline);
     Ok(match question {
-        OperationKind::Get(request) => {
-            ResultKind::Get(get::get(&database, request, deadline).await?)
-        }
-        OperationKind::Put(request) => {
-            ResultKind::Put(put::put(&database, request, deadline).await?)
-        }
+        OperationKind::Get(request) => ResultKind::Get(get::get(&database, request, call).await?),
+        OperationKind::Put(request) => ResultKind::Put(put::put(&database, request, call).await?),
         OperationKind::Delete(request) => {
-            ResultKind::Delete(delete::delete(&database, request, deadline).await?)
+            ResultKind::Delete(delete::delete(&database, request, call).await?)
         }
         OperationKind::TransactPut(request) => {
-            let put = async move { transact_put::transact_put(&database, request, deadline).await };
+            let put = async move { transact_put::transact_put(&database, request, call).await };
             let put = AbortOnDropHandle::new(tokio::spawn(put));
             ResultKind::TransactPut(put.await.map_err(Error::outcome_unknown)??)
         }
         OperationKind::TransactGet(request) => {
-            ResultKind::TransactGet(transact_get::transact_get(&database, request, deadline).await?)
+            ResultKind::TransactGet(transact_get::transact_get(&database, request, call).await?)
         }
     })
 }

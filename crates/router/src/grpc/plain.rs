@@ -5,13 +5,16 @@
 
 use std::sync::LazyLock;
 
+use ::dynamodb::access::Right;
 use api::{Error, convert, v1};
 use bytes::Bytes;
 use items::encoded::View;
 use items::{EncodedItem, KeySchema, Value, ValueRef};
 use model::{Action, Key, VersionedValue, Write};
 
-use crate::table_ref::TableRef;
+use crate::database::Database;
+use crate::database::call::Call;
+use crate::database::gate::TableRef;
 
 /// The attribute with the value.
 const VALUE: &str = "value";
@@ -20,10 +23,14 @@ pub(super) const EXPIRES: &str = "expires";
 
 static SCHEMA: LazyLock<KeySchema> = LazyLock::new(KeySchema::plain);
 
-/// A table for plain values.
-pub(super) fn table(name: &str) -> TableRef<'_> {
-    let schema = &SCHEMA;
-    TableRef { name, schema }
+/// Opens a table for plain values.
+pub(super) fn open<'a>(
+    database: &Database,
+    call: Call<'_>,
+    name: &'a str,
+    right: Right,
+) -> Result<TableRef<'a>, Error> {
+    database.open_as(call, name, &SCHEMA, right)
 }
 
 /// The write of a put.

@@ -1,18 +1,19 @@
 //! `KeyValue.Put`.
 
+use ::dynamodb::access::Right;
 use api::Error;
 use api::v1::{PutRequest, PutResponse};
 use model::Response;
-use tokio::time::Instant;
 
 use super::plain;
 use crate::data_nodes::unexpected_response;
 use crate::database::Database;
+use crate::database::call::Call;
 
 pub(crate) async fn put(
     database: &Database,
     request: PutRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<PutResponse, Error> {
     let write = plain::put(
         request.key,
@@ -21,10 +22,7 @@ pub(crate) async fn put(
         request.condition.as_ref(),
     )?;
     if request.expires > 0 {
-        let table = database
-            .directory
-            .table_for_data(&request.table, deadline)
-            .await?;
+        let table = database.open(call, &request.table, Right::Write).await?;
         if table.value.features.expiry.as_deref() != Some(plain::EXPIRES) {
             let message = format!(
                 "items of table {} don't expire: switch that on for the attribute `{}`, with \
@@ -36,8 +34,8 @@ pub(crate) async fn put(
         }
     }
     let id = request.request_id.map(Into::into);
-    let table = plain::table(&request.table);
-    match database.write(table, write, id, deadline).await? {
+    let table = plain::open(database, call, &request.table, Right::Write)?;
+    match database.write(call, table, &write, id).await? {
         Response::Applied { version } => Ok(PutResponse { version }),
         Response::UpdateFailed(error) => Err(Error::invalid("value", error)),
         _ => Err(unexpected_response("put")),

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use ::dynamodb::access::Right;
 use api::v1::{
     DropQuarantinedRequest, DropQuarantinedResponse, KeepQuarantinedRequest,
     ListQuarantinedRequest, ListQuarantinedResponse, QuarantinedNode, QuarantinedTable,
@@ -16,10 +17,12 @@ use model::{NodeId, Table, TableId};
 use tokio::time::{Instant, sleep};
 
 use super::describe_table::description;
+use crate::admin::Admin;
 use crate::database::Database;
+use crate::database::call::Call;
 use crate::directory::unavailable;
-use crate::tables::Wait;
 use crate::tables::quarantined::{Replicas, by_table, table_of};
+use crate::tables::{Wait, delete};
 
 /// The pause between two checks whether a table is listed.
 const POLL: Duration = Duration::from_millis(50);
@@ -27,19 +30,20 @@ const POLL: Duration = Duration::from_millis(50);
 pub(crate) async fn list_quarantined(
     database: &Database,
     _request: ListQuarantinedRequest,
-    _deadline: Instant,
+    call: Call<'_>,
 ) -> Result<ListQuarantinedResponse, Error> {
-    survey(database).await
+    survey(database.admin(call, None, Right::Read)?).await
 }
 
 pub(crate) async fn keep_quarantined(
     database: &Database,
     request: KeepQuarantinedRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<TableDescription, Error> {
     let id = parse_id(&request.table_id)?;
-    let found = survey(database).await?;
-    let table = await_listed(database, id, &found, deadline).await?;
+    let admin = database.admin(call, None, Right::Admin)?;
+    let found = survey(admin).await?;
+    let table = await_listed(admin, id, &found, call.deadline).await?;
     if !request.name.is_empty() && request.name != table.name.as_str() {
         let message = format!(
             "table {id} is kept as {}, and can't get another name",
@@ -47,14 +51,14 @@ pub(crate) async fn keep_quarantined(
         );
         return Err(Error::invalid("name", message));
     }
-    let report = database.describe_table(&table, false, deadline).await;
+    let report = admin.describe_table(&table, false, call.deadline).await;
     Ok(description(&table, report, String::new()))
 }
 
 pub(crate) async fn drop_quarantined(
     database: &Database,
     request: DropQuarantinedRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<DropQuarantinedResponse, Error> {
     let id = parse_id(&request.table_id)?;
     if !request.node.is_empty() {
@@ -62,8 +66,9 @@ pub(crate) async fn drop_quarantined(
             "a table can't be dropped on one node: drain that node, and empty its directory";
         return Err(Error::invalid("node", message));
     }
-    let found = survey(database).await?;
-    let table = await_listed(database, id, &found, deadline).await?;
+    let admin = database.admin(call, None, Right::Admin)?;
+    let found = survey(admin).await?;
+    let table = await_listed(admin, id, &found, call.deadline).await?;
     let Some(quarantined) = found
         .tables
         .into_iter()
@@ -72,9 +77,7 @@ pub(crate) async fn drop_quarantined(
         let message = format!("table {id} is listed as {}: use delete-table", table.name);
         return Err(Error::new(Reason::ConditionFailed, message));
     };
-    database
-        .delete_table(&table.name, Wait::UntilDone, deadline)
-        .await?;
+    delete::delete(admin, &table.name, Wait::UntilDone, call.deadline).await?;
     Ok(DropQuarantinedResponse {
         destroyed: quarantined.nodes.into_iter().map(|node| node.id).collect(),
         ..DropQuarantinedResponse::default()
@@ -87,32 +90,26 @@ fn parse_id(text: &str) -> Result<TableId, Error> {
 }
 
 /// Asks all members for their quarantined replicas of tables that are not listed.
-async fn survey(database: &Database) -> Result<ListQuarantinedResponse, Error> {
-    if !database.directory.snapshot().complete {
+async fn survey(admin: &Admin) -> Result<ListQuarantinedResponse, Error> {
+    if !admin.directory.snapshot().complete {
         return Err(unavailable("the tables are not read yet"));
     }
-    let members: BTreeSet<NodeId> = database
-        .directory
-        .snapshot()
-        .members
-        .keys()
-        .copied()
-        .collect();
-    let answers = database.data_nodes.describe_all(members, None).await;
+    let members: BTreeSet<NodeId> = admin.directory.snapshot().members.keys().copied().collect();
+    let answers = admin.data_nodes.describe_all(members, None).await;
     let silent = answers.iter().filter(|(_, answer)| answer.is_err());
     let lost = by_table(&answers)
         .into_iter()
-        .filter(|(id, _)| listed(database, *id).is_none());
+        .filter(|(id, _)| listed(admin, *id).is_none());
     Ok(ListQuarantinedResponse {
         tables: lost
-            .map(|(id, replicas)| summary(database, id, &replicas))
+            .map(|(id, replicas)| summary(admin, id, &replicas))
             .collect(),
         silent: silent.map(|(node, _)| node.to_string()).collect(),
     })
 }
 
-fn summary(database: &Database, id: TableId, replicas: &Replicas) -> QuarantinedTable {
-    let snapshot = database.directory.snapshot();
+fn summary(admin: &Admin, id: TableId, replicas: &Replicas) -> QuarantinedTable {
+    let snapshot = admin.directory.snapshot();
     let mut nodes: BTreeMap<NodeId, QuarantinedNode> = BTreeMap::new();
     let mut largest: BTreeMap<u32, (u64, u64)> = BTreeMap::new();
     for (holder, replica) in replicas {
@@ -143,21 +140,21 @@ fn summary(database: &Database, id: TableId, replicas: &Replicas) -> Quarantined
     }
 }
 
-fn listed(database: &Database, id: TableId) -> Option<Table> {
-    let snapshot = database.directory.snapshot();
+fn listed(admin: &Admin, id: TableId) -> Option<Table> {
+    let snapshot = admin.directory.snapshot();
     snapshot.by_id(id).map(|entry| entry.value.clone())
 }
 
 /// Waits until the table is listed. Fails at once if the survey shows that it won't be.
 async fn await_listed(
-    database: &Database,
+    admin: &Admin,
     id: TableId,
     survey: &ListQuarantinedResponse,
     deadline: Instant,
 ) -> Result<Table, Error> {
     let shown = id.to_string();
     loop {
-        if let Some(table) = listed(database, id) {
+        if let Some(table) = listed(admin, id) {
             return Ok(table);
         }
         let Some(found) = survey.tables.iter().find(|it| it.id == shown) else {

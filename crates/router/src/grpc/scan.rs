@@ -1,18 +1,19 @@
 //! `KeyValue.Scan`.
 
+use ::dynamodb::access::Right;
 use api::v1::{ScanRequest, ScanResponse, ScannedItem};
 use api::{Error, convert};
 use model::{Consistency, HashRange, Scan, Select, limits};
-use tokio::time::Instant;
 
 use super::plain;
 use crate::database::Database;
+use crate::database::call::Call;
 
 /// Reads a page of a table's items.
 pub(crate) async fn scan(
     database: &Database,
     request: ScanRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<ScanResponse, Error> {
     let hashes = segment(request.segment, request.total_segments)?;
     let after = Some(request.after).filter(|after| !after.is_empty());
@@ -42,8 +43,8 @@ pub(crate) async fn scan(
         },
     };
     let consistency = Consistency::strong_if(request.consistent);
-    let table = plain::table(&request.table);
-    let page = database.scan(table, scan, consistency, deadline).await?;
+    let table = plain::open(database, call, &request.table, Right::Read)?;
+    let page = database.scan(call, table, &scan, consistency).await?;
     let items = page.items.into_iter().map(|(key, item)| {
         let item = if request.keys_only {
             item

@@ -1,35 +1,35 @@
 //! `Cluster.MoveReplica` and `Cluster.RecoverShard`.
 
+use ::dynamodb::access::Right;
 use api::v1::{MoveReplicaRequest, MoveReplicaResponse, RecoverShardRequest, RecoverShardResponse};
 use api::{Error, convert};
-use tokio::time::Instant;
 
 use super::ids;
 use crate::database::Database;
+use crate::database::call::Call;
+use crate::tables::shards;
 
 pub(crate) async fn move_replica(
     database: &Database,
     request: MoveReplicaRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<MoveReplicaResponse, Error> {
     let table = convert::table_name("table", &request.table)?;
     let from = ids::node("from_node", &request.from_node)?;
     let to = ids::node("to_node", &request.to_node)?;
-    database
-        .move_replica(&table, request.shard, (from, to), deadline)
-        .await?;
+    let admin = database.admin(call, Some(&table), Right::Admin)?;
+    shards::move_replica(admin, &table, request.shard, (from, to), call.deadline).await?;
     Ok(MoveReplicaResponse {})
 }
 
 pub(crate) async fn recover_shard(
     database: &Database,
     request: RecoverShardRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<RecoverShardResponse, Error> {
     let table = convert::table_name("table", &request.table)?;
     let seed = ids::node("from_node", &request.from_node)?;
-    let (shard, items) = database
-        .recover_shard(&table, request.shard, seed, deadline)
-        .await?;
+    let admin = database.admin(call, Some(&table), Right::Admin)?;
+    let (shard, items) = shards::recover(admin, &table, request.shard, seed, call.deadline).await?;
     Ok(RecoverShardResponse { shard, items })
 }

@@ -3,17 +3,17 @@
 use api::Error;
 use api::v1::{RouterStatus, ShardProblem, StatusRequest, StatusResponse, TransactionCounters};
 use model::TableState;
-use tokio::time::Instant;
 
 use super::nodes::node_status;
 use crate::database::Database;
+use crate::database::call::Call;
 
 pub(crate) async fn status(
     database: &Database,
     _request: StatusRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<StatusResponse, Error> {
-    let status = database.status(deadline).await?;
+    let status = database.status(call).await?;
     let routers = status.routers.into_iter().map(|(id, router)| RouterStatus {
         id: id.to_string(),
         address: router.address,

@@ -1,23 +1,27 @@
 //! `KeyValue.TransactGet`.
 
+use ::dynamodb::access::Right;
 use api::v1::{TransactGetRequest, TransactGetResponse};
 use api::{Error, convert};
-use tokio::time::Instant;
 
 use super::get::response;
 use super::plain;
 use crate::database::Database;
+use crate::database::call::Call;
 
 /// Reads several items at a single point in time.
 pub(crate) async fn transact_get(
     database: &Database,
     request: TransactGetRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<TransactGetResponse, Error> {
     let keys = request.keys.iter();
-    let keys = keys.map(|of| Ok((plain::table(&of.table), convert::key(of.key.clone())?)));
+    let keys = keys.map(|of| {
+        let table = plain::open(database, call, &of.table, Right::Read)?;
+        Ok((table, convert::key(of.key.clone())?))
+    });
     let keys: Vec<_> = keys.collect::<Result<_, Error>>()?;
-    let items = database.transact_get(&keys, deadline).await?;
+    let items = database.transact_get(call, &keys).await?;
     let items = keys.iter().zip(items);
     let items = items.map(|((_, key), item)| response(key, item));
     Ok(TransactGetResponse {

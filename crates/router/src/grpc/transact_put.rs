@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
+use ::dynamodb::access::Right;
 use api::Error;
 use api::v1::{TransactAction, TransactPutRequest, TransactPutResponse};
 use model::{Action, Write};
-use tokio::time::Instant;
 
 use super::plain;
 use crate::database::Database;
+use crate::database::call::Call;
 
 /// Writes, deletes or checks several items atomically.
 pub(crate) async fn transact_put(
     database: &Arc<Database>,
     request: TransactPutRequest,
-    deadline: Instant,
+    call: Call<'_>,
 ) -> Result<TransactPutResponse, Error> {
     let writes = request.items.iter().map(|item| {
         let (key, condition) = (item.key.clone(), item.condition.as_ref());
@@ -26,10 +27,13 @@ pub(crate) async fn transact_put(
                 ..plain::delete(key, condition)?
             },
         };
-        Ok((plain::table(&item.table), write))
+        Ok((
+            plain::open(database, call, &item.table, Right::Write)?,
+            write,
+        ))
     });
-    let writes = writes.collect::<Result<_, Error>>()?;
+    let writes: Vec<_> = writes.collect::<Result<_, Error>>()?;
     let token = &request.client_request_token;
-    let versions = database.transact_write(writes, token, deadline).await?;
+    let versions = database.transact_write(call, &writes, token).await?;
     Ok(TransactPutResponse { versions })
 }

@@ -12,8 +12,8 @@ use model::{Key, Participant, ShardId, TableId};
 use tokio::time::Instant;
 
 use super::Transactions;
+use crate::database::gate::TableRef;
 use crate::directory::TableEntry;
-use crate::table_ref::TableRef;
 
 /// The keys of one shard.
 #[derive(Debug, Clone)]
@@ -51,8 +51,11 @@ impl Transactions {
     ) -> Result<Plan, Error> {
         let mut tables: BTreeMap<&str, Arc<TableEntry>> = BTreeMap::new();
         for (table, _) in keys {
-            if let Entry::Vacant(place) = tables.entry(table.name) {
-                let found = self.directory.table_for_data(table.name, deadline).await?;
+            if let Entry::Vacant(place) = tables.entry(table.name()) {
+                let found = self
+                    .directory
+                    .table_for_data(table.name(), deadline)
+                    .await?;
                 table.check(&found)?;
                 place.insert(found);
             }
@@ -60,7 +63,7 @@ impl Transactions {
         let mut seen = BTreeSet::new();
         let mut placed = Vec::with_capacity(keys.len());
         for (position, &(table, key)) in keys.iter().enumerate() {
-            let Some(table) = tables.get(table.name) else {
+            let Some(table) = tables.get(table.name()) else {
                 continue;
             };
             if !seen.insert((table.value.id, key)) {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use txn::{Rounds, Seen, Verdict};
 
 use super::Transactions;
-use crate::table_ref::TableRef;
+use crate::database::gate::TableRef;
 use crate::transaction::plan::{Group, Plan};
 
 /// Pause between two rounds of a `TransactGet` that met a prepared write: initial and maximum.

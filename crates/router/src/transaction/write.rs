@@ -18,7 +18,7 @@ use model::{Action, CancellationReason, Participant, Rejected, Token, TokenUse, 
 use tokio::time::{Duration, Instant, sleep};
 
 use super::Transactions;
-use crate::table_ref::TableRef;
+use crate::database::gate::TableRef;
 use crate::transaction::coordinate::{TransactionResult, Work};
 use crate::transaction::one_shard::OneShard;
 use crate::transaction::tokens;

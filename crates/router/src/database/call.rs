@@ -1,0 +1,79 @@
+//! Who asks the [`Database`](super::Database), and how long that caller waits.
+
+use std::time::Duration;
+
+use ::dynamodb::OperationName;
+use ::dynamodb::access::{AccessKey, Right};
+use api::{Error, Reason};
+use tokio::time::{Instant, sleep};
+
+/// How long an operation is repeated while its shard can't serve it. An election takes about a
+/// second.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two attempts.
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
+
+/// Who has sent a request. A front end finds that out, and the [gate](super::gate) decides.
+#[derive(Clone, Copy)]
+pub(crate) enum Caller<'a> {
+    /// May do everything: the controller, or a client of a listener without access keys.
+    Trusted,
+    /// The access key that has signed the request, and the operation that a refusal names.
+    Key(&'a AccessKey, OperationName),
+}
+
+impl Caller<'_> {
+    pub(super) fn allows(self, right: Right, table: Option<&str>) -> bool {
+        match self {
+            Self::Trusted => true,
+            Self::Key(key, _) => key.allows(right, table),
+        }
+    }
+}
+
+/// What all steps of one request share.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    pub(crate) caller: Caller<'a>,
+    pub(crate) deadline: Instant,
+    /// Whether the database repeats an operation while its shard elects a leader.
+    pub(crate) waits_for_leader: bool,
+}
+
+impl Call<'_> {
+    /// A call that may do everything, and whose caller repeats failed operations itself.
+    pub(crate) fn trusted(deadline: Instant) -> Self {
+        Self {
+            caller: Caller::Trusted,
+            deadline,
+            waits_for_leader: false,
+        }
+    }
+
+    /// Executes an operation. If the call waits for a leader, repeats it while no replica can serve
+    /// it. Such an attempt was certainly not applied.
+    pub(super) async fn retry_until_leader<T, F: Future<Output = Result<T, Error>>>(
+        self,
+        operation: impl Fn() -> F,
+    ) -> Result<T, Error> {
+        use Reason::{CoordinationUnavailable, NoLeader, NoQuorum, ShardNotHosted};
+        let passes = |error: &Error| {
+            matches!(
+                error.reason,
+                CoordinationUnavailable | NoLeader | NoQuorum | ShardNotHosted
+            )
+        };
+        let give_up_at = self
+            .waits_for_leader
+            .then(|| self.deadline.min(Instant::now() + LEADER_TIMEOUT));
+        loop {
+            let result = operation().await;
+            if !result.as_ref().is_err_and(passes)
+                || give_up_at.is_none_or(|at| Instant::now() + PAUSE > at)
+            {
+                return result;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}

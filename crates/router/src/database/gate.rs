@@ -1,0 +1,192 @@
+//! The gate: the one place that checks a caller's rights.
+//!
+//! Operations on items need an [`OpenTable`] or a [`TableRef`], and administration needs the
+//! [`Admin`]. Only this module hands them out, so code that skips the check does not compile.
+//!
+//! The gate checks the right before it looks for the table. So a refusal does not show whether the
+//! table exists.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use ::dynamodb::access::Right;
+use api::{Error, Reason};
+use items::KeySchema;
+use model::TableName;
+
+use super::Database;
+use super::call::{Call, Caller};
+use crate::admin::Admin;
+use crate::directory::TableEntry;
+use crate::metrics::Kind;
+use crate::tables::list::TablePage;
+use crate::tables::{describe, list};
+
+/// The record of a table that the caller may use.
+#[derive(Clone)]
+pub(crate) struct OpenTable {
+    entry: Arc<TableEntry>,
+    right: Right,
+}
+
+impl OpenTable {
+    pub(crate) fn reference(&self) -> TableRef<'_> {
+        TableRef {
+            name: self.value.name.as_str(),
+            schema: &self.value.settings.schema,
+            right: self.right,
+        }
+    }
+}
+
+impl Deref for OpenTable {
+    type Target = TableEntry;
+
+    fn deref(&self) -> &TableEntry {
+        &self.entry
+    }
+}
+
+/// A table that the caller may use, by its name and key attributes. An operation goes to whichever
+/// table has the name by then. It is refused if that table has other key attributes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TableRef<'a> {
+    name: &'a str,
+    schema: &'a KeySchema,
+    right: Right,
+}
+
+impl<'a> TableRef<'a> {
+    pub(crate) fn name(self) -> &'a str {
+        self.name
+    }
+
+    pub(crate) fn check(&self, found: &TableEntry) -> Result<(), Error> {
+        if found.value.is_index() {
+            let message = format!("{} holds an index: read it through its table", self.name);
+            return Err(Error::invalid("table", message));
+        }
+        if found.value.settings.schema == *self.schema {
+            return Ok(());
+        }
+        Err(other_schema(self.name))
+    }
+
+    pub(super) fn check_writable(&self) -> Result<(), Error> {
+        if self.right >= Right::Write {
+            return Ok(());
+        }
+        let message = format!("table {} was opened only for reading", self.name);
+        Err(Error::new(Reason::PermissionDenied, message))
+    }
+}
+
+impl Database {
+    /// Fails unless the caller has this right, for this table if the operation is about one.
+    pub(crate) fn permit(
+        &self,
+        call: Call<'_>,
+        table: Option<&str>,
+        right: Right,
+    ) -> Result<(), Error> {
+        match call.caller {
+            Caller::Key(key, operation) if !key.allows(right, table) => {
+                let reason = Reason::PermissionDenied;
+                self.requests.begin(Kind::Refused).end(Some(reason));
+                let denied = key.denied(operation.name(), table);
+                Err(Error::new(reason, denied.message))
+            }
+            Caller::Key(..) | Caller::Trusted => Ok(()),
+        }
+    }
+
+    /// Opens an available table, for operations on its items.
+    pub(crate) async fn open(
+        &self,
+        call: Call<'_>,
+        name: &str,
+        right: Right,
+    ) -> Result<OpenTable, Error> {
+        self.permit(call, Some(name), right)?;
+        let find = || self.directory.table_for_data(name, call.deadline);
+        let entry = call.retry_until_leader(find).await?;
+        Ok(OpenTable { entry, right })
+    }
+
+    /// Opens a table whose key attributes the caller knows. The operation looks the table up.
+    pub(crate) fn open_as<'a>(
+        &self,
+        call: Call<'_>,
+        name: &'a str,
+        schema: &'a KeySchema,
+        right: Right,
+    ) -> Result<TableRef<'a>, Error> {
+        self.permit(call, Some(name), right)?;
+        Ok(TableRef {
+            name,
+            schema,
+            right,
+        })
+    }
+
+    /// Opens a table in any state, with its record from ZooKeeper. Also returns why the record may
+    /// be outdated.
+    pub(crate) async fn open_latest(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+        right: Right,
+    ) -> Result<(OpenTable, String), Error> {
+        let admin = self.admin(call, Some(name), right)?;
+        let (entry, outdated) = describe::find(admin, name, call.deadline).await?;
+        Ok((OpenTable { entry, right }, outdated))
+    }
+
+    /// Opens a table in any state, if this router knows it without asking ZooKeeper.
+    pub(crate) fn open_known(
+        &self,
+        call: Call<'_>,
+        name: &str,
+        right: Right,
+    ) -> Result<Option<OpenTable>, Error> {
+        self.permit(call, Some(name), right)?;
+        let entry = self.directory.snapshot().by_name(name).cloned();
+        Ok(entry.map(|entry| OpenTable { entry, right }))
+    }
+
+    /// What an operation on this table needs, or one on the whole cluster.
+    pub(crate) fn admin(
+        &self,
+        call: Call<'_>,
+        table: Option<&TableName>,
+        right: Right,
+    ) -> Result<&Admin, Error> {
+        self.permit(call, table.map(TableName::as_str), right)?;
+        Ok(&self.admin)
+    }
+
+    /// A page of tables, without those that the caller may not read.
+    pub(crate) async fn list_tables(
+        &self,
+        call: Call<'_>,
+        after: &str,
+        limit: usize,
+    ) -> Result<TablePage, Error> {
+        let admin = self.admin(call, None, Right::Read)?;
+        let mut page = list::list(admin, after, limit, call.deadline).await?;
+        page.tables.retain(|entry| {
+            let name = entry.value.name.as_str();
+            call.caller.allows(Right::Read, Some(name))
+        });
+        Ok(page)
+    }
+}
+
+/// The error for plain values in a table with other key attributes.
+fn other_schema(table: &str) -> Error {
+    let message = format!(
+        "table {table} has items with attributes, not plain values: use DynamoDB's protocol, or \
+         create another table"
+    );
+    Error::invalid("table", message).with("table", table)
+}

@@ -1,0 +1,215 @@
+//! Reads and writes items, alone or in transactions.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use api::Error;
+use environment::Clock;
+use model::{
+    Command, Consistency, Key, Operation, Read, RequestId, Response, TableId, VersionedValue,
+    Write, Written,
+};
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::gate::TableRef;
+use super::{Database, before};
+use crate::data_nodes::unexpected_response;
+use crate::metrics::{Kind, failure, write_failure};
+use crate::transaction;
+use crate::transaction::write::WriteFailure;
+
+impl Database {
+    /// Reads an item. `None` if it does not exist. The result includes what was written through
+    /// this router, unless the shard has no leader.
+    pub(crate) async fn get(
+        &self,
+        call: Call<'_>,
+        table: TableRef<'_>,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<Option<VersionedValue>, Error> {
+        let attempt = || async {
+            let request = self.requests.begin(Kind::Get);
+            let item = self.get_item(table, key, consistency, call.deadline).await;
+            request.end(failure(&item));
+            item
+        };
+        call.retry_until_leader(attempt).await
+    }
+
+    async fn get_item(
+        &self,
+        table: TableRef<'_>,
+        key: &Key,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Option<VersionedValue>, Error> {
+        let (item, id) = self.read_item(table, key, consistency, deadline).await?;
+        if consistency != Consistency::Strong {
+            let version = item.as_ref().map(|item| item.version);
+            if self.own_writes.is_outdated(id, key, version) {
+                let newer = self
+                    .read_item(table, key, Consistency::Strong, before(deadline))
+                    .await;
+                return Ok(newer.map_or(item, |(newer, _)| newer));
+            }
+        }
+        Ok(item)
+    }
+
+    /// Also returns the id of the table.
+    async fn read_item(
+        &self,
+        table: TableRef<'_>,
+        key: &Key,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<(Option<VersionedValue>, TableId), Error> {
+        let get = Read::Get {
+            key: key.clone(),
+            consistency,
+        };
+        let answer = self.operate(table, key.hash(), Operation::Read(get), deadline);
+        match answer.await? {
+            (Response::Item(item), place) => Ok((item, place.table)),
+            _ => Err(unexpected_response("get")),
+        }
+    }
+
+    /// The size of the items and local index entries that have this key's partition key. It may be
+    /// outdated.
+    pub(crate) async fn collection_bytes(
+        &self,
+        table: TableRef<'_>,
+        key: &Key,
+        deadline: Instant,
+    ) -> Result<u64, Error> {
+        let read = Operation::Read(Read::Collection {
+            key: key.clone(),
+            consistency: Consistency::Any,
+        });
+        match self.operate(table, key.hash(), read, deadline).await?.0 {
+            Response::Collection(bytes) => Ok(bytes),
+            _ => Err(unexpected_response("read of an item collection")),
+        }
+    }
+
+    /// Writes an item. Returns `Applied`, `Written`, `FailedFor` or `UpdateFailed`; the last three
+    /// only if the write can have such results. `request` identifies the write if the caller
+    /// repeats it.
+    pub(crate) async fn write(
+        &self,
+        call: Call<'_>,
+        table: TableRef<'_>,
+        write: &Write,
+        request: Option<RequestId>,
+    ) -> Result<Response, Error> {
+        table.check_writable()?;
+        let attempt = || async {
+            let counted = self.requests.begin(Kind::of(&write.action));
+            let response = self
+                .write_item(table, write.clone(), request, call.deadline)
+                .await;
+            counted.end(write_failure(&response));
+            response
+        };
+        call.retry_until_leader(attempt).await
+    }
+
+    async fn write_item(
+        &self,
+        table: TableRef<'_>,
+        write: Write,
+        request: Option<RequestId>,
+        deadline: Instant,
+    ) -> Result<Response, Error> {
+        let request = request
+            .filter(|_| !mutant!(FreshIdentityPerCall))
+            .unwrap_or_else(|| self.request_ids.next());
+        let key = write.key.clone();
+        let operation = Command::Write { request, write }.into();
+        let (response, place) = self.operate(table, key.hash(), operation, deadline).await?;
+        match &response {
+            Response::Applied { version } | Response::Written(Written { version, .. }) => {
+                self.own_writes.add(place.table, &key, *version);
+            }
+            Response::FailedFor(_) | Response::UpdateFailed(_) => {}
+            _ => return Err(unexpected_response("write")),
+        }
+        Ok(response)
+    }
+
+    /// Writes several items atomically. Returns their versions.
+    pub(crate) async fn transact_write(
+        &self,
+        call: Call<'_>,
+        writes: &[(TableRef<'_>, Write)],
+        token: &str,
+    ) -> Result<Vec<u64>, WriteFailure> {
+        for (table, _) in writes {
+            table.check_writable()?;
+        }
+        let attempt = || async {
+            let request = self.requests.begin(Kind::TransactWrite);
+            let versions = transaction::write::write(
+                &self.transactions,
+                writes.to_vec(),
+                token,
+                call.deadline,
+            )
+            .await;
+            request.end(versions.as_ref().err().map(|failed| failed.error.reason));
+            // What the shards have refused is not repeated.
+            match versions {
+                Err(WriteFailure {
+                    rejected: None,
+                    error,
+                }) => Err(error),
+                versions => Ok(versions),
+            }
+        };
+        call.retry_until_leader(attempt).await?
+    }
+
+    /// Reads several items at a single point in time.
+    pub(crate) async fn transact_get(
+        &self,
+        call: Call<'_>,
+        keys: &[(TableRef<'_>, Key)],
+    ) -> Result<Vec<Option<VersionedValue>>, Error> {
+        let attempt = || async {
+            let request = self.requests.begin(Kind::TransactGet);
+            let items = transaction::read::read(&self.transactions, keys, call.deadline).await;
+            request.end(failure(&items));
+            items
+        };
+        call.retry_until_leader(attempt).await
+    }
+}
+
+/// Generates request ids for writes whose callers gave none.
+pub(super) struct RequestIds {
+    clock: Arc<dyn Clock>,
+    /// Identifies this process.
+    client: u64,
+    sequence: AtomicU64,
+}
+
+impl RequestIds {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self {
+            clock,
+            client: rand::random(),
+            sequence: AtomicU64::new(0),
+        }
+    }
+
+    fn next(&self) -> RequestId {
+        RequestId {
+            issued_millis: self.clock.now().wall_millis,
+            client: self.client,
+            sequence: self.sequence.fetch_add(1, Ordering::Relaxed),
+        }
+    }
+}

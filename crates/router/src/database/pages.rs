@@ -1,0 +1,261 @@
+//! Reads pages of tables, indexes and streams.
+
+use api::Error;
+use model::{
+    ChangePage, Consistency, IndexSource, KeyHash, Operation, Page, Read, Response, Scan, Table,
+    TableId,
+};
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::gate::{OpenTable, TableRef};
+use super::route::{Place, gone};
+use super::{Database, before};
+use crate::data_nodes::unexpected_response;
+use crate::fresh_index;
+use crate::metrics::{Kind, failure};
+
+/// What a scan reads.
+#[derive(Clone, Copy)]
+enum Scanned<'a> {
+    Table(TableRef<'a>),
+    /// The table that has an index's entries, and where in it they are.
+    Index(&'a Table, IndexSource),
+}
+
+impl Database {
+    /// Reads a page of a table's items, from as many shards as it takes to fill it. The page ends
+    /// early if a further shard can't be read.
+    pub(crate) async fn scan(
+        &self,
+        call: Call<'_>,
+        table: TableRef<'_>,
+        scan: &Scan,
+        consistency: Consistency,
+    ) -> Result<Page, Error> {
+        let attempt = || async {
+            let request = self.requests.begin(Kind::of_page(scan));
+            let page = self
+                .scan_page(
+                    Scanned::Table(table),
+                    scan.clone(),
+                    consistency,
+                    call.deadline,
+                )
+                .await;
+            request.end(failure(&page));
+            page
+        };
+        call.retry_until_leader(attempt).await
+    }
+
+    /// The same for an index of `owner`. `table` has its entries.
+    pub(crate) async fn scan_index(
+        &self,
+        call: Call<'_>,
+        owner: &OpenTable,
+        (table, source): (TableId, IndexSource),
+        scan: &Scan,
+        consistency: Consistency,
+    ) -> Result<Page, Error> {
+        let (owner, deadline) = (&owner.value, call.deadline);
+        let attempt = || self.index_page(owner, table, source, scan.clone(), consistency, deadline);
+        call.retry_until_leader(attempt).await
+    }
+
+    async fn index_page(
+        &self,
+        owner: &Table,
+        table: TableId,
+        source: IndexSource,
+        scan: Scan,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Page, Error> {
+        let request = self.requests.begin(Kind::of_page(&scan));
+        let entry = self.directory.snapshot().by_id(table).cloned();
+        let page = match &entry {
+            Some(entry) => {
+                let index = Scanned::Index(&entry.value, source);
+                let is_global = table != owner.id;
+                if is_global
+                    && let Some(page) = self.fresh_page(owner, index, &scan, deadline).await
+                {
+                    Ok(page)
+                } else {
+                    self.scan_page(index, scan, consistency, deadline).await
+                }
+            }
+            None => Err(gone()),
+        };
+        request.end(failure(&page));
+        page
+    }
+
+    /// A page of a global index with this router's recent writes to `owner`. `None` if an eventual
+    /// read will do, or must do.
+    async fn fresh_page(
+        &self,
+        owner: &Table,
+        index: Scanned<'_>,
+        scan: &Scan,
+        deadline: Instant,
+    ) -> Option<Page> {
+        let Scanned::Index(entries, _) = index else {
+            return None;
+        };
+        if !self.options.fresh_index_reads || !self.own_writes.touch(owner.id, None) {
+            return None;
+        }
+        let progress =
+            |shard, deadline| self.read_progress(owner, shard, Consistency::Strong, deadline);
+        let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
+        fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
+    }
+
+    async fn scan_page(
+        &self,
+        table: Scanned<'_>,
+        scan: Scan,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Page, Error> {
+        if consistency != Consistency::Strong {
+            let id = match table {
+                Scanned::Table(table) => {
+                    self.directory
+                        .table_for_data(table.name(), deadline)
+                        .await?
+                        .value
+                        .id
+                }
+                Scanned::Index(table, _) => table.id,
+            };
+            if self.own_writes.touch(id, scan.partition.as_ref()) {
+                let scan = scan.clone();
+                let scan = self.scan_as(table, scan, Consistency::Strong, before(deadline));
+                if let Ok(page) = scan.await {
+                    return Ok(page);
+                }
+            }
+        }
+        self.scan_as(table, scan, consistency, deadline).await
+    }
+
+    async fn scan_as(
+        &self,
+        table: Scanned<'_>,
+        mut scan: Scan,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Page, Error> {
+        let last = scan.hashes.last;
+        if let Some(after) = &scan.after {
+            scan.hashes.first = scan.hashes.first.max(after.hash().0);
+        }
+        let mut page = Page::default();
+        loop {
+            let hash = KeyHash(scan.hashes.first);
+            let answer =
+                self.scan_shard(table, hash, Box::new(scan.clone()), consistency, deadline);
+            let (found, shard) = match answer.await {
+                Ok((Response::Page(found), place)) => (found, place.hashes),
+                Ok(_) => return Err(unexpected_response("scan")),
+                Err(error) if page.items.is_empty() => return Err(error),
+                Err(_) => {
+                    page.last_key = page.items.last().map(|(key, _)| key.clone());
+                    return Ok(page);
+                }
+            };
+            scan.limit = scan.limit.saturating_sub(found.scanned);
+            scan.max_bytes = scan.max_bytes.saturating_sub(found.bytes);
+            page.items.extend(found.items);
+            page.count += found.count;
+            page.scanned += found.scanned;
+            page.bytes += found.bytes;
+            page.last_key = found.last_key;
+            let is_last = scan.partition.is_some() || shard.last >= last;
+            if page.last_key.is_some() || is_last || mutant!(ScanSkipsShards) {
+                return Ok(page);
+            }
+            scan.hashes.first = shard.last + 1;
+            scan.after = None;
+        }
+    }
+
+    async fn scan_shard(
+        &self,
+        table: Scanned<'_>,
+        hash: KeyHash,
+        scan: Box<Scan>,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<(Response, Place), Error> {
+        match table {
+            Scanned::Table(table) => {
+                let read = Operation::Read(Read::Scan { scan, consistency });
+                self.operate(table, hash, read, deadline).await
+            }
+            Scanned::Index(table, source) => {
+                let read = Operation::Read(Read::IndexScan {
+                    source,
+                    scan,
+                    consistency,
+                });
+                let (_, shard) = table.shard_of(hash).ok_or_else(gone)?;
+                let response = self.send(table, shard.number, read, deadline).await?;
+                Ok((
+                    response,
+                    Place {
+                        table: table.id,
+                        hashes: shard.range,
+                    },
+                ))
+            }
+        }
+    }
+
+    /// Reads a page of a stream from one shard. It includes what was written through this router,
+    /// unless the shard has no leader.
+    pub(crate) async fn changes(
+        &self,
+        call: Call<'_>,
+        (table, shard): (&OpenTable, u32),
+        stream: u64,
+        range: (Option<u64>, u32),
+    ) -> Result<ChangePage, Error> {
+        let attempt = || self.change_page((&table.value, shard), stream, range, call.deadline);
+        call.retry_until_leader(attempt).await
+    }
+
+    async fn change_page(
+        &self,
+        (table, shard): (&Table, u32),
+        stream: u64,
+        (after, limit): (Option<u64>, u32),
+        deadline: Instant,
+    ) -> Result<ChangePage, Error> {
+        let read = async |consistency, deadline| {
+            let read = Operation::Read(Read::Changes {
+                stream,
+                after,
+                limit,
+                consistency,
+            });
+            match self.send(table, shard, read, deadline).await? {
+                Response::Changes(page) => Ok(page),
+                _ => Err(unexpected_response("read of a stream")),
+            }
+        };
+        let request = self.requests.begin(Kind::ReadStream);
+        let page = if self.own_writes.touch(table.id, None)
+            && let Ok(page) = read(Consistency::Strong, before(deadline)).await
+        {
+            Ok(page)
+        } else {
+            read(Consistency::Eventual, deadline).await
+        };
+        request.end(failure(&page));
+        page
+    }
+}
