@@ -1,5 +1,5 @@
-//! An operator's view of the cluster, and the commands for data nodes. Other modules call them
-//! through the [`Database`](crate::database::Database).
+//! An operator's view of the cluster, and the commands for data nodes. They need the
+//! [`Admin`](crate::admin::Admin), which the [gate](crate::database::gate) hands out.
 
 pub(crate) mod drain_node;
 pub(crate) mod forget_node;

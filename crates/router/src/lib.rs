@@ -15,9 +15,9 @@
 //! | [`data_nodes`] | chooses the replica for an operation and determines the operation's outcome |
 //! | [`own_writes`] | lets clients read their own writes |
 //! | [`transaction`] | coordinates transactions, and recovers those of failed routers |
-//! | [`tables`] | creates, deletes, lists and describes tables, for the core |
-//! | [`cluster`] | reports the status, and lists, drains and forgets data nodes, for the core |
-//! | [`admin`] | holds the handles that `tables` and `cluster` share |
+//! | [`tables`] | creates, deletes, lists and describes tables |
+//! | [`cluster`] | reports the status, and lists, drains and forgets data nodes |
+//! | [`admin`] | holds the handles that `tables` and `cluster` need |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
 //! | [`registration`] | keeps a [`session`] with the coordination store, and runs the tasks that need one |

@@ -2,8 +2,8 @@
 //! shards.
 //!
 //! These operations write and read the records in the coordination store. The
-//! [controller](crate::controller) does the rest. Other modules call them through the
-//! [`Database`](crate::database::Database).
+//! [controller](crate::controller) does the rest. They need the [`Admin`](crate::admin::Admin),
+//! which the [gate](crate::database::gate) hands out.
 
 pub(crate) mod create;
 pub(crate) mod delete;

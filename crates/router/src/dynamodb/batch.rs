@@ -108,7 +108,7 @@ fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failur
                     Exception::InternalServer
                         if reason.is_some_and(Reason::certainly_not_applied) =>
                     {
-                        failed = failed.or(Some(failure))
+                        failed = failed.or(Some(failure));
                     }
                     Exception::InternalServer => unknown = unknown.or(Some(failure)),
                     Exception::Throttling => refused = refused.or(Some(failure)),

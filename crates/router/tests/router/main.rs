@@ -16,6 +16,7 @@ mod listener;
 mod memory;
 mod operate;
 mod operators;
+mod rights;
 mod support;
 mod tables;
 mod transactions;
