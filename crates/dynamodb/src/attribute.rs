@@ -105,7 +105,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-fn parse_number(json: &Json<'_>) -> Result<Number, Error> {
+pub(crate) fn parse_number(json: &Json<'_>) -> Result<Number, Error> {
     let text = json.as_str()?;
     text.parse().map_err(|error| match error {
         InvalidNumber::Malformed => Error::validation(format!(

@@ -19,7 +19,7 @@ use crate::{Error, echo, key, legacy, member, read, table_name};
 
 const MAX_KEYS: usize = 100;
 const MAX_WRITES: usize = 25;
-const DUPLICATES: &str = "Provided list of item keys contains duplicates";
+pub(crate) const DUPLICATES: &str = "Provided list of item keys contains duplicates";
 
 /// The router did not execute this part of a batch. The client sends it again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

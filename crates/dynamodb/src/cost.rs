@@ -54,6 +54,14 @@ impl Wanted {
         })
     }
 
+    /// For operations that have only the member `ReturnConsumedCapacity`.
+    pub(crate) fn parse_capacity(request: &Json<'_>) -> Result<Self, Error> {
+        Ok(Self {
+            capacity: Detail::parse(request)?,
+            collections: false,
+        })
+    }
+
     /// Whether the response reports capacity.
     pub fn capacity(self) -> bool {
         self.capacity != Detail::None

@@ -70,6 +70,10 @@ pub enum Exception {
     IncompleteSignature,
     /// The access key has no right to do this.
     AccessDenied,
+    /// An `INSERT` found an item with its key.
+    DuplicateItem,
+    /// The resource has no policy.
+    PolicyNotFound,
 }
 
 /// Why one action of a transaction was refused.
@@ -259,6 +263,8 @@ impl Exception {
             Self::TransactionCanceled(_) => (DYNAMODB, "TransactionCanceledException"),
             Self::TransactionInProgress => (DYNAMODB, "TransactionInProgressException"),
             Self::IdempotentParameterMismatch => (DYNAMODB, "IdempotentParameterMismatchException"),
+            Self::DuplicateItem => (DYNAMODB, "DuplicateItemException"),
+            Self::PolicyNotFound => (DYNAMODB, "PolicyNotFoundException"),
             Self::Throttling => (DYNAMODB, "ThrottlingException"),
             Self::InternalServer => (DYNAMODB, "InternalServerError"),
         }

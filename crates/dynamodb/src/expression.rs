@@ -20,9 +20,11 @@ mod tests;
 mod token;
 mod update;
 
+pub(crate) use condition::{MAX_IN_OPERANDS, ORDERED, SEARCHED};
 pub(crate) use key_condition::{KeyCondition, KeyTest};
 use parser::Parser;
 pub(crate) use parser::too_large;
+pub(crate) use paths::check as check_paths;
 
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";

@@ -23,6 +23,7 @@ mod legacy;
 mod member;
 pub mod operation;
 pub mod page;
+pub mod partiql;
 pub mod read;
 mod region;
 pub mod signature;

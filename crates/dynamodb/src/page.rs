@@ -354,7 +354,7 @@ fn index_name(name: &str) -> Result<String, Error> {
 }
 
 /// The attributes that a filter reads.
-fn attributes(filter: &Program) -> impl Iterator<Item = &String> {
+pub(crate) fn attributes(filter: &Program) -> impl Iterator<Item = &String> {
     filter.0.iter().filter_map(|op| match op {
         Op::Attribute(path) | Op::Exists(path) => Some(&path.attribute),
         _ => None,

@@ -15,7 +15,8 @@ use crate::read::GetItem;
 use crate::write::{Change, WriteItem};
 use crate::{Error, echo, key, member};
 
-const DUPLICATES: &str = "Transaction request cannot include multiple operations on one item";
+pub(crate) const DUPLICATES: &str =
+    "Transaction request cannot include multiple operations on one item";
 
 /// `TransactWriteItems`
 #[derive(Debug, Clone)]
@@ -42,6 +43,20 @@ impl TransactWriteItems {
         Ok(Self {
             token: token.map(str::to_owned),
             actions: transact_items(request, parse_action, WriteItem::bytes)?,
+            wanted,
+        })
+    }
+
+    /// A transaction of the writes of statements.
+    pub(crate) fn new(
+        actions: Vec<WriteItem>,
+        token: Option<String>,
+        wanted: Wanted,
+    ) -> Result<Self, Error> {
+        check_size(actions.iter().map(WriteItem::bytes).sum())?;
+        Ok(Self {
+            token,
+            actions,
             wanted,
         })
     }
@@ -74,6 +89,10 @@ impl TransactWriteItems {
     /// [`writes`](Self::writes), or empty. If an earlier request with the same token committed it,
     /// this one is `repeated` and only costs reads.
     pub fn response(&self, costs: &[Cost], repeated: bool) -> Vec<u8> {
+        to_json(&self.report(costs, repeated))
+    }
+
+    pub(crate) fn report<'a>(&'a self, costs: &'a [Cost], repeated: bool) -> Response<'a> {
         let writes = self.tables().zip(costs);
         let writes: Vec<_> = writes
             .map(|(table, cost)| (table, cost.bytes, cost))
@@ -86,11 +105,11 @@ impl TransactWriteItems {
         } else {
             self.wanted.report(&writes, Units::transact_write)
         };
-        to_json(&Response {
+        Response {
             responses: None,
             consumed_capacity,
             item_collection_metrics: cost::collections(&writes),
-        })
+        }
     }
 }
 
@@ -177,22 +196,22 @@ impl TransactGetItems {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Response<'a> {
+pub(crate) struct Response<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
-    responses: Option<Vec<ItemResponse>>,
+    pub(crate) responses: Option<Vec<ItemResponse>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    consumed_capacity: Option<Vec<ConsumedCapacity<'a>>>,
+    pub(crate) consumed_capacity: Option<Vec<ConsumedCapacity<'a>>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    item_collection_metrics: BTreeMap<&'a str, Vec<Collection>>,
+    pub(crate) item_collection_metrics: BTreeMap<&'a str, Vec<Collection>>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct ItemResponse {
+pub(crate) struct ItemResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
-    item: Option<ItemJson>,
+    pub(crate) item: Option<ItemJson>,
 }
 
 /// The actions or reads in the member `TransactItems`.
@@ -208,14 +227,19 @@ fn transact_items<T>(
         let item = parse(item)?;
         bytes += size(&item);
         // Checked at once, because expressions can use a large name or value many times.
-        if bytes > limits::MAX_BATCH_BYTES {
-            return Err(Error::validation(
-                "Transaction size has exceeded the maximum allowed size of 4 MB",
-            ));
-        }
+        check_size(bytes)?;
         Ok(item)
     });
     parsed.collect()
+}
+
+fn check_size(bytes: usize) -> Result<(), Error> {
+    if bytes > limits::MAX_BATCH_BYTES {
+        return Err(Error::validation(
+            "Transaction size has exceeded the maximum allowed size of 4 MB",
+        ));
+    }
+    Ok(())
 }
 
 /// The schema for each of these items or keys.

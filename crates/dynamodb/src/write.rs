@@ -17,13 +17,13 @@ use crate::{Error, key, legacy, member, table_name};
 pub struct WriteItem {
     /// The table.
     pub table: TableName,
-    change: Change,
+    pub(crate) change: Change,
     /// The whole item for a put, otherwise its key.
     pub(crate) item: EncodedItem,
-    condition: Program,
-    image: Image,
+    pub(crate) condition: Program,
+    pub(crate) image: Image,
     /// Whether the error for a failed condition contains the item.
-    return_failed: bool,
+    pub(crate) return_failed: bool,
     /// What the response says about the cost.
     pub wanted: Wanted,
 }

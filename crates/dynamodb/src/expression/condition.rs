@@ -9,12 +9,12 @@ use super::parser::{Operand, Parser};
 use super::paths;
 use crate::Error;
 
-const MAX_IN_OPERANDS: u32 = 100;
+pub(crate) const MAX_IN_OPERANDS: u32 = 100;
 const COMPARATORS: [&str; 8] = ["=", "<>", "<", "<=", ">", ">=", "BETWEEN", "IN"];
 /// The types that `<` compares.
-const ORDERED: [Kind; 3] = [Kind::S, Kind::N, Kind::B];
+pub(crate) const ORDERED: [Kind; 3] = [Kind::S, Kind::N, Kind::B];
 /// The types that `contains` searches.
-const SEARCHED: [Kind; 6] = [Kind::S, Kind::B, Kind::SS, Kind::NS, Kind::BS, Kind::L];
+pub(crate) const SEARCHED: [Kind; 6] = [Kind::S, Kind::B, Kind::SS, Kind::NS, Kind::BS, Kind::L];
 /// The types that have a `size`.
 const SIZED: [Kind; 7] = [
     Kind::S,

@@ -186,7 +186,7 @@ impl KeyTest {
     }
 
     /// The keys for which the test holds.
-    fn range(&self, key: &KeyAttribute) -> Result<Range, Error> {
+    pub(crate) fn range(&self, key: &KeyAttribute) -> Result<Range, Error> {
         let bytes = self.values.iter().map(|value| key_bytes(key, value));
         let mut bytes = bytes.collect::<Result<Vec<_>, _>>()?.into_iter();
         let first = bytes.next().ok_or_else(unsupported)?;

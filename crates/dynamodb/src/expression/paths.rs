@@ -5,7 +5,7 @@ use items::program::{Path, Step};
 use crate::Error;
 
 /// Refuses two paths if one contains the other, or if one needs a map where the other needs a list.
-pub(super) fn check(member: &str, paths: &[Path]) -> Result<(), Error> {
+pub(crate) fn check(member: &str, paths: &[Path]) -> Result<(), Error> {
     let mut sorted: Vec<_> = paths.iter().enumerate().collect();
     sorted.sort_by_key(|&(_, path)| path);
     // A path is followed by those that it contains, and the members of a map by the elements of the

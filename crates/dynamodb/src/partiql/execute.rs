@@ -1,0 +1,106 @@
+//! `ExecuteStatement`: one write, or one page of a `SELECT`.
+
+use items::{EncodedItem, KeySchema};
+use model::{Table, Written};
+use serde::Serialize;
+
+use super::next_token::Position;
+use super::select::Selection;
+use super::statement::{Form, Members, Statement};
+use crate::attribute::ItemJson;
+use crate::capacity::{ConsumedCapacity, Units};
+use crate::cost::{Cost, Wanted};
+use crate::error::to_json;
+use crate::json::Json;
+use crate::write::WriteItem;
+use crate::{Error, member};
+
+/// The longest `NextToken` that a request may have.
+const MAX_TOKEN_LENGTH: usize = 32_768;
+
+/// `ExecuteStatement`
+pub struct ExecuteStatement<'r> {
+    /// The statement.
+    pub statement: Statement,
+    members: Members<'r>,
+    limit: u32,
+    start: Option<Position>,
+    wanted: Wanted,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Response<'a> {
+    items: &'a [ItemJson],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_token: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    consumed_capacity: Option<ConsumedCapacity<'a>>,
+}
+
+impl<'r> ExecuteStatement<'r> {
+    /// Reads a request.
+    pub fn parse(request: &'r Json<'r>) -> Result<Self, Error> {
+        let members = Members::parse(request)?;
+        let limit = member::integer(request, "Limit", 1..=u32::MAX)?;
+        let wanted = Wanted::parse_capacity(request)?;
+        let token = member::text(request, "NextToken")?;
+        if let Some(token) = token {
+            member::check_length("NextToken", token.len(), MAX_TOKEN_LENGTH)?;
+        }
+        let statement = members.independent_statement()?;
+        let start = token.map(|token| Position::parse(token, &members));
+        Ok(Self {
+            statement,
+            start: start.transpose()?,
+            members,
+            limit: limit.unwrap_or(u32::MAX),
+            wanted,
+        })
+    }
+
+    /// The empty page of a `SELECT` from this table. `None` if the statement is a write.
+    pub fn select(&self, table: &Table) -> Result<Option<Selection<'_>>, Error> {
+        let Form::Select(columns, order) = &self.statement.form else {
+            return Ok(None);
+        };
+        let mut selection = Selection::new(&self.statement, (columns, order), table, self.limit)?;
+        if let Some(start) = &self.start {
+            selection.resume(start.clone(), table)?;
+        }
+        Ok(Some(selection))
+    }
+
+    /// The response with a complete page.
+    pub fn page_response(&self, selection: &Selection<'_>) -> Result<Vec<u8>, Error> {
+        let token = selection.rest().map(|rest| rest.token(&self.members));
+        Ok(to_json(&Response {
+            items: &selection.items,
+            next_token: token.transpose()?,
+            consumed_capacity: selection.consumed(self.wanted.capacity),
+        }))
+    }
+
+    /// The write of a statement that is not a `SELECT`, for a table with this schema.
+    pub fn write(&self, schema: &KeySchema) -> Result<WriteItem, Error> {
+        self.statement.write(schema, self.wanted)
+    }
+
+    /// The response to a write. `written` is there if the write asked for it.
+    pub fn write_response(&self, written: Option<&Written>, cost: Option<&Cost>) -> Vec<u8> {
+        let bytes = written.map_or(0, |written| written.bytes as usize);
+        let write = (&self.statement.table, bytes, cost.unwrap_or(Cost::UNKNOWN));
+        let capacity = self.wanted.report(&[write], Units::plain);
+        to_json(&Response {
+            items: returned(written).as_slice(),
+            next_token: None,
+            consumed_capacity: capacity.and_then(|mut tables| tables.pop()),
+        })
+    }
+}
+
+/// What the `RETURNING` clause of a write has found.
+pub(super) fn returned(written: Option<&Written>) -> Option<ItemJson> {
+    let image = EncodedItem::from_bytes(written?.image.clone()?);
+    (!image.is_empty()).then_some(ItemJson(image))
+}

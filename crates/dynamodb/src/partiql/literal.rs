@@ -1,0 +1,113 @@
+//! Values in a statement: literals and parameters.
+
+use std::collections::BTreeSet;
+
+use items::limits::MAX_DEPTH;
+use items::{Attributes, EncodedItem, UpdateError, Value};
+
+use super::parser::{Parser, unescape, unexpected_term};
+use super::token::Token;
+use crate::json::Json;
+use crate::{Error, attribute};
+
+impl Parser<'_> {
+    /// A value that an attribute can have.
+    pub(super) fn value(&mut self) -> Result<Value, Error> {
+        let value = self.literal()?;
+        self.check_depth(&value);
+        Ok(value)
+    }
+
+    /// The item of an `INSERT`.
+    pub(super) fn item(&mut self) -> Result<EncodedItem, Error> {
+        let Value::M(attributes) = self.literal()? else {
+            self.refuse("Unsupported operation: Inserting a value that is not a map");
+            return Ok(EncodedItem::default());
+        };
+        for value in attributes.values() {
+            self.check_depth(value);
+        }
+        Ok(EncodedItem::encode(&attributes))
+    }
+
+    fn check_depth(&mut self, value: &Value) {
+        if depth(value) > MAX_DEPTH {
+            self.refuse(UpdateError::TooDeep.to_string());
+        }
+    }
+
+    fn literal(&mut self) -> Result<Value, Error> {
+        Ok(match self.advance() {
+            Token::Symbol("?") => self.parameters.next().ok_or_else(unexpected_term)?,
+            Token::Text(text) => Value::S(unescape(text)),
+            Token::Number(digits) => self.number(digits),
+            Token::Symbol(sign @ ("-" | "+")) => match self.advance() {
+                Token::Number(digits) => self.number(&format!("{sign}{digits}")),
+                _ => return Err(unexpected_term()),
+            },
+            Token::Word(word) if word.eq_ignore_ascii_case("TRUE") => Value::Bool(true),
+            Token::Word(word) if word.eq_ignore_ascii_case("FALSE") => Value::Bool(false),
+            Token::Word(word) if word.eq_ignore_ascii_case("NULL") => Value::Null,
+            Token::Symbol("[") => Value::L(self.list_until("]", Self::literal)?),
+            Token::Symbol("{") => self.map()?,
+            Token::Symbol("<<") => {
+                let members = self.list_until(">>", Self::literal)?;
+                self.check(set(members)).unwrap_or(Value::Null)
+            }
+            _ => return Err(unexpected_term()),
+        })
+    }
+
+    fn number(&mut self, text: &str) -> Value {
+        let number = attribute::parse_number(&Json::String(text.into()));
+        self.check(number).map_or(Value::Null, Value::N)
+    }
+
+    fn map(&mut self) -> Result<Value, Error> {
+        let mut map = Attributes::new();
+        self.list_until("}", |parser| {
+            let Token::Text(name) = parser.advance() else {
+                return Err(unexpected_term());
+            };
+            parser.check(attribute::check_name(name));
+            parser.expect(":")?;
+            if map.insert(unescape(name), parser.literal()?).is_some() {
+                parser.refuse(format!("Duplicate name in a map: {name}"));
+            }
+            Ok(())
+        })?;
+        Ok(Value::M(map))
+    }
+}
+
+fn set(members: Vec<Value>) -> Result<Value, Error> {
+    let (mut texts, mut numbers) = (BTreeSet::new(), BTreeSet::new());
+    for member in members {
+        let is_new = match member {
+            Value::S(text) if numbers.is_empty() => texts.insert(text),
+            Value::N(number) if texts.is_empty() => numbers.insert(number),
+            _ => {
+                let message = "A bag must contain only strings or only numbers";
+                return Err(Error::validation(message));
+            }
+        };
+        if !is_new {
+            return Err(Error::invalid_value("Input collection contains duplicates"));
+        }
+    }
+    match (texts.is_empty(), numbers.is_empty()) {
+        (true, true) => Err(Error::validation("Empty bags are not supported")),
+        (true, false) => Ok(Value::NS(numbers)),
+        (false, _) => Ok(Value::SS(texts)),
+    }
+}
+
+/// The limits on nesting in statements and in parameters bound this recursion.
+fn depth(value: &Value) -> usize {
+    let below = match value {
+        Value::L(list) => list.iter().map(depth).max(),
+        Value::M(map) => map.values().map(depth).max(),
+        _ => None,
+    };
+    1 + below.unwrap_or(0)
+}
