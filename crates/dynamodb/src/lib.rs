@@ -21,6 +21,7 @@ pub mod json;
 mod key;
 mod legacy;
 mod member;
+pub mod off;
 pub mod operation;
 pub mod page;
 pub mod partiql;

@@ -35,20 +35,30 @@ macro_rules! operations {
 }
 
 operations! {
+    BatchExecuteStatement,
     BatchGetItem,
     BatchWriteItem,
     CreateTable,
     DeleteItem,
     DeleteTable,
     DescribeContinuousBackups,
+    DescribeContributorInsights,
     DescribeEndpoints,
+    DescribeKinesisStreamingDestination,
     DescribeLimits,
     DescribeStream,
     DescribeTable,
+    DescribeTableReplicaAutoScaling,
     DescribeTimeToLive,
+    ExecuteStatement,
+    ExecuteTransaction,
     GetItem,
     GetRecords,
+    GetResourcePolicy,
     GetShardIterator,
+    ListBackups,
+    ListExports,
+    ListImports,
     ListStreams,
     ListTables,
     ListTagsOfResource,
@@ -100,19 +110,30 @@ impl OperationName {
         matches!(self, Self::PutItem | Self::UpdateItem | Self::DeleteItem)
     }
 
-    /// The right that an access key needs for it.
+    /// The right that an access key needs for it. A statement that writes needs
+    /// [more](crate::partiql::Statement::right).
     pub fn right(self) -> Right {
         match self {
-            Self::BatchGetItem
+            Self::BatchExecuteStatement
+            | Self::BatchGetItem
             | Self::DescribeContinuousBackups
+            | Self::DescribeContributorInsights
             | Self::DescribeEndpoints
+            | Self::DescribeKinesisStreamingDestination
             | Self::DescribeLimits
             | Self::DescribeStream
             | Self::DescribeTable
+            | Self::DescribeTableReplicaAutoScaling
             | Self::DescribeTimeToLive
+            | Self::ExecuteStatement
+            | Self::ExecuteTransaction
             | Self::GetItem
             | Self::GetRecords
+            | Self::GetResourcePolicy
             | Self::GetShardIterator
+            | Self::ListBackups
+            | Self::ListExports
+            | Self::ListImports
             | Self::ListStreams
             | Self::ListTables
             | Self::ListTagsOfResource

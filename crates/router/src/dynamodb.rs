@@ -15,6 +15,7 @@ mod cost;
 pub(crate) mod error;
 mod item;
 mod page;
+mod partiql;
 mod retries;
 pub(crate) mod server;
 pub(crate) mod sources;
@@ -28,7 +29,7 @@ use std::sync::Arc;
 use ::dynamodb::access::{AccessKey, AccessKeys, Right};
 use ::dynamodb::json::Json;
 use ::dynamodb::signature::{SignedRequest, Verifier};
-use ::dynamodb::{Error, Exception, OperationName, Region, constant};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant, off};
 use api::Reason;
 use items::KeySchema;
 use model::{TableName, Write};
@@ -137,6 +138,33 @@ impl Service {
             OperationName::BatchWriteItem => self.batch_write(request, call).await,
             OperationName::TransactGetItems => self.transact_get(request, call).await,
             OperationName::TransactWriteItems => self.transact_write(request, call).await,
+            // In boxes, so that the futures of all other operations stay small.
+            OperationName::ExecuteStatement => {
+                Box::pin(self.execute_statement(request, context)).await
+            }
+            OperationName::BatchExecuteStatement => {
+                Box::pin(self.execute_batch(request, context)).await
+            }
+            OperationName::ExecuteTransaction => {
+                Box::pin(self.execute_transaction(request, call)).await
+            }
+            OperationName::ListBackups
+            | OperationName::ListExports
+            | OperationName::ListImports => {
+                let (table, body) = off::list(operation, request)?;
+                let table = table.as_ref().map(TableName::as_str);
+                self.database.permit(call, table, Right::Read)?;
+                Ok(body.into())
+            }
+            OperationName::DescribeContributorInsights
+            | OperationName::DescribeKinesisStreamingDestination
+            | OperationName::DescribeTableReplicaAutoScaling
+            | OperationName::GetResourcePolicy => {
+                let name = off::subject(operation, request)?;
+                let table = self.find(call, &name, Right::Read).await?;
+                let table = table.ok_or_else(|| ::dynamodb::table::not_found(&name))?;
+                Ok(off::describe(operation, request, &table.value)?.into())
+            }
             OperationName::ListStreams => self.list_streams(request, context).await,
             OperationName::DescribeStream => self.describe_stream(request, call).await,
             OperationName::GetShardIterator => self.shard_iterator(request, call).await,

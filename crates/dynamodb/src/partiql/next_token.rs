@@ -6,7 +6,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use items::{Encoded, Value};
+use items::{Attributes, EncodedItem, Value};
 use model::Key;
 use ring::digest::{SHA256, digest};
 
@@ -72,8 +72,8 @@ pub(super) fn invalid() -> Error {
 fn request_digest(members: &Members<'_>) -> Result<Digest, Error> {
     let mut values = members.parameters()?;
     values.push(Value::S(members.text.to_owned()));
-    let request = Encoded::from(&Value::L(values));
-    Ok(short_digest(request.as_value().as_bytes()))
+    let request = Attributes::from([("request".to_owned(), Value::L(values))]);
+    Ok(short_digest(EncodedItem::encode(&request).as_bytes()))
 }
 
 fn short_digest(bytes: &[u8]) -> Digest {

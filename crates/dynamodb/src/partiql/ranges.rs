@@ -129,7 +129,7 @@ impl<'t> Keys<'t> {
             let ranges = match test.comparison(&key.name) {
                 None | Some((Op::Contains | Op::HasKind(_), _)) => continue,
                 Some((Op::In(_), values)) => {
-                    let points = values.iter().map(|value| range(key, &Op::Equal, &[value]));
+                    let points = values.iter().map(|value| range(key, &Op::Equal, &[*value]));
                     let mut points = points.collect::<Result<Vec<_>, _>>()?;
                     points.sort_by(|a, b| start(a).cmp(&start(b)));
                     points.dedup();

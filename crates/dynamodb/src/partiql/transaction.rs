@@ -5,6 +5,7 @@ use model::{Consistency, Image, TableName, limits};
 
 use super::item::Lookup;
 use super::statement::{Form, Members, Statement, duplicate_item};
+use crate::access::Right;
 use crate::capacity::{self, Units};
 use crate::cost::{Cost, Wanted};
 use crate::error::{CancellationReason, to_json};
@@ -15,8 +16,8 @@ use crate::{Error, Exception, key, member};
 /// `ExecuteTransaction`
 #[derive(Debug)]
 pub struct ExecuteTransaction {
-    /// The statements. All of them are reads, or none.
-    pub statements: Vec<Statement>,
+    /// All of them are reads, or none.
+    statements: Vec<Statement>,
     token: Option<String>,
     wanted: Wanted,
 }
@@ -44,9 +45,16 @@ impl ExecuteTransaction {
         })
     }
 
-    /// Whether the statements are reads.
-    pub fn is_read(&self) -> bool {
-        self.statements.iter().all(Statement::is_read)
+    /// The table of each statement.
+    pub fn tables(&self) -> impl Iterator<Item = &TableName> {
+        self.statements.iter().map(|statement| &statement.table)
+    }
+
+    /// The right that an access key needs for all tables. It is [`Right::Read`] for reads.
+    pub fn right(&self) -> Right {
+        self.statements
+            .first()
+            .map_or(Right::Write, Statement::right)
     }
 
     /// The read of each statement. `schema` returns `None` for a table that does not exist.

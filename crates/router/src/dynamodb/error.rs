@@ -21,6 +21,14 @@ impl Failure {
         }
     }
 
+    /// The same failure, with another error for the client.
+    pub(super) fn map(self, change: impl FnOnce(Error) -> Error) -> Self {
+        Self {
+            error: change(self.error),
+            cause: self.cause,
+        }
+    }
+
     pub(super) fn is_table_not_found(&self) -> bool {
         self.error == Error::table_not_found()
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ::dynamodb::access::Right;
+use ::dynamodb::cost::Cost;
 use ::dynamodb::json::Json;
 use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled};
 use ::dynamodb::{Exception, index};
@@ -12,7 +13,7 @@ use model::{CancellationReason, Key, Rejected, Write};
 use tokio::time::{Instant, sleep};
 
 use super::error::Failure;
-use super::{Service, schema_of, with_tables};
+use super::{Service, Tables, schema_of, with_tables};
 use crate::database::call::{Call, PAUSE};
 use crate::database::gate::OpenTable;
 use crate::transaction::tokens;
@@ -61,8 +62,20 @@ impl Service {
         let tables = self
             .tables(call, transaction.tables(), Right::Write)
             .await?;
-        let writes = transaction.writes(|name| schema_of(&tables, name))?;
-        let writes = with_tables(&tables, &writes);
+        let (costs, is_repeat) = self.commit(call, &transaction, &tables).await?;
+        Ok(transaction.response(&costs, is_repeat))
+    }
+
+    /// Executes a transaction on its tables. Returns the costs of its writes, and whether an
+    /// earlier request with its token wrote them.
+    pub(super) async fn commit(
+        &self,
+        call: Call<'_>,
+        transaction: &TransactWriteItems,
+        tables: &Tables,
+    ) -> Result<(Vec<Cost>, bool), Failure> {
+        let writes = transaction.writes(|name| schema_of(tables, name))?;
+        let writes = with_tables(tables, &writes);
         index::check_transaction(
             writes
                 .iter()
@@ -71,7 +84,7 @@ impl Service {
         let costs = self.costs(call, &writes, transaction.wanted, true).await;
         let token = transaction.token.as_deref().unwrap_or_default();
         let is_repeat = self.write_atomically(call, &writes, token).await?;
-        Ok(transaction.response(&costs, is_repeat))
+        Ok((costs, is_repeat))
     }
 
     /// Writes all items or none. Returns whether an earlier request with this token wrote them. An

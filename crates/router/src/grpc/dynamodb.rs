@@ -42,7 +42,9 @@ fn named(error: ::dynamodb::Error, right: Right) -> Error {
         Exception::ResourceNotFound | Exception::TableNotFound => Reason::TableNotFound,
         Exception::ResourceInUse => Reason::TableAlreadyExists,
         Exception::LimitExceeded => Reason::TooFewNodes,
-        Exception::ConditionalCheckFailed { .. } => Reason::ConditionFailed,
+        Exception::ConditionalCheckFailed { .. } | Exception::DuplicateItem => {
+            Reason::ConditionFailed
+        }
         Exception::TransactionConflict => Reason::TransactionConflict,
         Exception::TransactionCanceled(_) => Reason::TransactionCancelled,
         Exception::IdempotentParameterMismatch => Reason::IdempotencyMismatch,

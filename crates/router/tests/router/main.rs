@@ -16,6 +16,7 @@ mod listener;
 mod memory;
 mod operate;
 mod operators;
+mod partiql;
 mod rights;
 mod support;
 mod tables;

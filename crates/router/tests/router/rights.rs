@@ -34,13 +34,18 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
     use Right::{Admin, Read, Write};
     let key = json!({"key": {"B": "YQ=="}});
     let keyed = |table: &str| json!({"TableName": table, "Key": key});
+    let statement = |table: &str| json!({"Statement": format!("DELETE FROM \"{table}\"")});
     let arn = format!("arn:aws:dynamodb:local:000000000000:table/{table}");
     let stream = format!("{arn}/stream/2001-09-09T01:46:40.000");
     // Requests for several tables begin with one that every key may use.
     let (right, request) = match operation {
         "DescribeContinuousBackups"
+        | "DescribeContributorInsights"
+        | "DescribeKinesisStreamingDestination"
         | "DescribeTable"
+        | "DescribeTableReplicaAutoScaling"
         | "DescribeTimeToLive"
+        | "ListBackups"
         | "ListStreams"
         | "Scan" => {
             let names = [table, arn.as_str()].map(|name| json!({"TableName": name}));
@@ -59,7 +64,14 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             let items = ["own-1", table].map(|table| json!({"Get": keyed(table)}));
             (Read, json!({"TransactItems": items}))
         }
-        "ListTagsOfResource" => (Read, json!({"ResourceArn": arn})),
+        "GetResourcePolicy" | "ListTagsOfResource" => (Read, json!({"ResourceArn": arn})),
+        "ListExports" | "ListImports" => (Read, json!({"TableArn": arn})),
+        "ExecuteStatement" => (Write, statement(table)),
+        "BatchExecuteStatement" => (Write, json!({"Statements": [statement(table)]})),
+        "ExecuteTransaction" => {
+            let statements = ["own-1", table].map(statement);
+            (Write, json!({"TransactStatements": statements}))
+        }
         "DescribeStream" => (Read, json!({"StreamArn": stream})),
         "GetShardIterator" => {
             let shard = "shardId-00000000000000000000-00000000";
@@ -134,7 +146,13 @@ async fn every_operation_refuses_a_key_without_the_right_or_the_table() {
                             "User: {key} is not authorized to perform: dynamodb:{operation} on resource: {table}"
                         ),
                     });
-                    assert_eq!(response, expected, "{request}");
+                    if operation == "BatchExecuteStatement" {
+                        // It refuses each statement on its own.
+                        let error = json!({"Code": "AccessDenied", "Message": expected["message"]});
+                        assert_eq!(response, json!({"Responses": [{"Error": error}]}));
+                    } else {
+                        assert_eq!(response, expected, "{request}");
+                    }
                 }
             }
         }
@@ -176,7 +194,7 @@ impl Clock for Stopped {
 }
 
 /// A cluster with the table `existing`, and a router that has access keys.
-async fn start() -> (Cluster, RouterService) {
+pub async fn start() -> (Cluster, RouterService) {
     let cluster = Cluster::start(3).await;
     cluster.router().await.create("existing", 1).await.unwrap();
     let mut dynamodb = DynamoDb::new("127.0.0.1:0".parse().unwrap());
@@ -190,7 +208,7 @@ async fn start() -> (Cluster, RouterService) {
 }
 
 /// Sends a signed request, and returns the body of the response.
-async fn send(router: &RouterService, key: &str, operation: &str, request: &Value) -> Value {
+pub async fn send(router: &RouterService, key: &str, operation: &str, request: &Value) -> Value {
     let targets = ["DynamoDB", "DynamoDBStreams"].map(|it| format!("{it}_20120810.{operation}"));
     let is_known = |target: &&String| OperationName::from_target(target).is_ok();
     let (target, body) = (targets.iter().find(is_known).unwrap(), request.to_string());

@@ -1,0 +1,79 @@
+//! Operations that ask about features which this server does not have. They answer as DynamoDB does
+//! for a table that doesn't use the feature, so that tools which describe a table can go on.
+
+use model::{Table, TableName};
+use serde_json::json;
+
+use crate::json::Json;
+use crate::{Error, Exception, OperationName, member, stream, table, table_name, tags};
+
+/// `ListBackups`, `ListExports` or `ListImports`. Returns the table that the request names, if any,
+/// and the response. The table need not exist.
+pub fn list(
+    operation: OperationName,
+    request: &Json<'_>,
+) -> Result<(Option<TableName>, String), Error> {
+    let (table, limit, most, list) = match operation {
+        OperationName::ListBackups => ("TableName", "Limit", 100, "BackupSummaries"),
+        OperationName::ListExports => ("TableArn", "MaxResults", 25, "ExportSummaries"),
+        _ => ("TableArn", "PageSize", 25, "ImportSummaryList"),
+    };
+    member::integer(request, limit, 1..=most)?;
+    let name = member::text(request, table)?.map(table_name::checked);
+    let name = name.transpose();
+    let name = name.map_err(|rule| Error::constraint(table, rule))?;
+    Ok((name, json!({ list: [] }).to_string()))
+}
+
+/// The table that a request for [`describe`] is about.
+pub fn subject(operation: OperationName, request: &Json<'_>) -> Result<TableName, Error> {
+    if operation != OperationName::GetResourcePolicy {
+        return table::name(request);
+    }
+    match member::text(request, "ResourceArn")?.and_then(stream::split_arn) {
+        Some((table, _)) => table_name::from_text(table),
+        None => tags::resource(request),
+    }
+}
+
+/// `DescribeContributorInsights`, `DescribeKinesisStreamingDestination`,
+/// `DescribeTableReplicaAutoScaling` or `GetResourcePolicy`, for a table that exists.
+pub fn describe(
+    operation: OperationName,
+    request: &Json<'_>,
+    table: &Table,
+) -> Result<String, Error> {
+    let name = table.name.as_str();
+    match operation {
+        OperationName::DescribeContributorInsights => contributor_insights(request, table),
+        OperationName::DescribeKinesisStreamingDestination => {
+            Ok(json!({"TableName": name, "KinesisDataStreamDestinations": []}).to_string())
+        }
+        OperationName::GetResourcePolicy => {
+            let arn = member::text(request, "ResourceArn")?.unwrap_or_default();
+            let message =
+                format!("Resource-based policy not found for the provided ResourceArn: {arn}");
+            Err(Error::new(Exception::PolicyNotFound, message))
+        }
+        _ => {
+            let message = format!("Global table with name: '{name}' does not exist.");
+            Err(Error::new(Exception::ResourceNotFound, message))
+        }
+    }
+}
+
+fn contributor_insights(request: &Json<'_>, table: &Table) -> Result<String, Error> {
+    let name = table.name.as_str();
+    let response = match member::text(request, "IndexName")? {
+        None => json!({"TableName": name, "ContributorInsightsStatus": "DISABLED"}),
+        Some(index) if table.features.indexes().any(|it| it.name == index) => {
+            json!({"TableName": name, "IndexName": index, "ContributorInsightsStatus": "DISABLED"})
+        }
+        Some(index) => {
+            let message =
+                format!("Requested resource not found: Index: {index} not found for table: {name}");
+            return Err(Error::new(Exception::ResourceNotFound, message));
+        }
+    };
+    Ok(response.to_string())
+}
