@@ -170,8 +170,8 @@ fn unknown(name: &str) -> Error {
     Error::new(Exception::UnknownOperation, message)
 }
 
-/// The names of all tables in a request, for checking an access key's rights. A name that is not
-/// valid is returned as it is.
+/// The table names in a request's members. A name that is not valid is returned as it is.
+#[deprecated(note = "it misses the tables of statements: check rights where a table is opened")]
 pub fn tables(request: &Json<'_>) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     let mut add = |name: &Json<'_>| {
@@ -248,6 +248,7 @@ mod tests {
     }
 
     #[test]
+    #[allow(deprecated)]
     fn every_table_of_a_request_is_found() {
         let found = |request: &str| {
             let request = Json::parse(request.as_bytes()).unwrap();
