@@ -18,6 +18,7 @@ use crate::{json, shape};
 const MAX_ROW_BYTES: usize = 4 << 20;
 /// How much of the file is searched for the delimiter.
 const HEADER_BYTES: u64 = 64 << 10;
+const MISQUOTED: &str = "text follows a closing quote: quote the whole cell, and double its quotes";
 
 /// Returns the number of lines.
 pub(crate) fn read(
@@ -35,6 +36,7 @@ pub(crate) fn read(
         line: 1,
         row_bytes: 0,
         starts: VecDeque::new(),
+        misquoted: BTreeSet::new(),
     };
     let mut builder = ReaderBuilder::new();
     builder.delimiter(rows.delimiter);
@@ -52,7 +54,11 @@ pub(crate) fn read(
     };
     let columns = columns(&row, types, &schema).map_err(|text| Problem::at(line, text))?;
     while let Some(line) = next(&mut reader, &mut row)? {
+        let is_misquoted = reader.get_mut().misquoted.remove(&line);
         if !to.skips(line) {
+            if is_misquoted {
+                return Err(Problem::at(line, MISQUOTED));
+            }
             let item = item_of(&row, &columns).map_err(|text| Problem::at(line, text))?;
             to.item(line, &item)?;
         }
@@ -180,7 +186,7 @@ fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
 }
 
 /// Watches the text on its way to the parser. The parser has no limit for a row, accepts a quote
-/// that is never closed, and does not tell in which line a row begins.
+/// that is never closed or closed within a cell, and does not tell in which line a row begins.
 struct Rows<'a> {
     text: Bytes<'a>,
     delimiter: u8,
@@ -190,6 +196,8 @@ struct Rows<'a> {
     row_bytes: usize,
     /// The lines of the rows that the parser has not yet returned.
     starts: VecDeque<u64>,
+    /// The lines of the rows that have text after a closing quote.
+    misquoted: BTreeSet<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -215,6 +223,10 @@ impl Read for Rows<'_> {
             if self.state == State::BetweenRows {
                 self.row_bytes = 0;
                 self.starts.extend((!is_newline).then_some(self.line));
+            }
+            let is_closed = self.state == State::MayQuote && self.previous == b'"';
+            if is_closed && !is_newline && byte != b'"' && byte != self.delimiter {
+                self.misquoted.extend(self.starts.back().copied());
             }
             self.state = match (self.state, byte) {
                 (State::Quoted, b'"') => State::MayQuote,

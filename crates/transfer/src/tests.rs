@@ -188,6 +188,12 @@ fn csv_has_any_delimiter_and_the_given_types() {
             Kind::S,
             "line 2: can't read it: a quote",
         ),
+        (
+            "id,n\na,\"open\nb,5\" disk",
+            Kind::S,
+            "line 2: text follows a closing quote",
+        ),
+        ("id,n\n\"a\",\"5\"\" disk\"", Kind::S, r#"{"S":"5\" disk"}"#),
         ("id,n\na,b,c", Kind::S, "line 2: the row has 3 cells"),
         ("id,m\na,b", Kind::S, "column `n`, for --types"),
     ] {
