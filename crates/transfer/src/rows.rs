@@ -137,6 +137,13 @@ fn item_of(row: &ByteRecord, columns: &[(String, Kind)]) -> Result<String, Strin
             "the row has {cells} cells, but the first has {columns}"
         ));
     }
+    let is_name = |(cell, (name, _)): (&[u8], &(String, Kind))| {
+        let cell = str::from_utf8(cell).unwrap_or_default();
+        cell.trim_matches(['\u{feff}', '"', ' ']) == name.as_str()
+    };
+    if columns.len() > 1 && row.iter().zip(columns).all(is_name) {
+        return Err("the row repeats the names of the columns: remove it".to_owned());
+    }
     let mut attributes = Vec::new();
     for (cell, (name, kind)) in row.iter().zip(columns) {
         let cell = str::from_utf8(cell).map_err(|_| NO_UTF_8)?;

@@ -195,6 +195,11 @@ fn csv_has_any_delimiter_and_the_given_types() {
         ),
         ("id,n\n\"a\",\"5\"\" disk\"", Kind::S, r#"{"S":"5\" disk"}"#),
         ("id,n\na,b,c", Kind::S, "line 2: the row has 3 cells"),
+        (
+            "id,n\na,b\n\u{feff}id,n",
+            Kind::S,
+            "line 3: the row repeats",
+        ),
         ("id,m\na,b", Kind::S, "column `n`, for --types"),
     ] {
         let options = Options {
