@@ -22,6 +22,17 @@ const PAGE: [&str; 5] = [
     "LastEvaluatedKey",
     "NextToken",
 ];
+/// What a request or a record has beside a wrapped item.
+const WRAPPER: [&str; 8] = [
+    "Item",
+    "Metadata",
+    "TableName",
+    "ConditionExpression",
+    "ExpressionAttributeNames",
+    "ExpressionAttributeValues",
+    "ReturnValues",
+    "ReturnValuesOnConditionCheckFailure",
+];
 
 pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
 pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
@@ -59,6 +70,7 @@ pub(crate) fn of(text: &str) -> Shape {
 
     if let Some(inner) = get("Item")
         && inner.starts_with('{')
+        && has_only(&WRAPPER)
         && is_wrapped(inner, has_only(&["Item"]))
     {
         return Shape::Item(range(inner));
@@ -71,6 +83,7 @@ pub(crate) fn of(text: &str) -> Shape {
         return Shape::Refused(MANIFEST);
     }
     if let Some(table) = get("Table").or_else(|| get("TableDescription"))
+        && members.len() == 1
         && json::member(table, "KeySchema").is_some_and(|it| it.starts_with('['))
     {
         return Shape::Definition(range(table));
@@ -86,9 +99,15 @@ pub(crate) fn of(text: &str) -> Shape {
         return Shape::Request(tables);
     }
     let is_change = has_only(&["Metadata", "Keys", "NewImage", "OldImage"]);
+    let has_tables = |list: &str| {
+        let first = json::elements(list).next();
+        first.is_some_and(|table| json::member(table, "TableName").is_some())
+    };
+    let is_model = has_only(&["ModelName", "ModelMetadata", "DataModel"])
+        || get("DataModel").is_some_and(has_tables);
     if is_list("KeySchema") && is_list("AttributeDefinitions") {
         Shape::Definition(0..text.len())
-    } else if is_list("DataModel") && has("ModelName") {
+    } else if is_list("DataModel") && has("ModelName") && is_model {
         Shape::Model
     } else if is_change && has("Metadata") && has("Keys") {
         Shape::Refused(INCREMENTAL)

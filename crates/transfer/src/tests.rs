@@ -119,6 +119,16 @@ fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
         ),
         (r#"{"id":{"S":"a"},"Item":{"M":{}}}"#, r#""Item":{"M":{}}}"#),
         ("{\"Table\":{KEYS}}\nADA", "t defined t ADA"),
+        (r#"{"id":"a","Item":BOB}"#, r#"t {"id":{"S":"a"},"Item":"#),
+        (r#"{"TableName":"t","Item":BOB}"#, "t BOB"),
+        (
+            r#"{"id":"a","Table":{KEYS}}"#,
+            r#"t {"id":{"S":"a"},"Table":"#,
+        ),
+        (
+            r#"{"id":"a","ModelName":"m","DataModel":[]}"#,
+            r#"t {"id":{"S":"a"},"#,
+        ),
         (model, "t defined t BOB t ADA"),
         (r#"{"Items":[ADA],"NextToken":"x"}"#, "t ADA warning"),
         ("", "warning"),
