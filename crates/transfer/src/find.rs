@@ -255,5 +255,9 @@ fn dynamodump(path: &Path) -> Result<Source, Error> {
         }
         source.files.push((page, None));
     }
+    // An empty table has a page too, and a dump of only the schema has no `data`.
+    if source.files.is_empty() {
+        return Err(missing(&data.join("0001.json")));
+    }
     Ok(source)
 }

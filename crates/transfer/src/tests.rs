@@ -269,3 +269,13 @@ fn an_export_needs_all_its_parts_and_items() {
         }
     }
 }
+
+#[test]
+fn a_dump_needs_its_only_page() {
+    let files = [
+        ("t/schema.json", fill(r#"{"Table":{KEYS}}"#).into_bytes()),
+        ("t/data/.keep", Vec::new()),
+    ];
+    let found = read_folder(&files, &Options::default());
+    assert!(found.contains("0001.json: this part"), "{found}");
+}
