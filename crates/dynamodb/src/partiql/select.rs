@@ -301,6 +301,8 @@ fn arrange(
             term.attribute
         )));
     }
+    check_sequence(order, keys.partition, condition)?;
+    check_sequence(order, keys.sort, condition)?;
     let partitions_descend = descends(order, keys.partition)?;
     let backward = descends(order, keys.sort)?.unwrap_or(false);
     if partitions_descend.is_none() && ranges.chunk_by(|a, b| a.key == b.key).count() > 1 {
@@ -319,6 +321,29 @@ fn arrange(
         }
     }
     Ok(backward)
+}
+
+/// A key of several attributes is sorted by the first one, then by the next. So the terms must name
+/// them in this sequence, and may skip only those for which the condition has an `=`.
+fn check_sequence(
+    order: &[Order],
+    key: &[KeyAttribute],
+    condition: &Condition,
+) -> Result<(), Error> {
+    let is_constant = |name: &str| {
+        let mut tests = condition.conjuncts().iter();
+        tests.any(|it| matches!(it.comparison(name), Some((Op::Equal, _))))
+    };
+    let names = key.iter().map(|it| it.name.as_str());
+    let varying: Vec<&str> = names.filter(|name| !is_constant(name)).collect();
+    let terms = order.iter().map(|term| term.attribute.as_str());
+    let terms = terms.filter(|name| varying.contains(name));
+    if terms.zip(&varying).any(|(term, name)| term != *name) {
+        return Err(Error::validation(
+            "The attributes of one key must have the sequence of the key schema in ORDER BY clause.",
+        ));
+    }
+    Ok(())
 }
 
 /// The direction of the terms for the attributes of one key. `None` if there are none.

@@ -136,6 +136,11 @@ fn the_where_clause_determines_the_reads() {
         ),
         (".global WHERE g = 'a' AND h = 'b' AND i >= 'c'", "a[bc,b+)"),
         (".global WHERE g = 'a' AND (i = 'b' OR i = 'c')", "a[,)"),
+        (".global WHERE g = 'a' ORDER BY h, i", "a[,)"),
+        (
+            ".global WHERE g = 'a' AND h = 'b' AND i >= 'c' ORDER BY i",
+            "a[bc,b+)",
+        ),
         (".global WHERE n = 1", "scan"),
         (".\"local\" WHERE p = 'a' AND l = 'b'", "a[b,b+)"),
     ] {
@@ -299,6 +304,14 @@ fn statements_that_break_a_rule_are_refused() {
         (
             "SELECT * FROM abc.other",
             "does not have the specified index",
+        ),
+        (
+            "SELECT * FROM abc.global WHERE g = 'a' ORDER BY i",
+            "sequence of the key schema",
+        ),
+        (
+            "SELECT * FROM abc.global WHERE g = 'a' ORDER BY i, h",
+            "sequence of the key schema",
         ),
         ("SELECT n FROM abc.global", "does not project [n]"),
         (
