@@ -121,6 +121,8 @@ fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
         ("{\"Table\":{KEYS}}\nADA", "t defined t ADA"),
         (r#"{"id":"a","Item":BOB}"#, r#"t {"id":{"S":"a"},"Item":"#),
         (r#"{"TableName":"t","Item":BOB}"#, "t BOB"),
+        (r#"{"Item":BOB,"ResponseMetadata":{}}"#, "t BOB"),
+        (r#"{"Table":{KEYS},"ResponseMetadata":{}}"#, "t defined"),
         (
             r#"{"id":"a","Table":{KEYS}}"#,
             r#"t {"id":{"S":"a"},"Table":"#,
