@@ -8,6 +8,8 @@
 //! {"format":1,"id":"2f1d0a7c5b3e9486","address":"10.0.0.7:7801","zone":"b"}
 //! ```
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use model::table::InvalidTable;
 use model::{ClusterId, Level, NodeId, TableId, TableName};
@@ -180,6 +182,15 @@ pub struct DeletedRecord {
     pub forgotten: Vec<NodeId>,
 }
 
+/// At `/backups`: what the controller knows about the archives that it writes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupsRecord {
+    /// The newest moment to which each table can be restored, in milliseconds since the Unix epoch.
+    pub restorable: BTreeMap<TableId, u64>,
+    /// What keeps the archives of some tables from growing.
+    pub troubles: BTreeMap<TableId, String>,
+}
+
 /// A record together with its format number.
 #[derive(Serialize)]
 struct Envelope<'a, T> {
@@ -202,9 +213,13 @@ fn to_json(value: &impl Serialize) -> Bytes {
 }
 
 fn from_json<T: DeserializeOwned>(data: &[u8]) -> Result<T, RecordFault> {
+    from_json_up_to(FORMAT, data)
+}
+
+fn from_json_up_to<T: DeserializeOwned>(newest: u32, data: &[u8]) -> Result<T, RecordFault> {
     let malformed = |error: serde_json::Error| RecordFault::Malformed(error.to_string());
     let FormatOnly { format } = serde_json::from_slice(data).map_err(malformed)?;
-    if format > FORMAT {
+    if format > newest {
         return Err(RecordFault::NewerFormat(format));
     }
     serde_json::from_slice(data).map_err(malformed)
@@ -235,6 +250,7 @@ record_in_envelope! {
     RouterRecord: |_, node| matches!(node, Node::Router(_)),
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
+    BackupsRecord: |_, node| *node == Node::Backups,
 }
 
 impl Record for ClusterRecord {

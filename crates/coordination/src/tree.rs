@@ -12,6 +12,7 @@
 //! | `/deleted/<table>/<node>` | persistent | a tombstone: the node has not yet confirmed that it destroyed its replicas |
 //! | `/controller/<router>-<number>` | ephemeral, sequential | a candidate for controller; the lowest number leads |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
+//! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first archive |
 //!
 //! Tables and transactions are stored under random ids, never under names. A znode that is deleted
 //! and created again starts at version 0, so a late write meant for the old znode would modify the
@@ -66,6 +67,8 @@ pub enum Node {
     Bucket(u8),
     /// A ledger entry, in the bucket of its id.
     Transaction(TransactionId),
+    /// The controller's report on archives.
+    Backups,
 }
 
 /// A router that stands for election as controller. Candidates sort by precedence: the lowest one
@@ -127,6 +130,7 @@ impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Cluster => f.write_str("/cluster"),
+            Self::Backups => f.write_str("/backups"),
             Self::Members => f.write_str("/members"),
             Self::Member(node) => write!(f, "/members/{node}"),
             Self::Nodes => f.write_str("/nodes"),
@@ -174,6 +178,7 @@ impl FromStr for Node {
 fn parse_components(components: &[&str]) -> Option<Node> {
     Some(match *components {
         ["cluster"] => Node::Cluster,
+        ["backups"] => Node::Backups,
         ["members"] => Node::Members,
         ["members", node] => Node::Member(node.parse().ok()?),
         ["nodes"] => Node::Nodes,

@@ -342,8 +342,12 @@ impl Applier {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
                         let page = move || {
                             let mut response = replica_readers::page(items(), &read)?;
-                            if let Response::Progress(Some(configured)) = &mut response {
-                                board.add_sent(shard, &mut configured.1);
+                            match &mut response {
+                                Response::Progress(Some(it)) => board.add_sent(shard, &mut it.1),
+                                Response::ProgressWithBackups(it) => {
+                                    board.add_sent(shard, &mut it.1)
+                                }
+                                _ => {}
                             }
                             Ok(response)
                         };

@@ -63,12 +63,17 @@ impl KeptOut {
             mut fault,
             seal_in_log,
         } = self;
-        let mut schema = None;
+        let (mut schema, mut backups) = (None, None);
         let meta = match load_meta(view, shard) {
             Ok(Some((generation, meta))) => {
-                match view.get(&Derived::Schema.encode(shard, generation)) {
-                    Ok(found) => schema = found,
-                    Err(error) => fault = error.to_string(),
+                for (record, value) in [
+                    (Derived::Schema, &mut schema),
+                    (Derived::Backups, &mut backups),
+                ] {
+                    match view.get(&record.encode(shard, generation)) {
+                        Ok(found) => *value = found,
+                        Err(error) => fault = error.to_string(),
+                    }
                 }
                 meta
             }
@@ -102,6 +107,7 @@ impl KeptOut {
             sealed: meta.sealed || seal_in_log,
             fault,
             schema: schema.unwrap_or_default(),
+            backups: backups.unwrap_or_default(),
             table_settings: model::codec::encode_to(&settings, Vec::new()).into(),
             settings_version,
         }

@@ -344,8 +344,11 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
             ..
         } => (items.stream(*stream, *after, *limit as usize)).map(Response::Changes),
         Read::Progress { .. } => items.configured().map(|configured| {
-            Response::Progress(configured.map(|it| Box::new(((*it.schema).clone(), it.progress))))
+            let answer =
+                |it: shard::Configured| Response::progress((*it.schema).clone(), it.progress);
+            configured.map_or(Response::Progress(None), answer)
         }),
+        Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Get { .. } | Read::TransactGet { .. } => {
             return Err(Error::invalid("kind", "this read has no pages"));

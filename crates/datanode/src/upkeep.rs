@@ -78,7 +78,7 @@ pub(crate) async fn run(links: Links) -> Infallible {
 }
 
 fn duties(configured: &Configured) -> Duties {
-    let feeds = configured.progress.feeds.iter();
+    let feeds = configured.index_feeds();
     let fed = feeds.filter(|feed| feed.fault != Some(IndexFault::Abandoned));
     let version = configured.schema.features.version;
     (version, fed.map(|feed| feed.table).collect())
@@ -103,14 +103,14 @@ fn report<'a>(links: &Links, shards: impl Iterator<Item = (ShardId, &'a Configur
     let doubted = shards.clone().filter(|(shard, configured)| {
         let recorded = tables.get(&shard.table).map(|table| table.features.version);
         recorded.is_some_and(|version| version < configured.schema.features.version)
-            || (configured.progress.feeds.iter()).any(|feed| feed.fault.is_some())
+            || configured.index_feeds().any(|feed| feed.fault.is_some())
     });
     board.set_doubted(doubted.map(|(shard, _)| shard.table).collect());
 
     let is_abandoned = |feed: &model::Feed| feed.fault == Some(IndexFault::Abandoned);
     let abandoned = shards
         .clone()
-        .find(|(_, it)| it.progress.feeds.iter().any(is_abandoned));
+        .find(|(_, it)| it.index_feeds().any(is_abandoned));
     let abandoned = abandoned.and_then(|(shard, _)| tables.get(&shard.table));
     let abandoned = abandoned.map(|table| {
         let name = &table.name;

@@ -17,6 +17,7 @@ pub mod error;
 pub mod expiry;
 mod expression;
 pub mod index;
+pub mod item_file;
 pub mod json;
 mod key;
 mod legacy;
@@ -32,7 +33,7 @@ pub mod stream;
 pub mod table;
 mod table_name;
 pub mod tags;
-mod time;
+pub mod time;
 pub mod transaction;
 pub mod write;
 

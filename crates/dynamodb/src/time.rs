@@ -1,5 +1,14 @@
 //! Times as text, in UTC.
 
+/// Milliseconds since the Unix epoch like `2015-08-30T12:36:00.123Z`.
+pub fn utc(millis: u64) -> String {
+    format(
+        millis / 1000,
+        ["-", ":"],
+        &format!(".{:03}Z", millis % 1000),
+    )
+}
+
 /// Seconds since the Unix epoch like `2015-08-30T12:36:00`, with these separators in place of `-`
 /// and `:`, and followed by `end`.
 ///

@@ -1,4 +1,5 @@
-//! A shard's change log. It is the table's stream, and the source of its global indexes.
+//! A shard's change log. It is the table's stream, and the source of its global indexes and
+//! archives.
 //!
 //! Changes have the *positions* 1, 2, 3 … in the order in which the shard applied them.
 
@@ -7,12 +8,12 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Key, TableId, codec};
+use crate::{Key, TableId, Timestamp, codec};
 
 /// A change of an item.
 ///
 /// The images are [`EncodedItem`](items::EncodedItem)s. They have only the attributes that the
-/// stream and the indexes need.
+/// stream, the indexes and the archives need.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The shard's clock, in milliseconds since the Unix epoch.
@@ -36,6 +37,25 @@ pub enum Cause {
     Expiry,
     /// Nothing has changed: the item is copied to this new index table.
     Backfill(TableId),
+    /// A write or an expiry in a shard that has an archive.
+    Timed {
+        /// The item's timestamp after the change.
+        timestamp: Timestamp,
+        /// Whether the item has expired.
+        is_expiry: bool,
+    },
+}
+
+impl Cause {
+    /// The same cause without a timestamp.
+    #[must_use]
+    pub fn untimed(self) -> Self {
+        match self {
+            Self::Timed { is_expiry, .. } if is_expiry => Self::Expiry,
+            Self::Timed { .. } => Self::Write,
+            other => other,
+        }
+    }
 }
 
 /// The state of a shard's change log, and of everything that is derived from the shard's items.
@@ -51,7 +71,7 @@ pub struct Progress {
     pub oldest_millis: u64,
     /// The time of the last change that a stream has lost because the log was too large.
     pub cut_millis: u64,
-    /// One for each index table.
+    /// One for each index table, and one for each archive.
     pub feeds: Vec<Feed>,
     /// One for each stream.
     pub streams: Vec<StreamRange>,
@@ -62,7 +82,7 @@ pub struct Progress {
 /// How far an index table has received a shard's items and changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Feed {
-    /// The index table.
+    /// The index table, or [an archive](crate::Archive::feed).
     pub table: TableId,
     /// All its shards have applied the changes up to this position.
     pub settled: u64,

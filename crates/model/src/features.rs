@@ -6,7 +6,7 @@
 use items::{EncodedItem, KeySchema, View};
 use serde::{Deserialize, Serialize};
 
-use crate::{Index, TableId, limits};
+use crate::{Backups, Index, TableId, limits};
 
 /// The indexes, streams and expiry of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +21,10 @@ pub struct Features {
     pub streams: Vec<Stream>,
     /// The attribute with the time at which an item expires, in seconds since the Unix epoch.
     pub expiry: Option<String>,
+    /// The archives, and the mark of a restore. The encoding of this type can't grow, so they are
+    /// stored and sent beside it.
+    #[serde(skip)]
+    pub backups: Backups,
 }
 
 /// A global index. Its entries are the items of another table, an *index table*.
@@ -61,6 +65,12 @@ pub struct Schema {
 }
 
 impl Features {
+    /// Joins decoded features with the part that was encoded beside them.
+    #[must_use]
+    pub fn with_backups(self, backups: Backups) -> Self {
+        Self { backups, ..self }
+    }
+
     /// The version for the next change. It is the time, so that it is also higher than versions
     /// that ZooKeeper has lost.
     pub fn next_version(&self, now_millis: u64) -> u64 {

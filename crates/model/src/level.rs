@@ -21,8 +21,10 @@ impl Level {
     /// age from the reset of the clock. Shards record comparisons that follow a recovery. The
     /// settings of tables have versions.
     pub const WIDER_LIMITS: Self = Self(4);
+    /// Tables can have archives, and can be loaded from them.
+    pub const BACKUPS: Self = Self(5);
     /// The level of this version.
-    pub const CURRENT: Self = Self::WIDER_LIMITS;
+    pub const CURRENT: Self = Self::BACKUPS;
 }
 
 impl Default for Level {

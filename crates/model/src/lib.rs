@@ -5,6 +5,7 @@
 //! * stored [items](item) and [timestamps](timestamp)
 //! * [tables](table) with their placement, and [addresses](address)
 //! * a table's [features], its [indexes](index), and the [changes](change) of its items
+//! * the [archives](archive) of its backups
 //! * [operations](operation) on a shard and their [responses](response)
 //! * the parts of [transactions](transaction), and [request identities](request)
 //! * all [limits]
@@ -15,6 +16,7 @@
 #![warn(missing_docs)]
 
 pub mod address;
+pub mod archive;
 pub mod change;
 pub mod codec;
 pub mod features;
@@ -32,6 +34,7 @@ pub mod table;
 pub mod timestamp;
 pub mod transaction;
 
+pub use archive::{Archive, ArchiveId, Backups, Bounds, Breakage, Closed, LoadFrom, Loading};
 pub use change::{
     Backfill, Cause, Change, ChangePage, Cursor, Feed, IndexFault, IndexWrite, Progress,
     StreamRange,

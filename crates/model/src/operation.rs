@@ -93,6 +93,13 @@ pub enum Read {
         /// How recent the result must be.
         consistency: Consistency,
     },
+    /// Reads a page of the change log for an archive, with timestamps. Strongly consistent.
+    ChangeLog {
+        /// Starts after this position.
+        after: u64,
+        /// Ends at this position at the latest.
+        last: u64,
+    },
 }
 
 /// Where the entries of an index are.
@@ -250,7 +257,7 @@ pub enum Command {
     },
     /// Sets the shard's clock back to the entry's time if the clock is far ahead of it.
     ResetClock,
-    /// Work for indexes, streams and expiry.
+    /// Work for indexes, streams, expiry and backups.
     Upkeep(Box<Upkeep>),
 }
 
@@ -506,7 +513,7 @@ impl Read {
             }
             Self::Scan { scan, .. } => scan.check(Key::check)?,
             Self::IndexScan { scan, .. } => scan.check(Key::check_entry)?,
-            Self::Changes { .. } | Self::Progress { .. } => {}
+            Self::Changes { .. } | Self::Progress { .. } | Self::ChangeLog { .. } => {}
         }
         Ok(read)
     }
@@ -520,7 +527,7 @@ impl Read {
             | Self::Changes { consistency, .. }
             | Self::Collection { consistency, .. }
             | Self::Progress { consistency } => *consistency,
-            Self::TransactGet { .. } => Consistency::Strong,
+            Self::TransactGet { .. } | Self::ChangeLog { .. } => Consistency::Strong,
         }
     }
 
@@ -545,9 +552,10 @@ impl Read {
             | Self::TransactGet { .. }
             | Self::Progress { .. }
             | Self::Collection { .. } => 0,
-            Self::Scan { .. } | Self::IndexScan { .. } | Self::Changes { .. } => {
-                limits::MAX_PAGE_BYTES + limits::MAX_ITEM_BYTES
-            }
+            Self::Scan { .. }
+            | Self::IndexScan { .. }
+            | Self::Changes { .. }
+            | Self::ChangeLog { .. } => limits::MAX_PAGE_BYTES + limits::MAX_ITEM_BYTES,
         }
     }
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Malformed};
 use crate::{
-    CancellationReason, ChangePage, Cursor, Key, Lsn, Progress, Schema, TokenUse, TransactionId,
-    TransactionState,
+    Backups, CancellationReason, ChangePage, Closed, Cursor, Key, Lsn, Progress, Schema, TokenUse,
+    TransactionId, TransactionState,
 };
 
 /// A response from a shard's log or state. If a node can't reach the shard, it reports an error of
@@ -43,14 +43,18 @@ pub enum Response {
     UpdateFailed(UpdateError),
     /// The transaction has no effect, because its token was used before.
     TokenUsed(TokenUse),
-    /// Answers [`Read::Changes`](crate::Read::Changes).
+    /// Answers [`Read::Changes`](crate::Read::Changes) and [`Read::ChangeLog`](crate::Read::ChangeLog).
     Changes(ChangePage),
     /// Answers [`Read::Progress`](crate::Read::Progress). `None` if the shard was never configured.
     Progress(Option<Box<(Schema, Progress)>>),
-    /// Answers [`Upkeep::Index`](crate::Upkeep::Index).
+    /// Answers [`Upkeep::Index`](crate::Upkeep::Index) and [`Upkeep::Load`](crate::Upkeep::Load).
     Cursor(Box<Cursor>),
     /// Answers [`Read::Collection`](crate::Read::Collection), in bytes. 0 without local indexes.
     Collection(u64),
+    /// Answers [`Read::Progress`](crate::Read::Progress) if the table has an archive or is loading.
+    ProgressWithBackups(Box<(Schema, Progress, Backups)>),
+    /// Answers [`Upkeep::Close`](crate::Upkeep::Close).
+    Closed(Box<Closed>),
 }
 
 /// The result of a write that asked for more than a version.
@@ -135,7 +139,7 @@ pub enum Refusal {
     /// The write's issue time is ahead of the leader's clock, and the shard already remembers too
     /// many such writes. It can be retried once the leader's clock has reached the issue time.
     Ahead,
-    /// The table is being deleted.
+    /// The table is being deleted, or is loading.
     Sealed,
     /// This transaction is prepared on the item. The same write can be retried once the transaction
     /// is decided.
@@ -156,6 +160,14 @@ pub enum Refusal {
 }
 
 impl Response {
+    /// The answer to [`Read::Progress`](crate::Read::Progress), at the lowest level that can give it.
+    pub fn progress(mut schema: Schema, progress: Progress) -> Self {
+        match std::mem::take(&mut schema.features.backups) {
+            backups if backups.is_empty() => Self::Progress(Some(Box::new((schema, progress)))),
+            backups => Self::ProgressWithBackups(Box::new((schema, progress, backups))),
+        }
+    }
+
     /// Encodes it for another process.
     pub fn encode(&self) -> Bytes {
         codec::encode_to(self, Vec::new()).into()

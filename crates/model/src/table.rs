@@ -280,10 +280,11 @@ impl Table {
         format!("{:.100}.{index:.100}{INDEX_MARK}{id}", self.name.0).try_into()
     }
 
-    /// Whether all shards have the table's features, and all its global indexes are complete.
+    /// Whether all shards have the table's features, and its items and global indexes are complete.
     pub fn is_configured(&self) -> bool {
         let mut global = self.features.global.iter();
         self.configured == self.features.version
+            && self.features.backups.loading.is_none()
             && global.all(|index| {
                 index.serving.is_some() && index.building.is_none() && !index.is_damaged
             })

@@ -24,6 +24,16 @@ impl Timestamp {
         Self(millis.min(u64::MAX >> 16) << 16)
     }
 
+    /// The last timestamp of a millisecond since the Unix epoch.
+    pub fn end_of_millis(millis: u64) -> Self {
+        Self(Self::from_millis(millis).0 | 0xffff)
+    }
+
+    /// The last millisecond that has ended at this timestamp.
+    pub fn ended_millis(self) -> u64 {
+        self.next().millis().saturating_sub(1)
+    }
+
     /// The millisecond since the Unix epoch that contains this timestamp.
     pub fn millis(self) -> u64 {
         self.0 >> 16

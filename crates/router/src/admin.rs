@@ -1,6 +1,8 @@
 //! The parts of a router that administration needs. The [gate](crate::database::gate) hands them
-//! to callers that have the right. These pass them to [`tables`](crate::tables) and
-//! [`cluster`](crate::cluster).
+//! to callers that have the right. These pass them to [`tables`](crate::tables),
+//! [`cluster`](crate::cluster) and [`backups`](crate::backups).
+
+pub(crate) mod shards;
 
 use std::sync::Arc;
 
@@ -15,11 +17,13 @@ use crate::session::Sessions;
 use crate::tables::describe::{self, TableReport};
 use crate::tables::{settings, verify};
 
+#[derive(Clone)]
 pub(crate) struct Admin {
     pub(crate) options: Options,
     pub(crate) directory: Arc<Directory>,
     pub(crate) data_nodes: Arc<DataNodes>,
     pub(crate) sessions: Arc<Sessions>,
+    pub(crate) backups: Arc<crate::backups::Shared>,
 }
 
 impl Admin {

@@ -7,7 +7,7 @@
 //! state machine and executes its effects.
 //!
 //! The controller also replaces lost replicas, see [`repair`], lists tables again that ZooKeeper
-//! has lost, see [`relist`], sets up indexes, see [`features`], and removes leftovers of
+//! has lost, see [`relist`], sets up indexes, see [`features`], writes backups, see [`backups`], and removes leftovers of
 //! transactions, see [`crate::transaction::sweep`].
 //!
 //! # Caveats
@@ -15,6 +15,7 @@
 //! A router may not know yet that it is no longer the controller. This is harmless: its writes are
 //! version-checked, and it seals and destroys only tables whose deletion can't be undone.
 
+mod backups;
 mod deletion;
 pub(crate) mod driver;
 mod features;

@@ -86,6 +86,7 @@ impl Database {
                 directory: Arc::clone(&directory),
                 data_nodes: Arc::clone(&data_nodes),
                 sessions: Arc::clone(&sessions),
+                backups: Arc::default(),
             },
             own_writes,
             directory,
@@ -153,7 +154,7 @@ impl Database {
     ) -> Result<((u64, u64), BTreeMap<String, (u64, u64)>), Error> {
         let admin = self.admin(call, Some(&table.name), Right::Read)?;
         let progress =
-            |shard, deadline| self.read_progress(table, shard, Consistency::Strong, deadline);
+            |shard, deadline| admin.read_progress(table, shard, Consistency::Strong, deadline);
         let indexes = describe::index_sizes(admin, table, progress, call.deadline);
         Ok(tokio::join!(describe::size(admin, table), indexes))
     }

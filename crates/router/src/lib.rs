@@ -17,7 +17,8 @@
 //! | [`transaction`] | coordinates transactions, and recovers those of failed routers |
 //! | [`tables`] | creates, deletes, lists and describes tables |
 //! | [`cluster`] | reports the status, and lists, drains and forgets data nodes |
-//! | [`admin`] | holds the handles that `tables` and `cluster` need |
+//! | [`backups`] | writes archives to the backup store, and restores tables from them |
+//! | [`admin`] | holds the handles that `tables`, `cluster` and `backups` need |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
 //! | [`registration`] | keeps a [`session`] with the coordination store, and runs the tasks that need one |
@@ -44,6 +45,7 @@
 mod mutant;
 
 mod admin;
+mod backups;
 #[doc(hidden)]
 pub mod bench_support;
 mod cluster;
@@ -67,11 +69,12 @@ mod tables;
 mod transaction;
 
 pub use ::dynamodb::access::AccessKeys;
+pub use backups::report::TableBackups;
 pub use dynamodb::sources::{Sources, WebPage};
 pub use health::Health;
 pub use metrics::{Metrics, RequestMetrics};
 pub use options::{
-    DEFAULT_REQUEST_MEMORY, DynamoDb, LEAST_REQUEST_MEMORY, Options, StartError, Timing,
-    TransactionTiming,
+    BackupTiming, DEFAULT_REQUEST_MEMORY, DynamoDb, LEAST_REQUEST_MEMORY, Options, StartError,
+    Timing, TransactionTiming,
 };
 pub use router::{RouterService, Stopped, start};

@@ -75,6 +75,8 @@ pub struct Options {
     pub recent_writes: usize,
     /// Limit in bytes for all requests and responses together. Requests beyond it get `OVERLOADED`.
     pub request_memory: usize,
+    /// Holds the backups. All routers of a cluster need the same. `None`: there are no backups.
+    pub backup_store: Option<Arc<dyn backup::Store>>,
     pub timing: Timing,
     /// Clock and network. The router reads wall-clock time only for values that other processes
     /// see: when a write was issued and when a table was created.
@@ -93,6 +95,7 @@ impl Options {
             fresh_index_reads: false,
             recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
+            backup_store: None,
             timing: Timing::default(),
             environment: Environment::default(),
         }
@@ -144,6 +147,7 @@ pub struct Timing {
     /// Pause between attempts to connect to the coordination store: initial and maximum.
     pub coordination_backoff: (Duration, Duration),
     pub transactions: TransactionTiming,
+    pub backups: BackupTiming,
     /// How long requests in flight may take at shutdown.
     pub shutdown_grace: Duration,
 }
@@ -191,6 +195,46 @@ impl Default for TransactionTiming {
     }
 }
 
+/// Intervals and sizes for backups. With the defaults, the newest moment that can be restored is
+/// about a minute old at most.
+#[derive(Debug, Clone)]
+pub struct BackupTiming {
+    /// The pause between two rounds of an archive.
+    pub round_every: Duration,
+    /// The same after a round that had many changes, or has failed.
+    pub busy_round_every: Duration,
+    /// Interval between checks for many changes, and between reports to other routers.
+    pub check_every: Duration,
+    /// The shortest and the longest time between two copies of a continuous archive.
+    pub copy_every: (Duration, Duration),
+    /// Interval between garbage collections.
+    pub collect_every: Duration,
+    /// The controller removes a backup whose router has not fixed its time for this long.
+    pub abandon_after: Duration,
+    /// How long a request to the backup store may take.
+    pub store_timeout: Duration,
+    /// The unit of recovery periods. Tests shorten it.
+    pub day: Duration,
+    /// A file is full when its items have this many bytes.
+    pub file_bytes: usize,
+}
+
+impl Default for BackupTiming {
+    fn default() -> Self {
+        Self {
+            round_every: Duration::from_mins(1),
+            busy_round_every: Duration::from_secs(1),
+            check_every: Duration::from_secs(3),
+            copy_every: (Duration::from_hours(1), Duration::from_hours(7 * 24)),
+            collect_every: Duration::from_hours(1),
+            abandon_after: Duration::from_mins(10),
+            store_timeout: Duration::from_mins(1),
+            day: Duration::from_hours(24),
+            file_bytes: 4 << 20,
+        }
+    }
+}
+
 impl Default for Timing {
     fn default() -> Self {
         let millis = Duration::from_millis;
@@ -209,6 +253,7 @@ impl Default for Timing {
             balance_every: Duration::from_mins(1),
             coordination_backoff: (millis(100), millis(2000)),
             transactions: TransactionTiming::default(),
+            backups: BackupTiming::default(),
             shutdown_grace: millis(10_000),
         }
     }

@@ -28,6 +28,7 @@ use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::backups::report as backups;
 use crate::controller;
 use crate::database::Database;
 use crate::directory::sync::DirectorySync;
@@ -188,6 +189,8 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>) -> String {
         () = watch_session(database, session) => "the session has expired".to_owned(),
         end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
         () = controller::driver::run(database, session) => "the controller has ended".to_owned(),
+        () = Box::pin(backups::follow(database.own_admin(), &*session.store)) =>
+            "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>
             "the watch on other routers has ended".to_owned(),
     }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// How long DynamoDB's operations on tables wait for their end. Clients ask right after the
 /// response whether it is reached, and some ask again only after 20 s.
-const A_MOMENT: Duration = Duration::from_secs(2);
+pub(crate) const A_MOMENT: Duration = Duration::from_secs(2);
 
 /// How long a creation or deletion waits for the controller, once it is recorded.
 #[derive(Clone, Copy)]

@@ -413,7 +413,7 @@ impl Step<'_> {
             Seen::Known(Remembered::Stored(index)) => Admission::Stored(*index),
             // The id belongs to a transaction, so the result of a write with this id is unknown.
             Seen::Known(_) | Seen::Expired => Admission::Refused(Refusal::Expired),
-            Seen::New if self.meta.sealed => Admission::Refused(Refusal::Sealed),
+            Seen::New if self.refuses_clients() => Admission::Refused(Refusal::Sealed),
             Seen::New if !self.window.has_room(request) => Admission::Refused(Refusal::Ahead),
             Seen::New => Admission::New,
         }
@@ -427,13 +427,21 @@ impl Step<'_> {
         key: &Key,
         action: Action,
     ) -> Result<Lsn, Broken> {
-        let last = match (old, &action) {
+        let timestamp = self.timestamp_for(old, &action);
+        self.act(at, old, key, action, timestamp, self.meta.last_lsn.next())
+    }
+
+    /// The lowest timestamp that a write in this entry can have.
+    pub(super) fn timestamp_for(&self, old: Option<Old>, action: &Action) -> Timestamp {
+        let last = match (old, action) {
             (Some(old), _) => self.timestamp_of(old).next(),
             (None, Action::Put(_)) => self.meta.max_delete_timestamp.next(),
             (None, _) => Timestamp::ZERO,
         };
-        let next = self.meta.last_lsn.next();
-        self.act(at, old, key, action, self.now().max(last), next)
+        let closed = self.closed().filter(|_| !mutant!(WriteBelowClosed));
+        self.now()
+            .max(last)
+            .max(closed.map_or(Timestamp::ZERO, Timestamp::next))
     }
 
     /// Puts, deletes or keeps an item. `lsn` is that of the change, if there is one. Returns the
@@ -448,6 +456,7 @@ impl Step<'_> {
         lsn: Lsn,
     ) -> Result<Lsn, Broken> {
         let visible = old.and_then(|old| old.version);
+        self.raise_highest(timestamp);
         match action {
             Action::Put(value) => {
                 let lsn = if mutant!(VersionsRestart) {
@@ -456,7 +465,7 @@ impl Step<'_> {
                     lsn
                 };
                 self.meta.last_lsn = lsn;
-                self.derive(&at, key, Some(&value))?;
+                self.derive(&at, key, Some(&value), timestamp)?;
                 let new = Item {
                     value: Some(value),
                     timestamp,
@@ -469,7 +478,7 @@ impl Step<'_> {
             Action::Delete => {
                 self.note_absent(timestamp);
                 if visible.is_some() {
-                    self.derive(&at, key, None)?;
+                    self.derive(&at, key, None, timestamp)?;
                     self.meta.last_lsn = lsn;
                     self.meta.deletes.note(key.whole_hash(), lsn);
                 }

@@ -87,6 +87,7 @@ impl Step<'_> {
         self.meta.clock_millis = reset.to_millis;
         self.meta.max_delete_timestamp = self.meta.max_delete_timestamp.min(to);
         self.meta.clock_reset = Some(reset);
+        self.reset_archives(to);
     }
 
     /// An item's effective timestamp, corrected for a reset of the clock.

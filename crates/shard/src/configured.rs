@@ -5,12 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use items::{EncodedItem, Projection};
-use model::{Index, IndexFault, Key, Progress, Projected, Schema, ShardId, codec};
+use model::{
+    Archive, Feed, Index, IndexFault, Key, Progress, Projected, Schema, ShardId, TableId, codec,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::keys::Derived;
 use storage::state::{StateView, StoreError};
 
+use super::archiving::Archiving;
 use super::error::damaged;
 
 /// The state of a shard that was configured. Equal to the store's after each log entry.
@@ -22,23 +25,28 @@ pub struct Configured {
     pub progress: Progress,
     /// What changes keep of the old and of the new item. `None`: all of it.
     pub(super) kept: Arc<[Option<Projection>; 2]>,
+    /// `None` without an archive.
+    pub(super) archiving: Option<Archiving>,
 }
 
 impl Configured {
-    pub(super) fn new(schema: Schema, progress: Progress) -> Self {
+    pub(super) fn new(schema: Schema, progress: Progress, archiving: Option<Archiving>) -> Self {
         let features = &schema.features;
         let global = || features.global.iter().map(|global| &global.index);
         let keys = schema.keys.attributes().map(|key| &key.name);
         let names = keys.chain(global().flat_map(|index| index.names(&schema.keys)));
         let needed = model::index::projection(names);
         let stream = features.stream();
-        let whole_old = stream.is_some_and(|stream| stream.old_image);
+        let whole_old = stream.is_some_and(|stream| stream.old_image)
+            || features.backups.on_demand().next().is_some();
         let whole_new = stream.is_some_and(|stream| stream.new_image)
+            || features.backups.continuous().is_some()
             || global().any(|index| index.projected == Projected::All);
         Self {
             kept: Arc::new([whole_old, whole_new].map(|whole| (!whole).then(|| needed.clone()))),
             schema: Arc::new(schema),
             progress,
+            archiving,
         }
     }
 
@@ -53,24 +61,52 @@ impl Configured {
             return Ok(None);
         };
         let progress = get(Derived::Progress)?.unwrap_or_default();
-        let (schema, progress) = (decode(shard, &schema)?, decode(shard, &progress)?);
-        Ok(Some(Self::new(schema, progress)))
+        let mut schema: Schema = decode(shard, &schema)?;
+        if let Some(backups) = get(Derived::Backups)? {
+            schema.features.backups = decode(shard, &backups)?;
+        }
+        let archiving = get(Derived::Archiving)?
+            .map(|it| decode(shard, &it))
+            .transpose()?;
+        Ok(Some(Self::new(
+            schema,
+            decode(shard, &progress)?,
+            archiving,
+        )))
     }
 
-    /// Whether a stream or an index table needs this change.
+    /// The feeds of the index tables, without those of the archives.
+    pub fn index_feeds(&self) -> impl Iterator<Item = &Feed> {
+        let archives = &self.schema.features.backups.archives;
+        let is_archive = |feed: &Feed| archives.iter().any(|it| Archive::feed(it.id) == feed.table);
+        self.progress
+            .feeds
+            .iter()
+            .filter(move |feed| !is_archive(feed))
+    }
+
+    /// Whether the change log keeps changes for an archive.
+    pub fn feeds_archive(&self) -> bool {
+        let mut archives = self.schema.features.backups.archives.iter();
+        archives.any(|archive| self.is_fed(Archive::feed(archive.id)))
+    }
+
+    fn is_fed(&self, table: TableId) -> bool {
+        let feed = self.progress.feed(table);
+        feed.is_some_and(|feed| feed.fault != Some(IndexFault::Abandoned))
+    }
+
+    /// Whether a stream, an archive or an index table needs this change.
     pub(super) fn needs(&self, key: &Key, images: [Option<&EncodedItem>; 2]) -> bool {
         let features = &self.schema.features;
-        let is_fed = |table| {
-            let feed = self.progress.feed(table);
-            feed.is_some_and(|feed| feed.fault != Some(IndexFault::Abandoned))
-        };
         let has_entry = |index: &Index| {
             let mut images = images.iter().flatten();
             images.any(|item| index.key(key, item).is_some())
         };
         let mut tables = features.index_tables();
         features.stream().is_some()
-            || tables.any(|(table, index)| is_fed(table) && has_entry(index))
+            || self.feeds_archive()
+            || tables.any(|(table, index)| self.is_fed(table) && has_entry(index))
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use items::{EncodedItem, UpdateError};
-use model::{Action, CancellationReason, Cause, Change, Key, Write};
+use model::{Action, CancellationReason, Cause, Change, Key, Timestamp, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::keys::{self, Derived};
@@ -21,11 +21,13 @@ use super::error::Broken;
 const ENTRY_OVERHEAD: u64 = 100;
 
 impl Step<'_> {
-    /// Whether writes must read the old item, for indexes or a stream.
+    /// Whether writes must read the old item, for indexes, a stream or a backup on demand.
     pub(super) fn derives(&self) -> bool {
         self.configured.as_ref().is_some_and(|configured| {
             let features = &configured.schema.features;
-            features.indexes().next().is_some() || features.stream().is_some()
+            features.indexes().next().is_some()
+                || features.stream().is_some()
+                || features.backups.on_demand().next().is_some()
         })
     }
 
@@ -75,15 +77,30 @@ impl Step<'_> {
         at: &[u8],
         key: &Key,
         new: Option<&Bytes>,
+        timestamp: Timestamp,
     ) -> Result<(), Broken> {
-        if !self.derives() {
+        let (derives, has_archive) = (self.derives(), self.closed().is_some());
+        if !derives && !has_archive {
             return Ok(());
         }
-        let old = self.visible(at)?;
+        // A continuous archive needs only the new item.
+        let old = if derives { self.visible(at)? } else { None };
         let new = new.cloned().map(EncodedItem::from_bytes);
-        if old == new && !mutant!(UnchangedItemLogged) {
+        if derives && old == new && !mutant!(UnchangedItemLogged) {
             return Ok(());
         }
+        let cause = if has_archive {
+            Cause::Timed {
+                timestamp: if mutant!(CutByShardClock) {
+                    self.now()
+                } else {
+                    timestamp
+                },
+                is_expiry: self.cause == Cause::Expiry,
+            }
+        } else {
+            self.cause
+        };
         let images = [old.as_ref(), new.as_ref()];
         self.index_locally(key, images)?;
         if self
@@ -91,7 +108,7 @@ impl Step<'_> {
             .as_ref()
             .is_some_and(|it| it.needs(key, images))
         {
-            self.log(self.cause, key, images);
+            self.log(cause, key, images);
         }
         Ok(())
     }
@@ -179,7 +196,11 @@ impl Step<'_> {
         progress.oldest_millis = self.date_of_change(progress.oldest_millis);
         progress.cut_millis = self.date_of_change(progress.cut_millis);
         let progress = encode(progress);
+        let archiving = configured.archiving.as_ref().map(encode);
         *self.configured = Some(configured);
+        if archiving.is_some() {
+            self.set_encoded(&Derived::Archiving, archiving)?;
+        }
         self.set_encoded(&Derived::Progress, Some(progress))
     }
 

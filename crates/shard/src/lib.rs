@@ -29,6 +29,7 @@
 //! | `configured` | the shard's copy of its table's keys and features |
 //! | `derived` | local indexes and the change log |
 //! | `upkeep` | the commands for indexes, streams and expiry |
+//! | `archiving` | the timestamps that backups are cut by, and the writes of a restore |
 //! | `responses` | stores responses that contain items |
 //! | [`clock`] | sets the shard's clock back after leaders' clocks were far ahead |
 //! | [`summary`] | caches metadata of items, to avoid reading them |
@@ -60,6 +61,7 @@
 mod mutant;
 
 mod apply;
+mod archiving;
 pub mod clock;
 pub mod command;
 mod configured;
@@ -215,6 +217,14 @@ impl StateMachine {
         self.reader
             .transactions_are(self.prepared.keys(), self.monotonic_millis);
         self.configured = Configured::load(&*view, self.shard, generation)?;
+        if mutant!(ClosedNotInSnapshot)
+            && let Some(archiving) = self
+                .configured
+                .as_mut()
+                .and_then(|it| it.archiving.as_mut())
+        {
+            archiving.closed = model::Timestamp::ZERO;
+        }
         self.generation = generation;
         self.meta = meta;
         self.life.begin_anew();
@@ -268,7 +278,7 @@ impl StateMachine {
         self.reader.clone()
     }
 
-    /// Whether the shard's table has or had indexes, a stream or a changed expiry.
+    /// Whether the shard's table has or had indexes, a stream, an archive or a changed expiry.
     pub fn is_configured(&self) -> bool {
         self.configured.is_some()
     }

@@ -128,7 +128,7 @@ impl Step<'_> {
         if let Some(used) = self.token_use(token, transaction)? {
             return Ok(Response::TokenUsed(used));
         }
-        if self.meta.sealed {
+        if self.refuses_clients() {
             return Ok(Response::Refused(Refusal::Sealed));
         }
         if !self.window.has_room(identity) {
@@ -139,13 +139,39 @@ impl Step<'_> {
             return Ok(self.reject(identity, rejected));
         }
         let first = self.meta.last_lsn.next();
+        let shared = self.shared_timestamp(&accepted);
         for (lsn, write) in (first.0..).zip(accepted) {
-            self.write(write.at, write.found.old, &write.key, write.action)?;
+            let Accepted {
+                key,
+                at,
+                found,
+                action,
+            } = write;
+            let timestamp = shared.unwrap_or_else(|| self.timestamp_for(found.old, &action));
+            self.act(
+                at,
+                found.old,
+                &key,
+                action,
+                timestamp,
+                self.meta.last_lsn.next(),
+            )?;
             self.meta.last_lsn = Lsn(lsn);
         }
         self.take_token(token, transaction, true)?;
         self.window.remember(identity, Remembered::Committed(first));
         Ok(Response::Applied { version: first.0 })
+    }
+
+    /// With an archive, all items of a transaction get one timestamp, so that no restore cuts
+    /// between them. It is also above those of the keys that are only checked, or absent.
+    fn shared_timestamp(&self, writes: &[Accepted]) -> Option<Timestamp> {
+        self.closed().filter(|_| !mutant!(TimestampPerItem))?;
+        let put = Action::Put(Bytes::new());
+        writes
+            .iter()
+            .map(|write| self.timestamp_for(write.found.old, &put))
+            .max()
     }
 
     /// Refuses a transaction whose keys are all in this shard. The result is always remembered: the
@@ -226,6 +252,9 @@ impl Step<'_> {
         }
         self.replace_record(transaction, Some(record.encode()));
         self.transactions.push((transaction, true));
+        if !mutant!(HighestIgnoresPrepared) {
+            self.raise_highest(timestamp);
+        }
         Ok(Response::Prepared)
     }
 
@@ -235,8 +264,12 @@ impl Step<'_> {
         transaction: TransactionId,
         timestamp: Timestamp,
     ) -> Option<CancellationReason> {
-        if self.meta.sealed {
+        if self.refuses_clients() {
             return Some(CancellationReason::Invalid);
+        }
+        let closed = self.closed().filter(|_| !mutant!(PrepareBelowClosed));
+        if let Some(closed) = closed.filter(|closed| timestamp <= *closed) {
+            return Some(CancellationReason::TimestampTooOld(closed));
         }
         if mutant!(LatePrepareAccepted) {
             return None;

@@ -4,12 +4,13 @@ use bytes::Bytes;
 use items::EncodedItem;
 use model::features::expires_at;
 use model::{
-    Action, Backfill, Cause, Change, Cursor, Feed, IndexFault, IndexWrite, Item, Key, Lsn,
+    Action, Archive, Backfill, Cause, Change, Cursor, Feed, IndexFault, IndexWrite, Item, Key, Lsn,
     Progress, Refusal, Response, Schema, StreamRange, TableId, Timestamp, Upkeep,
 };
 use storage::keys::{self, Derived};
 
 use super::apply::{APPLIED, Step};
+use super::archiving;
 use super::configured::{Configured, decode, encode};
 use super::error::{Broken, damaged};
 
@@ -34,6 +35,18 @@ impl Step<'_> {
         }
         match upkeep {
             Upkeep::Configure(schema) => self.configure(schema)?,
+            Upkeep::ConfigureWithBackups(mut schema, backups) => {
+                schema.features.backups = backups;
+                self.configure(schema)?;
+            }
+            Upkeep::Close { archive, time } => {
+                return Ok(Response::Closed(Box::new(self.close(archive, time)?)));
+            }
+            Upkeep::Load {
+                source,
+                writes,
+                last,
+            } => return self.load_items(source, writes, last),
             Upkeep::Backfill {
                 table,
                 after,
@@ -78,7 +91,7 @@ impl Step<'_> {
         Ok(APPLIED)
     }
 
-    fn version(&self) -> u64 {
+    pub(super) fn version(&self) -> u64 {
         let configured = self.configured.as_ref();
         configured.map_or(0, |it| it.schema.features.version)
     }
@@ -96,9 +109,18 @@ impl Step<'_> {
         if schema.features.version <= self.version() {
             return Ok(());
         }
-        let (local, old) = match self.configured.take() {
-            Some(old) => (old.schema.features.local.clone(), old.progress),
-            None => (Vec::new(), Progress::default()),
+        let version = self.version();
+        // A shard that may have served clients is never loaded.
+        if !self.is_loading() && (version > 0 || self.meta.items > 0) {
+            schema.features.backups.loading = None;
+        }
+        let (local, old, archiving) = match self.configured.take() {
+            Some(old) => (
+                old.schema.features.local.clone(),
+                old.progress,
+                old.archiving,
+            ),
+            None => (Vec::new(), Progress::default(), None),
         };
         // Local indexes have no backfill. So not even a record from a restored ZooKeeper changes
         // them.
@@ -126,8 +148,19 @@ impl Step<'_> {
                 last: (range.and_then(|range| range.last)).or(stream.disabled.map(|_| old.last)),
             }
         });
+        let backups = &features.backups;
+        let archive_feed = |archive: &Archive| {
+            let known = old.feed(Archive::feed(archive.id)).cloned();
+            known.unwrap_or_else(|| archiving::new_feed(archive, old.last))
+        };
+        let archive_feeds = backups.archives.iter().map(archive_feed);
+        let archiving = self.with_archives(archiving, &backups.archives, (version, old.last))?;
         let (feeds, streams) = (
-            features.index_tables().map(feed).collect(),
+            features
+                .index_tables()
+                .map(feed)
+                .chain(archive_feeds)
+                .collect(),
             streams.collect(),
         );
         for Feed { table, .. } in old.feeds {
@@ -142,7 +175,9 @@ impl Step<'_> {
         };
         progress.local.resize(features.local.len(), (0, 0));
         self.set(&Derived::Schema, Some(&schema))?;
-        *self.configured = Some(Configured::new(schema, progress));
+        self.set(&Derived::Backups, Some(backups).filter(|it| !it.is_empty()))?;
+        self.set(&Derived::Archiving, archiving.as_ref())?;
+        *self.configured = Some(Configured::new(schema, progress, archiving));
         Ok(())
     }
 

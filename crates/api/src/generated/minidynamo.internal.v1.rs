@@ -483,6 +483,9 @@ pub struct QuarantinedReplica {
     /// The version of `table_settings`.
     #[prost(uint64, tag = "16")]
     pub settings_version: u64,
+    /// The archives of the features in `schema`: an encoded `model::Backups`. Empty if it has none.
+    #[prost(bytes = "bytes", tag = "17")]
+    pub backups: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaStatus {

@@ -18,6 +18,7 @@
 //! | `settings` | only if they are not the default: the key attributes, protection, tags, … |
 //! | `settings_version` | only if the settings were changed |
 //! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
+//! | `backups` | only with an archive, or while the table is loading. The record then has format 2 |
 //! | `starts` | only if the ranges are uneven: the first hash of each shard |
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |
@@ -30,12 +31,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::{
-    Features, HashRange, NodeId, Shard, Table, TableId, TableName, TableSettings, TableState,
+    Backups, Features, HashRange, NodeId, Shard, Table, TableId, TableName, TableSettings,
+    TableState,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{FORMAT, Record, RecordFault, from_json, to_json};
+use super::{FORMAT, Record, RecordFault, from_json_up_to, to_json};
 use crate::tree::Node;
+
+/// The format of a record with `backups`. An older router would drop that field when it writes the
+/// record, so it must not read it.
+const FORMAT_WITH_BACKUPS: u32 = 2;
 
 #[derive(Serialize, Deserialize)]
 struct Encoded {
@@ -49,6 +55,8 @@ struct Encoded {
     settings_version: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     features: Features,
+    #[serde(default, skip_serializing_if = "is_default")]
+    backups: Backups,
     #[serde(default, skip_serializing_if = "is_default")]
     configured: u64,
     replicas: u32,
@@ -81,7 +89,7 @@ impl Record for Table {
     }
 
     fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        let table = Self::try_from(from_json::<Encoded>(data)?)?;
+        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_BACKUPS, data)?)?;
         table.validate().map_err(RecordFault::Table)?;
         Ok(table)
     }
@@ -131,8 +139,14 @@ impl From<&Table> for Encoded {
             .shards
             .iter()
             .filter(|shard| !shard.given_up.is_empty());
+        let backups = table.features.backups.clone();
         Self {
-            format: FORMAT,
+            format: if backups.is_empty() {
+                FORMAT
+            } else {
+                FORMAT_WITH_BACKUPS
+            },
+            backups,
             id: table.id,
             name: table.name.clone(),
             state: table.state,
@@ -213,7 +227,7 @@ impl TryFrom<Encoded> for Table {
             state: encoded.state,
             settings: encoded.settings,
             settings_version: encoded.settings_version,
-            features: encoded.features,
+            features: encoded.features.with_backups(encoded.backups),
             configured: encoded.configured,
             replicas: encoded.replicas,
             created_millis: encoded.created_millis,

@@ -4,6 +4,7 @@
 //! the space which deletions need. So the leader then lowers the size limit that it proposes, see
 //! [`Shortage`]. A size limit also removes changes that indexes lack, so with indexes it needs a
 //! margin. Within that margin, the leader shortens the stream by age, which costs no index.
+//! An archive gets no more than that margin, so that an absent backup store holds up no write.
 //! Replicas only follow the command, whatever their own disks hold.
 
 use std::convert::Infallible;
@@ -62,10 +63,7 @@ impl Shortage {
         let added = bytes.saturating_sub(self.trimmed_to);
         let before = self.limit.min(self.trimmed_to);
         self.limit = before.saturating_sub(added.saturating_mul(SHRINK_FACTOR));
-        let least = backlog.map_or(LEAST_BYTES, |backlog| {
-            backlog.saturating_mul(2).saturating_add(INDEX_MARGIN_BYTES)
-        });
-        self.limit.max(least)
+        self.limit.max(backlog.map_or(LEAST_BYTES, with_margin))
     }
 
     /// About how many of the oldest changes exceed the limit without a margin for indexes.
@@ -80,6 +78,11 @@ impl Shortage {
     fn outage_limit(&self) -> u64 {
         self.first_bytes.saturating_add(BURST_BYTES)
     }
+}
+
+/// The smallest size limit that spares indexes which lack `backlog` bytes of changes.
+fn with_margin(backlog: u64) -> u64 {
+    backlog.saturating_mul(2).saturating_add(INDEX_MARGIN_BYTES)
 }
 
 /// A time just after the oldest `count` changes, or 0.
@@ -127,13 +130,17 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
         let mut max_bytes = size_limit(links.change_log_share(), backlog, has_stream);
         let is_short = links.readers.board().space_is_short.load(Ordering::Relaxed);
         let has_outage = backlog.is_none() && !feeders.is_empty();
-        if !is_short || !(has_stream || has_outage) || mutant!(StreamFillsDisk) {
+        let has_archive = reader.configured().is_some_and(|it| it.feeds_archive());
+        if !is_short || !(has_stream || has_outage || has_archive) || mutant!(StreamFillsDisk) {
             short_since = None;
             shortage = None;
         } else if short_since.get_or_insert_with(Instant::now).elapsed() >= SHORTAGE_GRACE {
             let shortage = shortage.get_or_insert_with(|| Shortage::new(before.bytes));
             if has_outage {
                 max_bytes = max_bytes.min(shortage.outage_limit());
+            }
+            if has_archive && !has_stream && !has_outage {
+                max_bytes = max_bytes.min(with_margin(backlog.unwrap_or_default()));
             }
             if has_stream {
                 let lacking = feeders.iter().map(Feeder::backlog_bytes).max();

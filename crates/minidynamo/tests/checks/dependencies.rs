@@ -26,6 +26,13 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["items", "model", "mutants"],
         &["tokio", "tonic", "zookeeper-client"],
     ),
+    (
+        "backup",
+        &["dynamodb", "environment", "items", "model", "mutants"],
+        &["tonic", "object_store"],
+    ),
+    // It compiles slowly, so only the binary depends on this crate.
+    ("objects", &["backup"], &["tonic", "fjall"]),
     ("transfer", &["items"], &["tokio", "tonic"]),
     (
         "legacy",
@@ -90,6 +97,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         "router",
         &[
             "api",
+            "backup",
             "coordination",
             "dynamodb",
             "environment",
@@ -97,9 +105,10 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "model",
             "mutants",
             "rpc",
+            "transfer",
             "txn",
         ],
-        &["fjall", "zookeeper-client"],
+        &["fjall", "object_store", "zookeeper-client"],
     ),
     (
         "client",
@@ -111,6 +120,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         "minidynamo",
         &[
             "api",
+            "backup",
             "client",
             "coordination",
             "datanode",
@@ -118,6 +128,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "legacy",
             "load",
             "model",
+            "objects",
             "router",
             "transfer",
             "zookeeper",
@@ -131,6 +142,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         "sim",
         &[
             "api",
+            "backup",
             "client",
             "coordination",
             "datanode",

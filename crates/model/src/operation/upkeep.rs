@@ -1,9 +1,12 @@
-//! Commands for indexes, streams and expiry. The controller and the shards' leaders send them,
+//! Commands for indexes, streams, expiry and backups. Routers and the shards' leaders send them,
 //! never a client. Each of them may be repeated or arrive late.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, IndexWrite, InvalidOperation, Key, Level, Schema, ShardId, TableId};
+use crate::{
+    Backups, Command, IndexWrite, InvalidOperation, Key, Level, Schema, ShardId, TableId,
+    Timestamp, limits,
+};
 
 /// See [`Command::Upkeep`]. The order of the variants is part of the encoding on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,9 +73,37 @@ pub enum Upkeep {
         /// The recovered shards among this one and those of the index table.
         recovered: Vec<ShardId>,
     },
+    /// [`Upkeep::Configure`] for a table that has an archive or is loading.
+    ConfigureWithBackups(Schema, Backups),
+    /// Gives all later writes timestamps above `time`, unless that is far ahead of the leader's
+    /// clock. The response is a [`Closed`](crate::Closed).
+    Close {
+        /// See [`Archive::id`](crate::Archive::id).
+        archive: u64,
+        /// The new [`Bounds::closed`](crate::Bounds::closed).
+        time: Timestamp,
+    },
+    /// [`Upkeep::Index`] for a table that is loading: each write puts or deletes an item. A shard
+    /// without the mark does nothing, and answers without a cursor.
+    Load {
+        /// Names the sequence of these writes. Each one has its own cursor.
+        source: u32,
+        /// The writes for this shard, in the order of their positions.
+        writes: Vec<IndexWrite>,
+        /// The writes are complete up to this position.
+        last: u64,
+    },
 }
 
 impl Upkeep {
+    /// The command that sets this schema, at the lowest level that can.
+    pub fn configure(mut schema: Schema) -> Self {
+        match std::mem::take(&mut schema.features.backups) {
+            backups if backups.is_empty() => Self::Configure(schema),
+            backups => Self::ConfigureWithBackups(schema, backups),
+        }
+    }
+
     pub(super) fn level(&self) -> Level {
         match self {
             Self::Configure(_)
@@ -82,13 +113,18 @@ impl Upkeep {
             | Self::Compared { .. }
             | Self::Expire { .. } => Level::FEATURES,
             Self::ComparedAfter { .. } => Level::WIDER_LIMITS,
+            Self::ConfigureWithBackups(..) | Self::Close { .. } | Self::Load { .. } => {
+                Level::BACKUPS
+            }
         }
     }
 
     pub(super) fn adds_data(&self) -> bool {
         match self {
             Self::Backfill { .. } => true,
-            Self::Index { writes, .. } => writes.iter().any(|write| !write.entry.is_empty()),
+            Self::Index { writes, .. } | Self::Load { writes, .. } => {
+                writes.iter().any(|write| !write.entry.is_empty())
+            }
             _ => false,
         }
     }
@@ -102,7 +138,17 @@ impl Upkeep {
                 let mut keys = writes.iter().map(|write| &write.key);
                 keys.try_for_each(Key::check_entry)?;
             }
+            Self::Load { writes, .. } => {
+                for IndexWrite { key, entry, .. } in writes {
+                    key.check()?;
+                    if entry.len() > limits::MAX_ENCODED_ITEM_BYTES {
+                        return Err(InvalidOperation::ItemTooLarge(entry.len()));
+                    }
+                }
+            }
             Self::Configure(_)
+            | Self::ConfigureWithBackups(..)
+            | Self::Close { .. }
             | Self::Settle { .. }
             | Self::Compared { .. }
             | Self::ComparedAfter { .. } => {}

@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
-use super::{features, index_marks, relist, repair};
+use super::{backups, features, index_marks, relist, repair};
+use crate::backups::report;
 use crate::data_nodes::policy::Limits;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::database::Database;
@@ -51,6 +52,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
         info!(router = %session.router, "this router is the controller");
         let mut deposed = leadership.clone();
         let doubted = features::Doubted::default();
+        let admin = database.own_admin();
         tokio::select! {
             biased;
             _ = deposed.wait_for(|leadership| !leadership.is_leader()) => {
@@ -63,6 +65,9 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = Box::pin(features::run(database, session, &doubted)) => {}
             () = Box::pin(index_marks::run(database, session)) => {}
             () = Box::pin(repair::run(database, session)) => {}
+            () = Box::pin(backups::run(admin)) => {}
+            () = Box::pin(backups::collect(admin)) => {}
+            () = Box::pin(report::publish(admin, &*session.store)) => {}
         }
     }
 }

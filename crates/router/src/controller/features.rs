@@ -22,7 +22,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::dynamodb::access::Right;
 use api::Error;
 use coordination::registry;
 use coordination::tree::Node;
@@ -36,7 +35,6 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::pace::Pace;
-use crate::admin::Admin;
 use crate::data_nodes::describe::Answers;
 use crate::database::Database;
 use crate::database::call::Call;
@@ -191,16 +189,11 @@ async fn delete_orphan(
             }
         }
     }
-    delete::delete(admin(database)?, &index.name, Wait::No, soon()).await
+    delete::delete(database.own_admin(), &index.name, Wait::No, soon()).await
 }
 
 fn call() -> Call<'static> {
     Call::trusted(soon())
-}
-
-/// The controller may administer every table.
-pub(super) fn admin(database: &Database) -> Result<&Admin, Error> {
-    database.admin(call(), None, Right::Admin)
 }
 
 fn is_alive(table: &Table) -> bool {
@@ -246,14 +239,17 @@ pub(super) async fn configure(
                 next.configured = table.features.version;
             }
             advance(&mut next, &shards, is_available);
-            provide_index_tables(database, session, &mut next).await?;
+            // The global indexes of a restore are built from its complete items.
+            if next.features.backups.loading.is_none() {
+                provide_index_tables(database, session, &mut next).await?;
+            }
             if !(next.features.index_tables()).eq(table.features.index_tables()) {
                 next.features.version = table.features.next_version(database.now_millis());
             }
         }
     }
     if next != *table {
-        settings::change(admin(database)?, entry, next, soon()).await?;
+        settings::change(database.own_admin(), entry, next, soon()).await?;
         // The next check must know this, or it would take new index tables for orphans.
         database
             .directory
@@ -321,7 +317,7 @@ async fn create_index_table(
         settings: TableSettings::default(),
         features: Features::default(),
     };
-    create::create(admin(database)?, &new, Wait::No, soon()).await?;
+    create::create(database.own_admin(), &new, Wait::No, soon()).await?;
     Ok(id)
 }
 
@@ -336,7 +332,7 @@ async fn configure_shard(
     if found.0.version >= table.features.version {
         return Ok(found);
     }
-    let configure = Command::from(Upkeep::Configure(Schema {
+    let configure = Command::from(Upkeep::configure(Schema {
         keys: table.settings.schema.clone(),
         features: table.features.clone(),
         max_collection_bytes: limits::MAX_COLLECTION_BYTES,

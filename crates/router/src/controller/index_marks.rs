@@ -17,7 +17,7 @@ use model::TableState;
 use tokio::time::sleep;
 use tracing::debug;
 
-use super::features::{AT_ONCE, admin, configure, soon};
+use super::features::{AT_ONCE, configure, soon};
 use crate::database::Database;
 use crate::directory::{Snapshot, TableEntry};
 use crate::session::Session;
@@ -64,7 +64,7 @@ async fn mark(database: &Database, session: &Session, entry: &TableEntry) -> Res
     }
     let mut next = entry.value.clone();
     next.features.version = MARKED;
-    match settings::change(admin(database)?, entry, next, soon()).await? {
+    match settings::change(database.own_admin(), entry, next, soon()).await? {
         Some(recorded) => configure(database, session, &recorded).await,
         None => Ok(()),
     }

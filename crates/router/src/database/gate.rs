@@ -165,6 +165,11 @@ impl Database {
         Ok(&self.admin)
     }
 
+    /// For the router's own background work, which may administer every table.
+    pub(crate) fn own_admin(&self) -> &Admin {
+        &self.admin
+    }
+
     /// A page of tables, without those that the caller may not read.
     pub(crate) async fn list_tables(
         &self,

@@ -9,8 +9,9 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
-use super::route::{Place, gone};
+use super::route::Place;
 use super::{Database, before};
+use crate::admin::shards::gone;
 use crate::data_nodes::unexpected_response;
 use crate::fresh_index;
 use crate::metrics::{Kind, failure};
@@ -107,8 +108,10 @@ impl Database {
         if !self.options.fresh_index_reads || !self.own_writes.touch(owner.id, None) {
             return None;
         }
-        let progress =
-            |shard, deadline| self.read_progress(owner, shard, Consistency::Strong, deadline);
+        let progress = |shard, deadline| {
+            self.admin
+                .read_progress(owner, shard, Consistency::Strong, deadline)
+        };
         let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
         fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
     }
@@ -203,7 +206,7 @@ impl Database {
                     consistency,
                 });
                 let (_, shard) = table.shard_of(hash).ok_or_else(gone)?;
-                let response = self.send(table, shard.number, read, deadline).await?;
+                let response = self.admin.send(table, shard.number, read, deadline).await?;
                 Ok((
                     response,
                     Place {
@@ -242,7 +245,7 @@ impl Database {
                 limit,
                 consistency,
             });
-            match self.send(table, shard, read, deadline).await? {
+            match self.admin.send(table, shard, read, deadline).await? {
                 Response::Changes(page) => Ok(page),
                 _ => Err(unexpected_response("read of a stream")),
             }

@@ -3,24 +3,14 @@
 use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use model::{
-    Consistency, Features, HashRange, KeyHash, Operation, Progress, Read, Response, Table, TableId,
-    TableState,
+    Consistency, Features, HashRange, KeyHash, Operation, Progress, Response, Table, TableId,
 };
 use tokio::time::Instant;
 
 use super::Database;
 use super::call::Call;
 use super::gate::TableRef;
-use crate::data_nodes::run::{End, Request, Reread};
-use crate::data_nodes::unexpected_response;
-use crate::directory::{being_deleted, not_found};
-
-pub(super) fn gone() -> Error {
-    Error::new(
-        Reason::TableNotFound,
-        "the table or index was deleted meanwhile",
-    )
-}
+use crate::data_nodes::run::{End, Request};
 
 /// Where an operation was executed.
 pub(super) struct Place {
@@ -39,7 +29,10 @@ impl Database {
         consistency: Consistency,
     ) -> Result<(Features, Progress), Error> {
         self.permit(call, Some(table.name.as_str()), Right::Read)?;
-        let attempt = || self.read_progress(table, shard, consistency, call.deadline);
+        let attempt = || {
+            self.admin
+                .read_progress(table, shard, consistency, call.deadline)
+        };
         call.retry_until_leader(attempt).await
     }
 
@@ -52,49 +45,9 @@ impl Database {
         operation: Operation,
     ) -> Result<Response, Error> {
         self.permit(call, Some(table.name.as_str()), Right::Admin)?;
-        self.send(table, number, operation, call.deadline).await
-    }
-
-    pub(super) async fn read_progress(
-        &self,
-        table: &Table,
-        shard: u32,
-        consistency: Consistency,
-        deadline: Instant,
-    ) -> Result<(Features, Progress), Error> {
-        let read = Operation::Read(Read::Progress { consistency });
-        match self.send(table, shard, read, deadline).await? {
-            Response::Progress(found) => {
-                Ok(found.map(|it| (it.0.features, it.1)).unwrap_or_default())
-            }
-            _ => Err(unexpected_response("read of a shard's progress")),
-        }
-    }
-
-    /// Sends an operation to a shard of exactly this table, whichever table has its name by now.
-    pub(super) async fn send(
-        &self,
-        table: &Table,
-        number: u32,
-        operation: Operation,
-        deadline: Instant,
-    ) -> Result<Response, Error> {
-        let (shard, placed) = table.successor(number).ok_or_else(gone)?;
-        let request = Request {
-            shard,
-            replicas: &placed.nodes,
-            operation,
-            deadline,
-        };
-        match self
-            .data_nodes
-            .run(request, || self.reread(table, deadline))
+        self.admin
+            .send(table, number, operation, call.deadline)
             .await
-        {
-            End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
-            End::Answer(answer) => answer,
-            End::Restart => Err(gone()),
-        }
     }
 
     /// Sends an operation to the shard with this key hash. Also returns where that was. Starts
@@ -123,7 +76,7 @@ impl Database {
                 operation: operation.clone(),
                 deadline,
             };
-            let reread = || self.reread(&entry.value, deadline);
+            let reread = || self.admin.reread(&entry.value, deadline);
             let answer = match self.data_nodes.run(request, reread).await {
                 End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
                 End::Answer(answer) => answer,
@@ -138,23 +91,6 @@ impl Database {
                     (response, place)
                 })
                 .map_err(|error: Error| error.with("table", name).with("shard", shard.number));
-        }
-    }
-
-    /// Reads the table's record again, because no replica knows the table.
-    async fn reread(&self, table: &Table, deadline: Instant) -> Reread {
-        let name = &table.name;
-        // Not the whole deadline of the request: if ZooKeeper does not answer, the router asks the
-        // replicas again.
-        let deadline = deadline.min(Instant::now() + self.options.timing.attempt_timeout);
-        match self.directory.look_up(name.clone(), deadline).await {
-            Ok(Some(found)) if found.value.id == table.id => match found.value.state {
-                TableState::Available | TableState::Creating => Reread::Same,
-                TableState::Deleting => Reread::Gone(being_deleted(name)),
-            },
-            Ok(Some(_)) => Reread::Replaced,
-            Ok(None) => Reread::Gone(not_found(name)),
-            Err(_) => Reread::Same,
         }
     }
 }

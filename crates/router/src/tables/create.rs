@@ -121,8 +121,8 @@ async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Ta
     }
 }
 
-/// The records of a table and of its index tables. If they are too large for one write, the
-/// controller creates the index tables afterwards.
+/// The records of a table and of its index tables. If they are too large for one write, or the
+/// table is loading, the controller creates the index tables afterwards.
 fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Table>), Error> {
     // A real cluster that knows one node is still starting.
     let fewest = if admin.options.allow_single_replica {
@@ -150,7 +150,8 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     let id = table.id.unwrap_or_else(|| TableId(rand::random()));
     let mut record = place(id, table.name.clone())?;
     let (mut features, mut index_tables) = (table.features.clone(), Vec::new());
-    if (features.global.len() + 1) * shards as usize <= MAX_SHARDS as usize / 2 {
+    let fits = (features.global.len() + 1) * shards as usize <= MAX_SHARDS as usize / 2;
+    if fits && features.backups.loading.is_none() {
         for global in &mut features.global {
             let id = TableId(rand::random());
             let name = record.index_table_name(&global.index.name, id);

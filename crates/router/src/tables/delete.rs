@@ -9,11 +9,12 @@ use std::time::Duration;
 use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
 use futures::future::join_all;
-use model::{NodeId, TableId, TableName, TableState};
+use model::{NodeId, Table, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{A_MOMENT, Wait, describe, lost_settings, progress};
 use crate::admin::Admin;
+use crate::backups::deletion;
 use crate::directory::{TableEntry, nodes_of, not_found, read, unavailable};
 use crate::session::Session;
 
@@ -47,15 +48,22 @@ pub(crate) async fn delete(
 /// Returns once the deletion is certain. The controller then removes the table.
 async fn begin(admin: &Admin, name: &TableName, deadline: Instant) -> Result<TableId, Error> {
     let session = admin.sessions.connected()?;
-    let condemned = timeout_at(deadline, condemn(admin, &session, name)).await;
-    condemned.unwrap_or_else(|_| {
+    let condemned = timeout_at(deadline, condemn(admin, &session, name, deadline)).await;
+    let table = condemned.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm the deletion of table {name} in time"
         )))
-    })
+    })?;
+    deletion::conclude(admin, &table).await;
+    Ok(table.id)
 }
 
-async fn condemn(admin: &Admin, session: &Session, name: &TableName) -> Result<TableId, Error> {
+async fn condemn(
+    admin: &Admin,
+    session: &Session,
+    name: &TableName,
+    deadline: Instant,
+) -> Result<Table, Error> {
     let store = &*session.store;
     read::sync(store).await.map_err(unavailable)?;
     loop {
@@ -64,7 +72,7 @@ async fn condemn(admin: &Admin, session: &Session, name: &TableName) -> Result<T
             return Err(not_found(name));
         };
         if table.value.state == TableState::Deleting {
-            return Ok(table.value.id);
+            return Ok(table.value);
         }
         let was_outdated = lost_settings::check(admin, store, &table).await;
         if was_outdated.map_err(unavailable)? {
@@ -77,6 +85,7 @@ async fn condemn(admin: &Admin, session: &Session, name: &TableName) -> Result<T
             );
             return Err(Error::invalid("name", message).with("table", name));
         }
+        Box::pin(deletion::prepare(admin, &table.value, deadline)).await?;
         let begun = if is_unused(admin, &table).await {
             remove(admin, session, &table).await
         } else {
@@ -85,7 +94,7 @@ async fn condemn(admin: &Admin, session: &Session, name: &TableName) -> Result<T
                 .map(drop)
         };
         match begun {
-            Ok(()) => return Ok(table.value.id),
+            Ok(()) => return Ok(table.value),
             // The controller has made the table available, or another caller has started the
             // deletion. Try again.
             Err(RegistryError::Changed { .. }) => {}

@@ -66,14 +66,18 @@ pub(crate) fn table_of(
     });
     let configured = configured.min();
     let (settings_version, settings) = newest_settings(replicas)?;
+    let features = newest_features(replicas.iter());
     let table = Table {
         id,
         name: first
             .table_name
             .parse()
             .map_err(|error| format!("{error}"))?,
-        state: TableState::Available,
-        features: newest_features(replicas.iter()),
+        state: match features.backups.loading {
+            Some(_) => TableState::Creating,
+            None => TableState::Available,
+        },
+        features,
         configured: configured.unwrap_or_default(),
         settings,
         settings_version,
@@ -94,8 +98,14 @@ fn newest_features<'a>(
     replicas: impl Iterator<Item = &'a (NodeId, QuarantinedReplica)>,
 ) -> Features {
     replicas
-        .filter_map(|(_, replica)| codec::decode::<Schema>(&replica.schema).ok())
-        .map(|schema| schema.features)
+        .filter_map(|(_, replica)| {
+            let schema = codec::decode::<Schema>(&replica.schema).ok()?;
+            Some(
+                schema
+                    .features
+                    .with_backups(codec::decode(&replica.backups).unwrap_or_default()),
+            )
+        })
         .max_by_key(|features| features.version)
         .unwrap_or_default()
 }

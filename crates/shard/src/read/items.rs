@@ -193,7 +193,25 @@ impl Items {
         page.is_last = reached >= end;
         page.changes
             .retain(|(_, change)| !matches!(change.cause, Cause::Backfill(_)));
+        for (_, change) in &mut page.changes {
+            change.cause = change.cause.untimed();
+        }
         Ok(page)
+    }
+
+    /// Reads a page of the changes after the position `after`, up to `last`, for an archive.
+    pub fn change_log(&self, after: u64, last: u64) -> Result<ChangePage, ReadError> {
+        let most = usize::try_from(last.saturating_sub(after)).unwrap_or(usize::MAX);
+        let changes = self.changes(after, most)?;
+        let is_next = |(position, _): &(u64, Change)| position - 1 == after;
+        let is_trimmed = most > 0 && !changes.first().is_some_and(is_next);
+        let changes = if is_trimmed { Vec::new() } else { changes };
+        Ok(ChangePage {
+            after: Some(changes.last().map_or(after, |(position, _)| *position)),
+            changes,
+            is_last: false,
+            is_trimmed,
+        })
     }
 
     /// Looks for items that expire before `before_seconds`, until it has found `most` or has read

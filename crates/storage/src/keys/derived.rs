@@ -1,4 +1,4 @@
-//! The keys of the data for indexes and streams.
+//! The keys of the data for indexes, streams and backups.
 
 use bytes::Bytes;
 use model::{ShardId, TableId};
@@ -11,7 +11,9 @@ const CURSOR: u8 = 8;
 const COLLECTION: u8 = 9;
 pub(super) const LOCAL_ENTRY: u8 = 10;
 pub(super) const CHANGE: u8 = 11;
-pub(super) const COMPARED_AFTER: u8 = 12;
+const COMPARED_AFTER: u8 = 12;
+const BACKUPS: u8 = 13;
+pub(super) const ARCHIVING: u8 = 14;
 
 /// The end of a [`Key::Derived`](super::Key::Derived). All these records are part of the shard's
 /// content hash.
@@ -35,6 +37,10 @@ pub enum Derived {
     /// `0c, table 8`: the recovered shards that the last comparison with this index table has
     /// covered, a `Vec<ShardId>`.
     ComparedAfter(TableId),
+    /// `0d`: the [`model::Backups`] of the shard's features, unless they are empty.
+    Backups,
+    /// `0e`: the timestamps and the archives of a shard that has an archive.
+    Archiving,
 }
 
 impl Derived {
@@ -53,6 +59,8 @@ impl Derived {
             Self::LocalEntry(number, entry) => with_item_key(key(LOCAL_ENTRY, &[*number]), entry),
             Self::Change(position) => key(CHANGE, &position.to_be_bytes()),
             Self::ComparedAfter(table) => key(COMPARED_AFTER, &table.0.to_be_bytes()),
+            Self::Backups => key(BACKUPS, &[]),
+            Self::Archiving => key(ARCHIVING, &[]),
         })
     }
 
@@ -65,6 +73,8 @@ impl Derived {
             LOCAL_ENTRY => return Ok(Self::LocalEntry(rest.tag()?, rest.item_key()?)),
             CHANGE => Self::Change(u64::from_be_bytes(rest.array()?)),
             COMPARED_AFTER => Self::ComparedAfter(TableId(u64::from_be_bytes(rest.array()?))),
+            BACKUPS => Self::Backups,
+            ARCHIVING => Self::Archiving,
             tag => return Err(rest.unknown(tag)),
         };
         rest.end().map(|()| record)

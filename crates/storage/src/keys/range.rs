@@ -8,7 +8,7 @@ use std::ops::{Bound, Range};
 use bytes::Bytes;
 use model::{HashRange, Key, Partition, ShardId};
 
-use super::derived::{CHANGE, COMPARED_AFTER, Derived, LOCAL_ENTRY};
+use super::derived::{ARCHIVING, CHANGE, Derived, LOCAL_ENTRY};
 use super::{
     KIND_ITEM, KIND_PREPARED, KIND_REQUESTS, KIND_RESPONSES, KIND_TOKEN, NODE, NODE_REPLICA,
     NODE_SETTINGS, generation_prefix, in_generation, with_item_key,
@@ -59,7 +59,7 @@ pub(crate) fn generations_from(shard_id: ShardId, generation: u32) -> KeyRange {
 /// The keys of a generation that a snapshot contains before [`Key::Meta`](super::Key::Meta):
 /// all others.
 pub(crate) fn contents(shard: ShardId, generation: u32) -> KeyRange {
-    requests(shard, generation).start..kind(shard, generation, COMPARED_AFTER).end
+    requests(shard, generation).start..kind(shard, generation, ARCHIVING).end
 }
 
 /// The items of a generation, ordered by hash.

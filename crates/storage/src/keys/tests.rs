@@ -80,6 +80,8 @@ fn derived() -> impl Strategy<Value = Derived> {
     prop_oneof![
         Just(Derived::Schema),
         Just(Derived::Progress),
+        Just(Derived::Backups),
+        Just(Derived::Archiving),
         any::<u32>().prop_map(Derived::Cursor),
         item_key().prop_map(|key| Derived::Collection(key.partition)),
         (0u8..5, item_key()).prop_map(|(number, key)| Derived::LocalEntry(number, key)),
@@ -180,6 +182,8 @@ fn rank(key: &Key) -> impl Ord + use<> {
                 ),
                 Derived::Change(position) => numbered(20, position),
                 Derived::ComparedAfter(table) => numbered(21, table.0),
+                Derived::Backups => numbered(22, 0),
+                Derived::Archiving => numbered(23, 0),
             };
             (1, *shard, 1, *generation, rank)
         }

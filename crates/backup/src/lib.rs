@@ -1,0 +1,91 @@
+//! The files of backups: how they are written, found, read back and removed. It needs no cluster.
+//!
+//! An *archive* is a folder in the backup store for one table. It holds *copies* of the table's
+//! items, and *change files* with the contents of the shards' change logs. A copy is a scan, so its
+//! pages show different moments. The changes correct that:
+//!
+//! | archive | a change has | a restore to the time *T* loads a copy, and then |
+//! |---|---|---|
+//! | continuous | the new item | repeats the changes up to *T*, oldest first |
+//! | on demand | the old item | undoes the changes after *T*, newest first |
+//!
+//! ```text
+//! CLUSTER/TABLE/ARCHIVE/archive.json                an Info
+//!                       end.json                    an End, if it was stopped or broke
+//!                       changes/NUMBER-SHA256.gz    a Header, then one change on each line
+//!                       copies/ID/NUMBER-SHA256.gz  one item on each line
+//!                       copies/ID/manifest.json     a Manifest. It is written last
+//! ```
+//!
+//! Files never change, and each read verifies a checksum. Two routers may write an archive at once,
+//! without locks. So change files may overlap and share a number. A reader goes in the order of the
+//! names, skips the positions that it has had, and fails at a gap.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`Store`] | the interface of a directory or a bucket |
+//! | [`Repository`] | finds the archives in a store |
+//! | [`Folder`] | reads and writes the files of one archive |
+//! | [`Timeline`] | the times that a continuous archive offers |
+//! | [`replay`] | the writes of a restore |
+//! | [`verify`] | checks all files of an archive |
+//! | [`collect`] | removes what is older than the recovery period |
+
+#![warn(missing_docs)]
+
+#[macro_use]
+#[path = "../../../tools/mutants/src/site.rs"]
+mod mutant;
+
+mod checksum;
+mod collect;
+mod folder;
+mod lines;
+mod memory;
+mod records;
+mod replay;
+mod repository;
+mod store;
+mod timeline;
+mod verify;
+
+pub use collect::{MAX_RECOVERY_DAYS, Retention, collect};
+pub use folder::{Copies, FileName, Folder};
+pub use lines::ChangeLine;
+pub use memory::MemoryStore;
+pub use records::{Definition, End, Ending, Gap, Header, Info, Manifest, Positions};
+pub use replay::{Target, replay};
+pub use repository::Repository;
+pub use store::{Entry, Store, StoreError};
+pub use timeline::Timeline;
+pub use verify::{Verified, verify};
+
+/// Why an archive can't be read or written.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// Another attempt may succeed.
+    #[error("the backup store fails: {0}")]
+    Store(#[from] StoreError),
+    /// A file is cut, changed or missing.
+    #[error("the file {file} in the backup store {problem}")]
+    Damaged {
+        /// Its path in the store.
+        file: String,
+        /// What is wrong with it.
+        problem: String,
+    },
+}
+
+impl Error {
+    fn damaged(file: impl Into<String>, problem: impl Into<String>) -> Self {
+        Self::Damaged {
+            file: file.into(),
+            problem: problem.into(),
+        }
+    }
+
+    /// Whether a file is cut, changed or missing.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged { .. })
+    }
+}

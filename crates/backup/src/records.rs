@@ -1,0 +1,207 @@
+//! What an archive says about itself, as JSON. Times are in milliseconds since the Unix epoch.
+
+use std::collections::BTreeMap;
+
+use model::{Backups, Features, Table, TableId, TableName, TableSettings, TableState, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// A position in the change log of each *source*, the shard that has logged a change. The set of
+/// sources is not fixed.
+pub type Positions = BTreeMap<u32, u64>;
+
+/// All that is needed to create a table again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Definition {
+    /// The table's name.
+    pub name: TableName,
+    /// Its keys, tags, protection and billing.
+    pub settings: TableSettings,
+    /// Its indexes, streams and expiry.
+    pub features: Features,
+    /// Its recovery period, if it has point-in-time restore.
+    pub recovery_days: Option<u32>,
+    /// The number of its shards.
+    pub shards: u32,
+    /// The replicas of each shard.
+    pub replicas: u32,
+    /// When it was created.
+    pub created_millis: u64,
+}
+
+/// The file `archive.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Info {
+    /// The table when the archive began.
+    pub table: Definition,
+    /// The number of its items at that time.
+    pub items: u64,
+    /// Their size, in bytes.
+    pub bytes: u64,
+    /// The name of a backup on demand.
+    pub name: Option<String>,
+    /// A backup on demand has the writes up to this timestamp. `None`: the archive is continuous.
+    #[serde(with = "text::optional")]
+    pub time: Option<Timestamp>,
+    /// The archive continues one that broke.
+    pub gap: Option<Gap>,
+}
+
+/// The time between a broken archive and the next one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    /// The broken archive can be restored up to this time.
+    pub after_millis: u64,
+    /// Why it broke.
+    pub reason: String,
+}
+
+/// The file `end.json`: a continuous archive gets no further changes, or a backup has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct End {
+    /// When it ended.
+    pub millis: u64,
+    /// Why it ended.
+    pub cause: Ending,
+}
+
+/// Why an archive has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ending {
+    /// The table was deleted.
+    Deleted,
+    /// Point-in-time restore was turned off.
+    TurnedOff,
+    /// It lacks changes for this reason.
+    Broken(String),
+}
+
+/// The file `manifest.json` of a complete copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    /// The copy has no write with a higher timestamp. So in a continuous archive, it serves all
+    /// times from this one on.
+    #[serde(with = "text")]
+    pub highest: Timestamp,
+    /// The copy has all changes up to these positions.
+    pub start: Positions,
+    /// The later changes are usually in the change files from this number on.
+    pub first_change: u64,
+    /// The number of its items.
+    pub items: u64,
+    /// Their size, in bytes.
+    pub bytes: u64,
+    /// The names of its files, in order.
+    pub files: Vec<String>,
+    /// In a backup on demand: the names of the change files to undo, oldest first.
+    pub changes: Vec<String>,
+}
+
+/// The first line of a change file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    /// The table when the file was written.
+    pub table: Definition,
+    /// The file has the changes after these positions.
+    pub before: Positions,
+    /// It has them up to these positions.
+    pub after: Positions,
+    /// All changes up to this timestamp are at or before the positions `after`.
+    #[serde(with = "text::optional")]
+    pub resolved: Option<Timestamp>,
+}
+
+impl Definition {
+    /// The definition of a table.
+    pub fn of(table: &Table) -> Self {
+        Self {
+            name: table.name.clone(),
+            settings: table.settings.clone(),
+            features: table.features.clone().with_backups(Backups::default()),
+            recovery_days: table
+                .features
+                .backups
+                .continuous()
+                .and_then(|it| it.recovery_days),
+            shards: table.shards.len() as u32,
+            replicas: table.replicas,
+            created_millis: table.created_millis,
+        }
+    }
+
+    /// The table as it was, without shards. It serves to describe the source of a backup.
+    pub fn table(&self, id: TableId) -> Table {
+        Table {
+            state: TableState::Available,
+            settings: self.settings.clone(),
+            features: self.features.clone(),
+            configured: self.features.version,
+            replicas: self.replicas,
+            created_millis: self.created_millis,
+            ..Table::new(id, self.name.clone(), Vec::new())
+        }
+    }
+}
+
+impl Header {
+    /// Whether a reader that has the changes up to these positions lacks some before this file.
+    pub fn leaves_gap(&self, had: &Positions) -> bool {
+        let lacks = |(source, before): (_, &u64)| had.get(source).is_some_and(|had| had < before);
+        self.before.iter().any(lacks)
+    }
+
+    /// Whether the file has no change after these positions.
+    pub fn precedes(&self, positions: &Positions) -> bool {
+        let precedes =
+            |(source, after): (_, &u64)| positions.get(source).is_some_and(|it| after <= it);
+        self.after.iter().all(precedes)
+    }
+
+    /// Moves positions past this file.
+    pub fn advance(&self, positions: &mut Positions) {
+        for (&source, &after) in &self.after {
+            let position = positions.entry(source).or_default();
+            *position = after.max(*position);
+        }
+    }
+}
+
+/// Timestamps as strings, because many readers of JSON round numbers of 64 bits.
+mod text {
+    use model::Timestamp;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+    #[derive(Serialize, Deserialize)]
+    struct Text(#[serde(with = "self")] Timestamp);
+
+    #[allow(clippy::trivially_copy_pass_by_ref)] // Serde passes a reference.
+    pub(super) fn serialize<S: Serializer>(time: &Timestamp, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(&time.0)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Timestamp, D::Error> {
+        let number = String::deserialize(from)?.parse();
+        number.map(Timestamp).map_err(de::Error::custom)
+    }
+
+    pub(super) mod optional {
+        use model::Timestamp;
+        use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
+
+        use super::Text;
+
+        #[allow(clippy::ref_option)] // Serde passes a reference.
+        pub(crate) fn serialize<S: Serializer>(
+            time: &Option<Timestamp>,
+            to: S,
+        ) -> Result<S::Ok, S::Error> {
+            time.map(Text).serialize(to)
+        }
+
+        pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+            from: D,
+        ) -> Result<Option<Timestamp>, D::Error> {
+            Ok(Option::<Text>::deserialize(from)?.map(|text| text.0))
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! The writes that restore an archive.
+//!
+//! Each write has a *source* and a position in it. They are the same in every attempt, so the
+//! [`Target`] can skip what it has had, and a restore can continue on another router.
+//!
+//! | source | its positions |
+//! |---|---|
+//! | the copy | count its lines |
+//! | the changes to undo | count these changes, newest first |
+//! | a shard of a continuous archive | those of its change log |
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::join;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use model::{IndexWrite, Key, Timestamp};
+
+use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions};
+
+/// The source of the copy's items. No shard has this number, or the next.
+const COPY: u32 = u32::MAX;
+const UNDO: u32 = u32::MAX - 1;
+/// How many change files are read ahead. Those of an idle table are many and small.
+const READ_AHEAD: usize = 3;
+
+/// A table that is being restored.
+#[async_trait]
+pub trait Target: Send {
+    /// Why a restore ends early.
+    type Error: From<Error> + Send;
+
+    /// The position up to which the table has all writes of a source.
+    async fn loaded(&mut self, source: u32) -> Result<u64, Self::Error>;
+
+    /// Applies the writes that the table lacks, in their order. An empty entry deletes its item.
+    /// The source is then complete up to `last`.
+    async fn load(
+        &mut self,
+        source: u32,
+        writes: Vec<IndexWrite>,
+        last: u64,
+    ) -> Result<(), Self::Error>;
+}
+
+/// Gives `target` the items that the archive's table had at `time`, beginning with this copy.
+pub async fn replay<T: Target>(
+    folder: &Folder,
+    copy: u64,
+    time: Timestamp,
+    target: &mut T,
+) -> Result<(), T::Error> {
+    let info = folder.required_info().await?;
+    let manifest = folder.manifest(copy).await?;
+    let loaded = target.loaded(COPY).await?;
+    let mut names = manifest.files.clone();
+    names.retain(|name| FileName::parse(name).is_none_or(|name| name.number > loaded));
+    let source = (folder.clone(), info.table.settings.schema.clone());
+    let read = move |name: String| {
+        let (folder, schema) = source.clone();
+        async move {
+            let items = folder.read_items(copy, &name, schema).await?;
+            Ok::<_, Error>((FileName::parse(&name).map_or(0, |name| name.number), items))
+        }
+    };
+    let mut files = stream::iter(names).then(read).boxed();
+    let mut next = files.next().await;
+    while let Some((last, items)) = next.transpose()? {
+        let before = last.saturating_sub(items.len() as u64);
+        let writes = numbered(
+            before,
+            items.into_iter().map(|(key, item)| (key, Some(item))),
+        );
+        let loaded;
+        (loaded, next) = join(target.load(COPY, writes, last), files.next()).await;
+        loaded?;
+    }
+    if info.time.is_some() {
+        undo(folder, &manifest, time, target).await
+    } else {
+        redo(folder, &manifest, time, target).await
+    }
+}
+
+/// Files may overlap. That does no harm: the earliest change of each key still comes last.
+async fn undo<T: Target>(
+    folder: &Folder,
+    manifest: &Manifest,
+    time: Timestamp,
+    target: &mut T,
+) -> Result<(), T::Error> {
+    let mut names = manifest.changes.clone();
+    if !mutant!(UndoForwards) {
+        names.reverse();
+    }
+    let (mut files, mut last) = (change_files(folder, names), 0);
+    while let Some(file) = files.next().await {
+        let (_, mut changes) = file?;
+        changes.retain(|change| change.timestamp > time);
+        if !mutant!(UndoForwards) {
+            changes.reverse();
+        }
+        let writes = numbered(last, changes.into_iter().map(|it| (it.key, it.item)));
+        last += writes.len() as u64;
+        target.load(UNDO, writes, last).await?;
+    }
+    Ok(())
+}
+
+async fn redo<T: Target>(
+    folder: &Folder,
+    manifest: &Manifest,
+    time: Timestamp,
+    target: &mut T,
+) -> Result<(), T::Error> {
+    let mut had = manifest.start.clone();
+    let mut first = manifest.first_change;
+    loop {
+        match redo_from(folder, first, time, &mut had, target).await? {
+            None => return Ok(()),
+            Some(lack) if first == 0 => return Err(lack.into()),
+            // Another writer may have put later changes under an earlier number.
+            Some(_) => first = 0,
+        }
+    }
+}
+
+/// Repeats the changes in the files from the number `first` on. Returns what is lacking to reach
+/// `time`.
+async fn redo_from<T: Target>(
+    folder: &Folder,
+    first: u64,
+    time: Timestamp,
+    had: &mut Positions,
+    target: &mut T,
+) -> Result<Option<Error>, T::Error> {
+    let listed = folder.change_files(first).await?;
+    let mut files = change_files(folder, listed.iter().map(|it| it.0.to_string()).collect());
+    let mut names = listed.iter().map(|(name, _)| name);
+    while let Some((name, file)) = names.next().zip(files.next().await) {
+        let (header, changes) = file?;
+        if header.leaves_gap(had) {
+            return Ok(Some(folder.gap_before(name)));
+        }
+        let mut by_source: BTreeMap<u32, Vec<IndexWrite>> = BTreeMap::new();
+        for ChangeLine {
+            source,
+            mut position,
+            timestamp,
+            key,
+            item,
+        } in changes
+        {
+            let before = had.get(&source).copied().unwrap_or_default();
+            if mutant!(DuplicateFileReplayed) && position <= before {
+                position = u64::MAX;
+            }
+            if position > before && timestamp <= time {
+                let entry = item.unwrap_or_default();
+                by_source.entry(source).or_default().push(IndexWrite {
+                    position,
+                    key,
+                    entry,
+                });
+            }
+        }
+        header.advance(had);
+        for (source, writes) in by_source {
+            target
+                .load(
+                    source,
+                    writes,
+                    had.get(&source).copied().unwrap_or_default(),
+                )
+                .await?;
+        }
+        if header.resolved >= Some(time) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(folder.ends_after(
+        listed.last().map_or(0, |(name, _)| name.number),
+    )))
+}
+
+type ChangeFile = Result<(Header, Vec<ChangeLine>), Error>;
+
+fn change_files(folder: &Folder, names: Vec<String>) -> BoxStream<'static, ChangeFile> {
+    let folder = folder.clone();
+    let read = move |name: String| {
+        let folder = folder.clone();
+        async move { folder.read_changes(&name).await }
+    };
+    stream::iter(names).map(read).buffered(READ_AHEAD).boxed()
+}
+
+/// Writes with the positions that follow `before`.
+fn numbered(before: u64, items: impl Iterator<Item = (Key, Option<Bytes>)>) -> Vec<IndexWrite> {
+    let write = |(position, (key, item)): (u64, (Key, Option<Bytes>))| IndexWrite {
+        position,
+        key,
+        entry: item.unwrap_or_default(),
+    };
+    (before + 1..).zip(items).map(write).collect()
+}

@@ -1,0 +1,148 @@
+//! A backup store with the archives of any number of clusters.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use environment::Offload;
+use futures::future::try_join_all;
+use model::{ArchiveId, ClusterId, TableId};
+
+use crate::checksum::MAX_FILE_BYTES;
+use crate::{Entry, Error, Folder, Store, StoreError};
+
+/// How many requests for small files or lists are made at a time.
+pub(crate) const AT_ONCE: usize = 16;
+/// How many files one request removes.
+const DELETED_AT_ONCE: usize = 1000;
+
+/// See the [module](self). Clones share the store.
+#[derive(Debug, Clone)]
+pub struct Repository {
+    store: Arc<dyn Store>,
+    offload: Offload,
+    timeout: Duration,
+}
+
+impl Repository {
+    /// `offload` packs and unpacks the files. A request to the store fails after `timeout`.
+    pub fn new(store: Arc<dyn Store>, offload: Offload, timeout: Duration) -> Self {
+        Self {
+            store,
+            offload,
+            timeout,
+        }
+    }
+
+    /// The folder of an archive, which need not exist.
+    pub fn folder(&self, id: ArchiveId) -> Folder {
+        Folder {
+            repository: self.clone(),
+            id,
+        }
+    }
+
+    /// The archives of the tables that are wanted, oldest first. Other files are ignored.
+    pub async fn archives(
+        &self,
+        is_wanted: impl Fn(ClusterId, TableId) -> bool,
+    ) -> Result<Vec<ArchiveId>, Error> {
+        let mut tables = Vec::new();
+        for cluster in self.numbered::<ClusterId>("").await? {
+            let found = self.numbered::<TableId>(&cluster.to_string()).await?;
+            tables.extend(found.into_iter().map(|table| (cluster, table)));
+        }
+        tables.retain(|&(cluster, table)| is_wanted(cluster, table));
+        let mut archives = Vec::new();
+        for some in tables.chunks(AT_ONCE) {
+            let lists = some
+                .iter()
+                .map(|&(cluster, table)| self.archives_of(cluster, table));
+            archives.extend(try_join_all(lists).await?.into_iter().flatten());
+        }
+        archives.sort_unstable();
+        Ok(archives)
+    }
+
+    /// The archives of one table, oldest first.
+    pub async fn archives_of(
+        &self,
+        cluster: ClusterId,
+        table: TableId,
+    ) -> Result<Vec<ArchiveId>, Error> {
+        let mut numbers = self.numbered::<u64>(&format!("{cluster}/{table}")).await?;
+        numbers.sort_unstable();
+        let id = |number| ArchiveId {
+            number,
+            table,
+            cluster,
+        };
+        Ok(numbers.into_iter().map(id).collect())
+    }
+
+    /// The time by the store's clock. It writes a small file to find out.
+    pub async fn now_millis(&self, cluster: ClusterId) -> Result<u64, Error> {
+        let folder = format!("{cluster}/clock");
+        self.put(&format!("{folder}/now"), Bytes::from_static(b"\n"))
+            .await?;
+        let written = self.list(&folder, "").await?;
+        let now = written.iter().map(|entry| entry.modified_millis).min();
+        Ok(now.ok_or_else(|| {
+            StoreError("it does not list a file that it has confirmed".to_owned())
+        })?)
+    }
+
+    /// The folders in a folder whose names are ids.
+    pub(crate) async fn numbered<T: std::str::FromStr>(
+        &self,
+        folder: &str,
+    ) -> Result<Vec<T>, Error> {
+        let names = self.folders(folder).await?;
+        Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
+    }
+
+    pub(crate) async fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
+        self.in_time(self.store.folders(folder)).await
+    }
+
+    pub(crate) async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, Error> {
+        self.in_time(self.store.list(folder, after)).await
+    }
+
+    pub(crate) async fn put(&self, path: &str, content: Bytes) -> Result<(), Error> {
+        self.in_time(self.store.put(path, content)).await
+    }
+
+    /// A file that is too large is cut, so its checksum fails.
+    pub(crate) async fn get(&self, path: &str) -> Result<Option<Bytes>, Error> {
+        self.in_time(self.store.get(path, 0..MAX_FILE_BYTES)).await
+    }
+
+    pub(crate) async fn delete(&self, paths: &[String]) -> Result<(), Error> {
+        for some in paths.chunks(DELETED_AT_ONCE) {
+            self.in_time(self.store.delete(some)).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        Ok(self
+            .offload
+            .run(work)
+            .await
+            .map_err(|error| StoreError(error.to_string()))?)
+    }
+
+    async fn in_time<T>(
+        &self,
+        request: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, Error> {
+        let late = |_| StoreError(format!("it did not answer in {} s", self.timeout.as_secs()));
+        Ok(tokio::time::timeout(self.timeout, request)
+            .await
+            .map_err(late)??)
+    }
+}

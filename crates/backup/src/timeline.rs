@@ -1,0 +1,66 @@
+//! The times to which a continuous archive can be restored.
+
+use std::ops::RangeInclusive;
+
+use model::Timestamp;
+
+use crate::{Copies, Error, Folder, Header};
+
+/// Two writers may number their files differently. So the newest resolved time is searched in this
+/// many files.
+const LAST_FILES: usize = 4;
+
+/// What a continuous archive holds.
+#[derive(Debug, Clone)]
+pub struct Timeline {
+    /// Its copies.
+    pub copies: Copies,
+    /// The first line of the change file with the newest resolved time.
+    pub newest: Option<Header>,
+    /// A later change file is damaged, so the archive should reach further.
+    pub damage: Option<Error>,
+}
+
+impl Timeline {
+    /// Reads the manifests and the last change files.
+    pub async fn read(folder: &Folder) -> Result<Self, Error> {
+        let copies = folder.copies().await?;
+        let first = copies.complete.last().map_or(0, |(_, it)| it.first_change);
+        let mut timeline = Self {
+            copies,
+            newest: None,
+            damage: None,
+        };
+        let mut files = folder.change_files(first).await?;
+        if files.is_empty() && first > 0 {
+            files = folder.change_files(0).await?;
+        }
+        for (read, (name, _)) in files.iter().rev().enumerate() {
+            if read >= LAST_FILES && timeline.newest.is_some() {
+                break;
+            }
+            match folder.read_header(name).await {
+                Ok(header) if header.resolved > timeline.resolved() => {
+                    timeline.newest = Some(header)
+                }
+                Err(error) if !error.is_damage() => return Err(error),
+                Err(error) if timeline.newest.is_none() => timeline.damage = Some(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(timeline)
+    }
+
+    /// The archive has all changes up to this timestamp.
+    pub fn resolved(&self) -> Option<Timestamp> {
+        self.newest.as_ref()?.resolved
+    }
+
+    /// The milliseconds at whose ends it can be restored. `keep_from_millis` is the start of the
+    /// recovery period. The newest moment stays, however old it is.
+    pub fn window(&self, keep_from_millis: u64) -> Option<RangeInclusive<u64>> {
+        let latest = self.resolved()?.ended_millis();
+        let first = self.copies.complete.first()?.1.highest.millis();
+        Some(first.max(keep_from_millis.min(latest))..=latest).filter(|it| !it.is_empty())
+    }
+}

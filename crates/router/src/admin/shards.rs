@@ -1,0 +1,82 @@
+//! Sends operations to the shards of a table whose record the caller has.
+
+use api::{Error, Reason};
+use model::{Consistency, Features, Operation, Progress, Read, Response, Table, TableState};
+use tokio::time::Instant;
+
+use super::Admin;
+use crate::data_nodes::run::{End, Request, Reread};
+use crate::data_nodes::unexpected_response;
+use crate::directory::{being_deleted, not_found};
+
+pub(crate) fn gone() -> Error {
+    Error::new(
+        Reason::TableNotFound,
+        "the table or index was deleted meanwhile",
+    )
+}
+
+impl Admin {
+    pub(crate) async fn read_progress(
+        &self,
+        table: &Table,
+        shard: u32,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<(Features, Progress), Error> {
+        let read = Operation::Read(Read::Progress { consistency });
+        match self.send(table, shard, read, deadline).await? {
+            Response::Progress(found) => {
+                Ok(found.map(|it| (it.0.features, it.1)).unwrap_or_default())
+            }
+            Response::ProgressWithBackups(found) => {
+                let (schema, progress, backups) = *found;
+                Ok((schema.features.with_backups(backups), progress))
+            }
+            _ => Err(unexpected_response("read of a shard's progress")),
+        }
+    }
+
+    /// Sends an operation to a shard of exactly this table, whichever table has its name by now.
+    pub(crate) async fn send(
+        &self,
+        table: &Table,
+        number: u32,
+        operation: Operation,
+        deadline: Instant,
+    ) -> Result<Response, Error> {
+        let (shard, placed) = table.successor(number).ok_or_else(gone)?;
+        let request = Request {
+            shard,
+            replicas: &placed.nodes,
+            operation,
+            deadline,
+        };
+        match self
+            .data_nodes
+            .run(request, || self.reread(table, deadline))
+            .await
+        {
+            End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
+            End::Answer(answer) => answer,
+            End::Restart => Err(gone()),
+        }
+    }
+
+    /// Reads the table's record again, because no replica knows the table.
+    pub(crate) async fn reread(&self, table: &Table, deadline: Instant) -> Reread {
+        let name = &table.name;
+        // Not the whole deadline of the request: if ZooKeeper does not answer, the router asks the
+        // replicas again.
+        let deadline = deadline.min(Instant::now() + self.options.timing.attempt_timeout);
+        match self.directory.look_up(name.clone(), deadline).await {
+            Ok(Some(found)) if found.value.id == table.id => match found.value.state {
+                TableState::Available | TableState::Creating => Reread::Same,
+                TableState::Deleting => Reread::Gone(being_deleted(name)),
+            },
+            Ok(Some(_)) => Reread::Replaced,
+            Ok(None) => Reread::Gone(not_found(name)),
+            Err(_) => Reread::Same,
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Backups on demand, point-in-time restore, and the restores of both.
+//!
+//! A table's features name its archives, so its shards log their changes with timestamps. Routers
+//! move these changes and copies of the items to the backup store. The crate `backup` has the
+//! files, and `docs/decisions/0055-backups.md` the reasons.
+//!
+//! | part | does | runs on |
+//! |---|---|---|
+//! | [`on_demand`] | begins and deletes backups | the router that gets the call |
+//! | [`continuous`] | turns point-in-time restore on and off | the same |
+//! | [`catalog`] | finds and lists what the store holds | the same |
+//! | [`restore`] | chooses a copy and a time, and creates the table | the same |
+//! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same |
+//! | [`round`] | moves the shards' new changes to the store | any router |
+//! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the controller |
+//! | [`load`] | fills a restored table | the controller |
+//! | [`report`] | tells all routers how far the archives reach | both |
+//! | [`record`], [`shards`] | change a table's archives, and talk to its shards | both |
+
+pub(crate) mod archiver;
+pub(crate) mod catalog;
+pub(crate) mod continuous;
+mod copy;
+pub(crate) mod deletion;
+pub(crate) mod load;
+pub(crate) mod on_demand;
+pub(crate) mod record;
+pub(crate) mod report;
+pub(crate) mod restore;
+mod round;
+mod shards;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use backup::{Folder, Repository};
+use model::{ArchiveId, ClusterId, TableId, TableName};
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+
+use crate::admin::Admin;
+use crate::directory::unavailable;
+
+/// Why an operation on backups has failed.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{}", .0.message)]
+    Database(#[from] api::Error),
+    #[error(transparent)]
+    Archive(#[from] backup::Error),
+    #[error("this router has no backup store: start all routers with --backup-store")]
+    NoStore,
+    #[error("there is no table {0}")]
+    TableNotFound(TableName),
+    #[error("table {0} is being created or deleted")]
+    TableInUse(TableName),
+    #[error("there is no such backup")]
+    BackupNotFound,
+    /// The backup is running, or is being restored.
+    #[error("{0}")]
+    BackupInUse(String),
+    #[error("table {0} has too many running backups: wait for one of them")]
+    TooManyBackups(TableName),
+    #[error("point-in-time restore is off for table {0}")]
+    TurnedOff(TableName),
+    /// The archives don't have the requested time.
+    #[error("{0}")]
+    InvalidTime(String),
+    /// The archive lacks changes, and can't be continued.
+    #[error("{0}")]
+    Broken(String),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Delayed(String),
+}
+
+/// What all work on backups in one router shares. The permits bound its memory: each one stands
+/// for a few files.
+pub(crate) struct Shared {
+    pub(crate) reports: report::Reports,
+    rounds: Semaphore,
+    copies: Arc<Semaphore>,
+    pub(crate) loads: Semaphore,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        Self {
+            reports: report::Reports::default(),
+            rounds: Semaphore::new(3),
+            copies: Arc::new(Semaphore::new(3)),
+            loads: Semaphore::new(2),
+        }
+    }
+}
+
+pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
+    let options = &admin.options;
+    let store = options.backup_store.clone().ok_or(Error::NoStore)?;
+    let timeout = options.timing.backups.store_timeout;
+    Ok(Repository::new(store, options.environment.offload, timeout))
+}
+
+pub(crate) fn own_cluster(admin: &Admin) -> Result<ClusterId, Error> {
+    let cluster = admin.sessions.cluster().copied();
+    Ok(cluster.ok_or_else(|| unavailable("this router has had no ZooKeeper session yet"))?)
+}
+
+/// The folder of one of this cluster's archives.
+fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Error> {
+    let cluster = own_cluster(admin)?;
+    Ok(repository(admin)?.folder(ArchiveId {
+        number,
+        table,
+        cluster,
+    }))
+}
+
+/// The start of a recovery period of so many days, in milliseconds since the Unix epoch.
+fn period_start(admin: &Admin, days: u32) -> u64 {
+    let day = admin.options.timing.backups.day.as_millis() as u64;
+    admin
+        .now_millis()
+        .saturating_sub(u64::from(days).saturating_mul(day))
+}
+
+/// Pauses that grow, between attempts.
+pub(crate) struct Backoff(Duration);
+
+impl Backoff {
+    const FIRST: Duration = Duration::from_millis(10);
+    const LONGEST: Duration = Duration::from_secs(2);
+
+    pub(crate) fn new() -> Self {
+        Self(Self::FIRST)
+    }
+
+    pub(crate) async fn pause(&mut self) {
+        sleep(self.0).await;
+        self.0 = (self.0 * 2).min(Self::LONGEST);
+    }
+}

@@ -1,0 +1,223 @@
+//! Finds and lists backups. All comes from the backup store, so those of lost clusters are there
+//! too.
+
+use std::ops::RangeInclusive;
+
+use backup::{Definition, End, Ending, Folder, Info, Timeline};
+use futures::future::join_all;
+use model::{ArchiveId, TableId, TableName};
+use tracing::warn;
+
+use super::{Error, own_cluster, period_start, record, repository};
+use crate::admin::Admin;
+use crate::directory::TableEntry;
+
+/// How many archives are read at a time.
+const AT_ONCE: usize = 16;
+
+/// A backup on demand, or a continuous archive that no table of this cluster writes.
+#[derive(Debug, Clone)]
+pub(crate) struct Backup {
+    pub(crate) id: ArchiveId,
+    pub(crate) info: Info,
+    pub(crate) state: State,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum State {
+    Creating {
+        copied_items: u64,
+    },
+    /// The numbers are those of its copy.
+    Available {
+        items: u64,
+        bytes: u64,
+    },
+    /// It can't be restored, for this reason.
+    Failed(String),
+    Continuous(Box<History>),
+}
+
+/// What a continuous archive offers.
+#[derive(Debug, Clone)]
+pub(crate) struct History {
+    /// The milliseconds that can be restored.
+    pub(crate) window: RangeInclusive<u64>,
+    pub(crate) days: u32,
+    /// The table at the end of the window.
+    pub(crate) table: Definition,
+    /// The numbers of its newest copy.
+    pub(crate) items: u64,
+    pub(crate) bytes: u64,
+    /// `None`: its cluster may still write it, or was lost.
+    pub(crate) end: Option<End>,
+}
+
+/// The part of a table's id that a backup's ARN has, besides the archive's number.
+pub(crate) fn short_id(table: TableId) -> u32 {
+    (table.0 >> 32) as u32
+}
+
+/// The backup that an ARN names.
+pub(crate) async fn find(
+    admin: &Admin,
+    table: &TableName,
+    (number, short): (u64, u32),
+) -> Result<Backup, Error> {
+    let repository = repository(admin)?;
+    let ids = repository
+        .archives(|_, table| short_id(table) == short)
+        .await?;
+    for id in ids.into_iter().filter(|id| id.number == number) {
+        if let Some(backup) = read(admin, &repository.folder(id), &|info| {
+            info.table.name == *table
+        })
+        .await?
+        {
+            return Ok(backup);
+        }
+    }
+    Err(Error::BackupNotFound)
+}
+
+/// Up to `limit` backups, oldest first, after the one with this number and short id. `may_match`
+/// saves reading the state of a backup that `matches` would not take.
+pub(crate) async fn list(
+    admin: &Admin,
+    after: Option<(u64, u32)>,
+    limit: usize,
+    may_match: &(dyn Fn(&Info) -> bool + Sync),
+    matches: &(dyn Fn(&Backup) -> bool + Sync),
+) -> Result<Vec<Backup>, Error> {
+    let repository = repository(admin)?;
+    let mut ids = repository.archives(|_, _| true).await?;
+    ids.retain(|id| Some((id.number, short_id(id.table))) > after);
+    let folders: Vec<_> = ids.into_iter().map(|id| repository.folder(id)).collect();
+    let mut backups = Vec::new();
+    for some in folders.chunks(AT_ONCE) {
+        if backups.len() >= limit {
+            break;
+        }
+        for found in join_all(some.iter().map(|folder| read(admin, folder, may_match))).await {
+            match found {
+                Ok(backup) => backups.extend(backup.filter(matches)),
+                Err(Error::Archive(error)) if error.is_damage() => {
+                    warn!(%error, "a backup can't be listed")
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    backups.truncate(limit);
+    Ok(backups)
+}
+
+/// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
+/// nothing.
+pub(super) async fn read(
+    admin: &Admin,
+    folder: &Folder,
+    is_wanted: &(dyn Fn(&Info) -> bool + Sync),
+) -> Result<Option<Backup>, Error> {
+    let Some(info) = folder.info().await?.filter(is_wanted) else {
+        return Ok(None);
+    };
+    let state = match info.time {
+        Some(_) => Some(state(admin, folder, &info).await?),
+        None if is_written(admin, folder.id)? => None,
+        None => history(admin, folder).await?,
+    };
+    Ok(state.map(|state| Backup {
+        id: folder.id,
+        info,
+        state,
+    }))
+}
+
+/// Whether a table in this router's directory has the archive.
+fn is_written(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
+    let has_it = |entry: &std::sync::Arc<TableEntry>| {
+        entry.value.state != model::TableState::Deleting
+            && entry.value.features.backups.archive(id.number).is_some()
+    };
+    Ok(id.cluster == own_cluster(admin)?
+        && admin
+            .directory
+            .snapshot()
+            .by_id(id.table)
+            .is_some_and(has_it))
+}
+
+async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Error> {
+    let mut copies = folder.copies().await?;
+    let mut is_running = false;
+    if copies.complete.is_empty() && folder.id.cluster == own_cluster(admin)? {
+        // The directory may be behind. The manifest is written before the archive is removed, so
+        // it is read again afterwards.
+        admin
+            .directory
+            .look_up(info.table.name.clone(), record::soon())
+            .await?;
+        is_running = is_written(admin, folder.id)?;
+        copies = folder.copies().await?;
+    }
+    if let Some((_, manifest)) = copies.complete.first() {
+        return Ok(State::Available {
+            items: manifest.items,
+            bytes: manifest.bytes,
+        });
+    }
+    if is_running {
+        let mut copied_items = 0;
+        for &copy in &copies.incomplete {
+            let files = folder.copy_files(copy).await?;
+            copied_items = files
+                .last()
+                .map_or(0, |(name, _)| name.number)
+                .max(copied_items);
+        }
+        return Ok(State::Creating { copied_items });
+    }
+    Ok(State::Failed(
+        match folder.end().await?.map(|end| end.cause) {
+            Some(Ending::Broken(reason)) => reason,
+            _ => folder.lacks_copy(&copies).to_string(),
+        },
+    ))
+}
+
+async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error> {
+    let timeline = Timeline::read(folder).await?;
+    let (Some(newest), Some((_, copy))) = (&timeline.newest, timeline.copies.complete.last())
+    else {
+        let damage = timeline.damage.as_ref().or(timeline.copies.damage.first());
+        return Ok(damage.map(|damage| State::Failed(damage.to_string())));
+    };
+    let days = newest
+        .table
+        .recovery_days
+        .unwrap_or(backup::MAX_RECOVERY_DAYS);
+    let start = period_start(admin, days);
+    // Only its own cluster removes an archive, so that of a lost cluster never expires.
+    let is_own = folder.id.cluster == own_cluster(admin)?;
+    let Some(window) = timeline
+        .window(start)
+        .filter(|it| !is_own || *it.end() >= start)
+    else {
+        return Ok(None);
+    };
+    Ok(Some(State::Continuous(Box::new(History {
+        window,
+        days,
+        table: newest.table.clone(),
+        items: copy.items,
+        bytes: copy.bytes,
+        end: folder.end().await.or_else(|error| {
+            if error.is_damage() {
+                Ok(None)
+            } else {
+                Err(error)
+            }
+        })?,
+    }))))
+}

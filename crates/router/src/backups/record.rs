@@ -1,0 +1,120 @@
+//! Changes the archives and the mark `loading` in a table's record. The controller then brings them
+//! to the shards, like all features.
+
+use std::sync::Arc;
+
+use futures::future::select_ok;
+use model::{Backups, Consistency, Table, TableId, TableName, TableState};
+use tokio::time::Instant;
+
+use super::Error;
+use super::shards::current;
+pub(crate) use super::shards::soon;
+use crate::admin::Admin;
+use crate::directory::TableEntry;
+use crate::tables::settings;
+
+/// How many shards are asked whether ZooKeeper has lost a version. One answer is enough.
+const ASKED_SHARDS: usize = 4;
+
+/// The latest record of a table that serves clients.
+pub(super) async fn available(
+    admin: &Admin,
+    name: &TableName,
+    deadline: Instant,
+) -> Result<Arc<TableEntry>, Error> {
+    let entry = admin.directory.look_up(name.clone(), deadline).await?;
+    let entry = entry.filter(|entry| !entry.value.is_index());
+    let entry = entry.ok_or_else(|| Error::TableNotFound(name.clone()))?;
+    match entry.value.state {
+        TableState::Available => Ok(entry),
+        TableState::Creating | TableState::Deleting => Err(Error::TableInUse(name.clone())),
+    }
+}
+
+/// The version for a change of the features. It must not replace one that ZooKeeper has lost: the
+/// controller gets that back from the shards.
+pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Error> {
+    let ask = |shard: &model::Shard| {
+        Box::pin(admin.read_progress(table, shard.number, Consistency::Eventual, soon()))
+    };
+    let asked: Vec<_> = table.shards.iter().take(ASKED_SHARDS).map(ask).collect();
+    let ((known, _), _) = select_ok(asked).await?;
+    if known.version > table.features.version {
+        let name = &table.name;
+        return Err(Error::Delayed(format!(
+            "the features of table {name} are changing: try again"
+        )));
+    }
+    Ok(table.features.next_version(admin.now_millis()))
+}
+
+/// Records new archives. Returns false if the table has changed since it was read.
+pub(super) async fn set(
+    admin: &Admin,
+    entry: &TableEntry,
+    (version, backups): (u64, Backups),
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let mut next = entry.value.clone();
+    (next.features.version, next.features.backups) = (version, backups);
+    let changed = settings::change(admin, entry, next, deadline).await?;
+    // What follows must find the change in the directory.
+    drop(
+        admin
+            .directory
+            .look_up(entry.value.name.clone(), deadline)
+            .await,
+    );
+    Ok(changed.is_some())
+}
+
+/// Applies `edit` to the table with this id, if that still exists.
+pub(crate) async fn edit(
+    admin: &Admin,
+    id: TableId,
+    edit: impl Fn(&mut Backups),
+) -> Result<(), Error> {
+    let Ok(known) = current(admin, id) else {
+        return Ok(());
+    };
+    loop {
+        let entry = admin
+            .directory
+            .look_up(known.value.name.clone(), soon())
+            .await?;
+        let is_alive =
+            |it: &Arc<TableEntry>| it.value.id == id && it.value.state != TableState::Deleting;
+        let Some(entry) = entry.filter(is_alive) else {
+            return Ok(());
+        };
+        let before = &entry.value.features.backups;
+        let mut backups = before.clone();
+        edit(&mut backups);
+        if backups == *before {
+            return Ok(());
+        }
+        // Shards need not know why a load has failed.
+        let is_news = backups.archives != before.archives || backups.loading.is_none();
+        let version = if is_news {
+            next_version(admin, &entry.value).await?
+        } else {
+            entry.value.features.version
+        };
+        if set(admin, &entry, (version, backups), soon()).await? {
+            return Ok(());
+        }
+    }
+}
+
+/// Makes the shards stop logging for an archive.
+pub(super) async fn remove_archive(
+    admin: &Admin,
+    table: TableId,
+    archive: u64,
+) -> Result<(), Error> {
+    edit(admin, table, |backups| {
+        backups.archives.retain(|it| it.id != archive)
+    })
+    .await
+}

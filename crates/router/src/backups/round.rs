@@ -1,0 +1,296 @@
+//! A *round* moves the new changes of a table's shards to an archive.
+//!
+//! 1. It closes all shards at a time.
+//! 2. It reads their changes, up to the positions in their answers.
+//! 3. It writes them as change files. The last one names the lowest resolved time of all shards.
+//! 4. Only then it lets the shards trim these changes.
+//!
+//! Several routers may run rounds at once. Each one continues only from positions that it has seen
+//! in the store, under a number above all that it has seen. So the files never have a gap.
+
+use backup::{ChangeLine, Definition, Folder, Header, Info, Positions};
+use futures::{StreamExt as _, stream};
+use model::{
+    Archive, Bounds, Cause, Change, Command, Operation, Read, Response, Timestamp, Upkeep,
+};
+
+use super::Error;
+use super::shards::{self, AT_ONCE, Answers};
+use crate::admin::Admin;
+use crate::data_nodes::unexpected_response;
+
+/// A transaction that holds the resolved time back for this long is reported, in milliseconds.
+const STUCK_MILLIS: u64 = 30_000;
+/// What a line needs in memory besides its key and its item, in bytes.
+const LINE_BYTES: usize = 200;
+
+/// Writes the change files of one archive. A round may be dropped at any moment.
+pub(super) struct Writer<'a> {
+    admin: &'a Admin,
+    folder: Folder,
+    /// The store has the changes up to these positions.
+    stored: Positions,
+    /// The highest number of a change file that it knows. `None` until it has looked.
+    number: Option<u64>,
+}
+
+/// The result of a round.
+pub(super) struct Round {
+    /// `None` unless all shards have answered, and all their changes are stored.
+    pub(super) complete: Option<Complete>,
+    /// Why the resolved time does not advance.
+    pub(super) trouble: Option<String>,
+    /// The size of the changes that it has stored.
+    pub(super) bytes: usize,
+}
+
+pub(super) struct Complete {
+    /// No write that was applied before the round has a higher timestamp.
+    pub(super) highest: Timestamp,
+    pub(super) resolved: Timestamp,
+    /// The positions at which the archive began.
+    pub(super) start: Positions,
+    /// The positions after the round.
+    pub(super) stored: Positions,
+    /// The number of the last change file.
+    pub(super) number: u64,
+}
+
+/// The changes for the next file.
+#[derive(Default)]
+struct Pending {
+    lines: Vec<ChangeLine>,
+    bytes: usize,
+    after: Positions,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(admin: &'a Admin, folder: Folder) -> Self {
+        Self {
+            admin,
+            folder,
+            stored: Positions::new(),
+            number: None,
+        }
+    }
+
+    /// Runs a round that closes the shards now, or at `least` if that is later.
+    pub(super) async fn round(&mut self, least: Timestamp) -> Result<Round, Error> {
+        let (admin, id) = (self.admin, self.folder.id);
+        let Some(info) = self.folder.info().await? else {
+            return Err(Error::Delayed(format!(
+                "the backup store has no file {id}/archive.json: give all routers the same --backup-store"
+            )));
+        };
+        let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
+        let answers = shards::close(admin, id.table, id.number, time).await?;
+        if self.number.is_none() || self.lacks_settled(&answers).is_some() {
+            self.find_stored(&answers).await?;
+        }
+        for (&source, bounds) in &answers.bounds {
+            self.stored.entry(source).or_insert(bounds.start);
+        }
+        let has_news = answers
+            .bounds
+            .iter()
+            .any(|(source, it)| self.stored.get(source) < Some(&it.last));
+        let _permit = if has_news {
+            admin.backups.rounds.acquire().await.ok()
+        } else {
+            None
+        };
+        let mut objection = answers.objection(admin.now_millis());
+        let (mut pending, mut bytes) = (Pending::default(), 0);
+        for (&source, bounds) in &answers.bounds {
+            let mut after = self.stored.get(&source).copied().unwrap_or(bounds.start);
+            while after < bounds.last {
+                let changes = match self.read(source, after, bounds).await {
+                    Ok(changes) => changes,
+                    Err(error) => {
+                        objection = Some(error.to_string());
+                        break;
+                    }
+                };
+                for (position, change) in changes {
+                    after = position;
+                    pending.add(line(&info, source, position, change));
+                }
+                pending.after.insert(source, after);
+                if pending.bytes >= admin.options.timing.backups.file_bytes {
+                    bytes += pending.bytes;
+                    let sources: Vec<_> = pending.after.keys().copied().collect();
+                    self.store(std::mem::take(&mut pending), None).await?;
+                    self.settle(sources).await;
+                }
+            }
+        }
+        let lowest = answers.bounds.values().min_by_key(|it| it.resolved);
+        let resolved = lowest.map(|it| it.resolved).filter(|_| objection.is_none());
+        bytes += pending.bytes;
+        if !pending.after.is_empty() || (resolved.is_some() && info.time.is_none()) {
+            self.store(pending, resolved).await?;
+        }
+        let unsettled = answers
+            .bounds
+            .iter()
+            .filter(|(source, it)| self.stored.get(source) > Some(&it.settled));
+        self.settle(unsettled.map(|(source, _)| *source).collect())
+            .await;
+        Ok(Round {
+            complete: resolved.map(|resolved| Complete {
+                highest: answers.highest(),
+                resolved,
+                start: answers
+                    .bounds
+                    .iter()
+                    .map(|(source, it)| (*source, it.start))
+                    .collect(),
+                stored: self.stored.clone(),
+                number: self.number.unwrap_or_default(),
+            }),
+            trouble: objection.or_else(|| lowest.and_then(|it| stuck(it, time))),
+            bytes,
+        })
+    }
+
+    /// A shard that has settled changes which this writer has not seen in the store.
+    fn lacks_settled(&self, answers: &Answers) -> Option<u32> {
+        let lacks = |(source, it): &(&u32, &Bounds)| {
+            *self.stored.get(source).unwrap_or(&it.start) < it.settled
+        };
+        answers.bounds.iter().find(lacks).map(|(source, _)| *source)
+    }
+
+    /// Reads the newest change files, until it has seen all that the shards have settled.
+    async fn find_stored(&mut self, answers: &Answers) -> Result<(), Error> {
+        let copies = self.folder.copies().await?;
+        let recent = copies.complete.last().map_or(0, |(_, it)| it.first_change);
+        let (mut number, mut damage) = (self.number.unwrap_or_default(), None);
+        for first in [recent, 0] {
+            let files = self.folder.change_files(first).await?;
+            number = files
+                .last()
+                .map_or(number, |(name, _)| name.number.max(number));
+            // The number must be known before the positions, in case this future is dropped.
+            self.number = Some(number);
+            for (name, _) in files.iter().rev() {
+                match self.folder.read_header(name).await {
+                    Ok(header) => header.advance(&mut self.stored),
+                    Err(error) if error.is_damage() => damage = Some(error),
+                    Err(error) => return Err(error.into()),
+                }
+                if self.lacks_settled(answers).is_none() {
+                    return Ok(());
+                }
+            }
+        }
+        match (self.lacks_settled(answers), damage) {
+            (None, _) => Ok(()),
+            (Some(_), Some(damage)) => Err(Error::Broken(damage.to_string())),
+            (Some(shard), None) => Err(Error::Broken(format!(
+                "the backup store has lost changes of shard {shard}"
+            ))),
+        }
+    }
+
+    async fn read(
+        &self,
+        source: u32,
+        after: u64,
+        bounds: &Bounds,
+    ) -> Result<Vec<(u64, Change)>, Error> {
+        let read = Operation::Read(Read::ChangeLog {
+            after,
+            last: bounds.last,
+        });
+        match shards::send(self.admin, self.folder.id.table, source, read).await? {
+            Response::Changes(page) if page.changes.is_empty() => Err(Error::Delayed(format!(
+                "shard {source} has trimmed its change log meanwhile"
+            ))),
+            Response::Changes(page) => Ok(page.changes),
+            _ => Err(unexpected_response("read of a change log").into()),
+        }
+    }
+
+    async fn store(&mut self, pending: Pending, resolved: Option<Timestamp>) -> Result<(), Error> {
+        let id = self.folder.id;
+        let entry = shards::current(self.admin, id.table)?;
+        let mut after = self.stored.clone();
+        after.extend(&pending.after);
+        let header = Header {
+            table: Definition::of(&entry.value),
+            before: self.stored.clone(),
+            after: after.clone(),
+            resolved,
+        };
+        if mutant!(SettleBeforeUpload) {
+            self.stored = after.clone();
+            self.settle(pending.after.into_keys().collect()).await;
+        }
+        let number = self.number.unwrap_or_default() + 1;
+        self.folder
+            .write_changes(number, header, pending.lines)
+            .await?;
+        (self.stored, self.number) = (after, Some(number));
+        Ok(())
+    }
+
+    /// Lets shards trim what is stored. If that fails, the next round repeats it.
+    async fn settle(&self, sources: Vec<u32>) {
+        let id = self.folder.id;
+        let settle = |source: u32| {
+            let position = self.stored.get(&source).copied().unwrap_or_default();
+            let settle = Upkeep::Settle {
+                settled: vec![(Archive::feed(id.number), position)],
+                keep_from_millis: 0,
+                max_bytes: u64::MAX,
+            };
+            shards::send(self.admin, id.table, source, Command::from(settle).into())
+        };
+        stream::iter(sources)
+            .map(settle)
+            .buffer_unordered(AT_ONCE)
+            .count()
+            .await;
+    }
+}
+
+impl Pending {
+    fn add(&mut self, line: Option<ChangeLine>) {
+        if let Some(line) = line {
+            self.bytes +=
+                LINE_BYTES + line.key.bytes() + line.item.as_ref().map_or(0, bytes::Bytes::len);
+            self.lines.push(line);
+        }
+    }
+}
+
+/// What the archive keeps of a change. A backfill changes no item, and a backup on demand only
+/// needs what it must undo.
+fn line(info: &Info, source: u32, position: u64, change: Change) -> Option<ChangeLine> {
+    let timestamp = match change.cause {
+        Cause::Timed { timestamp, .. } => timestamp,
+        _ if mutant!(BackfillUndone) => Timestamp::end_of_millis(change.millis),
+        _ => return None,
+    };
+    let item = match info.time {
+        Some(time) if timestamp <= time => return None,
+        Some(_) => change.old,
+        None => change.new,
+    };
+    Some(ChangeLine {
+        source,
+        position,
+        timestamp,
+        key: change.key,
+        item,
+    })
+}
+
+fn stuck(bounds: &Bounds, time: Timestamp) -> Option<String> {
+    let age = time.millis().saturating_sub(bounds.resolved.millis());
+    let transaction = bounds.waits_for.filter(|_| age > STUCK_MILLIS)?;
+    Some(format!(
+        "transaction {transaction} is undecided, and holds later writes back"
+    ))
+}

@@ -1,0 +1,158 @@
+//! Runs one task for each archive and each restore, and collects the garbage in the backup store.
+//! The module [`backups`](crate::backups) does the work.
+
+use std::collections::BTreeMap;
+
+use backup::Retention;
+use model::{ArchiveId, LoadFrom, Table, TableId, TableState};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep;
+use tracing::warn;
+
+use crate::admin::Admin;
+use crate::backups::report::{Reporter, Topic};
+use crate::backups::{self, Error, archiver, load};
+
+/// Work for a table.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Duty {
+    Archive(u64),
+    Load,
+}
+
+/// Runs until it is dropped, which ends all tasks.
+pub(super) async fn run(admin: &Admin) {
+    let mut tasks = JoinSet::new();
+    let mut running: BTreeMap<(TableId, Duty), AbortHandle> = BTreeMap::new();
+    let mut changes = admin.directory.changes();
+    loop {
+        changes.borrow_and_update();
+        let mut wanted = BTreeMap::new();
+        for entry in admin.directory.snapshot().tables() {
+            wanted.extend(
+                duties(&entry.value)
+                    .map(|duty| ((entry.value.id, duty), std::sync::Arc::clone(entry))),
+            );
+        }
+        running.retain(|key, task| {
+            let stays = wanted.contains_key(key) && !task.is_finished();
+            if !stays {
+                task.abort();
+            }
+            stays
+        });
+        for ((table, duty), entry) in wanted {
+            running.entry((table, duty)).or_insert_with(|| {
+                let admin = admin.clone();
+                tasks.spawn(async move {
+                    work(&admin, &entry.value, duty).await;
+                    // The directory may still show the duty.
+                    sleep(admin.options.timing.backups.busy_round_every).await;
+                })
+            });
+        }
+        tokio::select! {
+            biased;
+            Ok(()) = changes.changed() => {}
+            Some(_) = tasks.join_next() => {}
+            else => return std::future::pending().await,
+        }
+    }
+}
+
+fn duties(table: &Table) -> impl Iterator<Item = Duty> {
+    let backups = &table.features.backups;
+    let archives = backups
+        .archives
+        .iter()
+        .filter(|_| table.state == TableState::Available);
+    let can_load =
+        table.state == TableState::Creating && table.configured == table.features.version;
+    let loading = backups
+        .loading
+        .iter()
+        .filter(move |it| can_load && it.failure.is_none());
+    archives
+        .map(|it| Duty::Archive(it.id))
+        .chain(loading.map(|_| Duty::Load))
+}
+
+async fn work(admin: &Admin, table: &Table, duty: Duty) {
+    let backups = &table.features.backups;
+    match duty {
+        Duty::Archive(id) => {
+            if let Some(archive) = backups.archive(id) {
+                archiver::run(admin, table.id, archive).await;
+            }
+        }
+        Duty::Load => match backups.loading.as_ref().map(|it| &it.from) {
+            Some(&LoadFrom::Archive {
+                archive,
+                copy,
+                time,
+            }) => load::restore(admin, table.id, archive, copy, time).await,
+            Some(LoadFrom::Import(_)) | None => {}
+        },
+    }
+}
+
+/// Collects the garbage of this cluster's archives from time to time. Runs until it is dropped.
+pub(super) async fn collect(admin: &Admin) {
+    if admin.options.backup_store.is_none() {
+        return std::future::pending().await;
+    }
+    let timing = &admin.options.timing.backups;
+    // The first pause is short, because controllers may change more often than they collect.
+    sleep(timing.round_every).await;
+    loop {
+        let failures = collect_all(admin).await.unwrap_or_else(|error| {
+            warn!(%error, "can't collect the garbage in the backup store now");
+            Vec::new()
+        });
+        let report = |(id, error): (ArchiveId, backup::Error)| {
+            warn!(archive = %id, %error, "can't collect the garbage of an archive");
+            let reporter = Reporter::new(admin, id.table, Topic::Collection);
+            reporter.trouble(
+                error
+                    .is_damage()
+                    .then(|| format!("its old files stay: {error}")),
+            );
+            reporter
+        };
+        let _reporters: Vec<_> = failures.into_iter().map(report).collect();
+        sleep(timing.collect_every).await;
+    }
+}
+
+/// Returns the archives that have failed.
+async fn collect_all(admin: &Admin) -> Result<Vec<(ArchiveId, backup::Error)>, Error> {
+    let (repository, cluster) = (backups::repository(admin)?, backups::own_cluster(admin)?);
+    let archives = repository.archives(|of, _| of == cluster).await?;
+    let mut failures = Vec::new();
+    if archives.is_empty() || !admin.directory.snapshot().complete {
+        return Ok(failures);
+    }
+    // All clocks of a cluster can be wrong together.
+    let mut now_millis = repository
+        .now_millis(cluster)
+        .await?
+        .min(admin.now_millis());
+    if mutant!(GcByOwnClock) {
+        now_millis = admin.now_millis();
+    }
+    let day_millis = admin.options.timing.backups.day.as_millis() as u64;
+    for id in archives {
+        let table = admin.directory.snapshot().by_id(id.table).cloned();
+        let archive = table.and_then(|it| it.value.features.backups.archive(id.number));
+        let days = archive.map(|it| it.recovery_days.unwrap_or(backup::MAX_RECOVERY_DAYS));
+        let retention = Retention {
+            now_millis,
+            day_millis,
+            days,
+        };
+        if let Err(error) = backup::collect(&repository.folder(id), retention).await {
+            failures.push((id, error));
+        }
+    }
+    Ok(failures)
+}
