@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +78,9 @@ pub struct Options {
     pub request_memory: usize,
     /// Holds the backups. All routers of a cluster need the same. `None`: there are no backups.
     pub backup_store: Option<Arc<dyn backup::Store>>,
+    /// The buckets that exports may write and imports may read, by the names that clients use. All
+    /// routers of a cluster need the same.
+    pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
     pub timing: Timing,
     /// Clock and network. The router reads wall-clock time only for values that other processes
     /// see: when a write was issued and when a table was created.
@@ -96,6 +100,7 @@ impl Options {
             recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
             backup_store: None,
+            export_buckets: BTreeMap::new(),
             timing: Timing::default(),
             environment: Environment::default(),
         }
