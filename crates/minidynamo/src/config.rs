@@ -14,6 +14,7 @@
 //! in the file's format.
 
 pub mod address;
+pub mod backup;
 pub mod datanode;
 pub mod defaults;
 pub mod dev;

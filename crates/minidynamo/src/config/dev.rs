@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Common, address, dynamodb, log, timing, zookeeper};
+use super::{Common, address, backup, dynamodb, log, timing, zookeeper};
 use crate::number;
 
 #[derive(Debug, clap::Args)]
@@ -17,6 +17,9 @@ pub struct Args {
     /// Section `[dynamodb]` of the file.
     #[command(flatten)]
     pub dynamodb: dynamodb::Settings,
+    /// Section `[backup]` of the file.
+    #[command(flatten)]
+    pub backup: backup::Settings,
     /// Section `[raft]` of the file.
     #[command(flatten)]
     pub raft: timing::Raft,

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::{datanode, dev, dynamodb, log, over, router, timing, zookeeper};
+use super::{backup, datanode, dev, dynamodb, log, over, router, timing, zookeeper};
 use crate::failure::Failure;
 
 /// A configuration file. All roles can share one file: each reads its own section and the common
@@ -20,6 +20,8 @@ pub struct File {
     pub dev: dev::Settings,
     /// For `router` and `dev`.
     pub dynamodb: dynamodb::Settings,
+    /// For `router` and `dev`.
+    pub backup: backup::Settings,
     /// For all roles that use ZooKeeper.
     pub zookeeper: zookeeper::Settings,
     /// For `datanode` and `dev`.
@@ -36,6 +38,7 @@ impl File {
             datanode: datanode::Settings::defaults(),
             dev: dev::Settings::defaults(),
             dynamodb: dynamodb::Settings::default(),
+            backup: backup::Settings::default(),
             zookeeper: zookeeper::Settings::defaults(),
             raft: timing::Raft::defaults(),
             log: log::Settings::defaults(),
@@ -74,6 +77,7 @@ impl File {
             datanode: over(&file.datanode, &defaults.datanode)?,
             dev: over(&file.dev, &defaults.dev)?,
             dynamodb: over(&file.dynamodb, &defaults.dynamodb)?,
+            backup: over(&file.backup, &defaults.backup)?,
             zookeeper: over(&file.zookeeper, &defaults.zookeeper)?,
             raft: over(&file.raft, &defaults.raft)?,
             log: over(&file.log, &defaults.log)?,
@@ -135,6 +139,10 @@ mod tests {
                 default_shards: Some(1),
                 default_replicas: Some(3),
                 fresh_index_reads: Some(true),
+            },
+            backup: backup::Settings {
+                store: Some(String::new()),
+                export_buckets: Some(Vec::new()),
             },
             zookeeper: zookeeper::Settings {
                 auth_file: Some("x".into()),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use router::WebPage;
 
-use super::log;
+use super::{backup, log};
 use crate::number;
 
 const AFTER_HELP: &str = "\
@@ -50,6 +50,9 @@ pub struct Args {
     /// the port can delete every table
     #[arg(long)]
     pub insecure_listen: bool,
+    /// The places for backups and exports.
+    #[command(flatten)]
+    pub backup: backup::Settings,
     /// Flags that are only accepted.
     #[command(flatten)]
     pub ignored: Ignored,

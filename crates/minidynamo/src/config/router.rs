@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::router::{DEFAULT_REQUEST_MEMORY, Timing};
 use serde::{Deserialize, Serialize};
 
-use super::{Common, address, dynamodb, log, zookeeper};
+use super::{Common, address, backup, dynamodb, log, zookeeper};
 use crate::duration;
 use crate::size::Size;
 
@@ -19,6 +19,9 @@ pub struct Args {
     /// Section `[dynamodb]` of the file.
     #[command(flatten)]
     pub dynamodb: dynamodb::Settings,
+    /// Section `[backup]` of the file.
+    #[command(flatten)]
+    pub backup: backup::Settings,
     /// Section `[zookeeper]` of the file.
     #[command(flatten)]
     pub zookeeper: zookeeper::Settings,

@@ -6,15 +6,17 @@
 //!
 //! | in the data directory | |
 //! |---|---|
+//! | `backups` | the backup store, unless `--backup-store` is given. The first backup creates it |
 //! | `coordination` | the embedded coordination store |
 //! | `node-1`, `node-2`, … | the data nodes |
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use ::backup::{MemoryStore, Store};
 use client::Client;
 use coordination::Connect;
 use coordination::embedded::Embedded;
@@ -35,7 +37,7 @@ use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN, R
 use crate::config::dev::{Args, Settings};
 use crate::config::dynamodb::Listen;
 use crate::config::file::File;
-use crate::config::{self, dynamodb, log, timing, zookeeper};
+use crate::config::{self, backup, dynamodb, log, timing, zookeeper};
 use crate::failure::Failure;
 
 /// Interval between checks whether the routers know all data nodes.
@@ -62,13 +64,17 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
     let settings = config::over(&args.settings, &file.dev)?;
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
+    let backup = config::over(&args.backup, &file.backup)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
-        return print(settings, dynamodb, zookeeper, raft, log);
+        return print(settings, dynamodb, backup, zookeeper, raft, log);
     }
-    let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft)?;
+    let plan = Plan {
+        stores: backup.open()?,
+        ..Plan::of(&settings, &dynamodb, &zookeeper, &raft)?
+    };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     check_ports(&plan, admin_listen, settings.port)?;
     serve(plan, log, admin_listen)
@@ -89,6 +95,7 @@ pub(super) fn serve(
 fn print(
     dev: Settings,
     dynamodb: dynamodb::Settings,
+    backup: backup::Settings,
     zookeeper: zookeeper::Settings,
     raft: timing::Raft,
     log: log::Settings,
@@ -97,6 +104,7 @@ fn print(
     struct Sections {
         dev: Settings,
         dynamodb: dynamodb::Settings,
+        backup: backup::Settings,
         zookeeper: zookeeper::Settings,
         raft: timing::Raft,
         log: log::Settings,
@@ -104,6 +112,7 @@ fn print(
     config::print(&Sections {
         dev,
         dynamodb,
+        backup,
         zookeeper,
         raft,
         log,
@@ -151,6 +160,8 @@ pub(super) struct Plan {
     pub(super) zookeeper: Option<Arc<Sessions>>,
     pub(super) listen: SocketAddr,
     pub(super) dynamodb: Option<DynamoDb>,
+    /// Without a backup store, the backups are kept with the data.
+    pub(super) stores: backup::Stores,
     pub(super) fresh_index_reads: bool,
     /// See [`router::Options::recent_writes`]. `None`: the default.
     pub(super) recent_writes: Option<usize>,
@@ -214,6 +225,7 @@ impl Plan {
             listen,
             dynamodb: dynamodb.options(listen)?,
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
+            stores: backup::Stores::default(),
             recent_writes: None,
             storage: Arc::new(RealStorage),
             segment_bytes: SEGMENT_BYTES,
@@ -276,6 +288,10 @@ impl Dev {
                 Arc::new(Embedded::in_memory().map_err(|error| Failure::new(error.to_string()))?)
             }
         };
+        let mut stores = plan.stores.clone();
+        stores
+            .backups
+            .get_or_insert_with(|| default_backup_store(path));
         // Start the routers first, so that a port conflict is found before any data is touched.
         let mut routers = Vec::new();
         let mut dynamodb = plan.dynamodb.clone();
@@ -290,6 +306,7 @@ impl Dev {
             if let Some(dynamodb) = &mut dynamodb {
                 dynamodb.listen.set_port(0);
             }
+            stores.clone().give_to(&mut options);
             options.allow_single_replica = plan.nodes == 1;
             if plan.zookeeper.is_none() {
                 // At the first start, a router tries again until a node has created the cluster.
@@ -395,6 +412,14 @@ impl Dev {
         let urls = self.routers.iter().map(RouterService::address);
         urls.map(|address| format!("http://{address}")).collect()
     }
+}
+
+fn default_backup_store(directory: Option<&Path>) -> Arc<dyn Store> {
+    if let Some(directory) = directory {
+        return objects::directory_on_demand(directory.join("backups"));
+    }
+    let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    Arc::new(MemoryStore::new(now))
 }
 
 async fn embedded(directory: PathBuf) -> Result<Arc<dyn Connect>, Failure> {

@@ -44,6 +44,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             is_local: true,
             ..DynamoDb::new(listen)
         }),
+        stores: args.backup.open()?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
         storage: Arc::new(SmallStorage),

@@ -11,7 +11,7 @@ use super::zookeeper::{Sessions, check_reachable};
 use crate::config::defaults::{ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
 use crate::config::file::File;
 use crate::config::router::{Args, Settings};
-use crate::config::{self, dynamodb, log, zookeeper};
+use crate::config::{self, backup, dynamodb, log, zookeeper};
 use crate::failure::Failure;
 use crate::size::Size;
 
@@ -20,10 +20,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let file = File::load(args.common.config.as_deref(), File::defaults())?;
     let settings = config::over(&args.settings, &file.router)?;
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
+    let backup = config::over(&args.backup, &file.backup)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
-        return print(settings, dynamodb, zookeeper, log);
+        return print(settings, dynamodb, backup, zookeeper, log);
     }
     let hosts = config::required(settings.zookeeper, "router", "zookeeper")?;
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper)?;
@@ -33,6 +34,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     options.advertise = settings.advertise;
     options.dynamodb = dynamodb.options(listen)?;
     options.fresh_index_reads = dynamodb.fresh_index_reads.unwrap_or(false);
+    backup.open()?.give_to(&mut options);
     if let Some(size) = settings.request_memory {
         options.request_memory = checked_memory(size)?;
     }
@@ -68,6 +70,7 @@ fn checked_memory(size: Size) -> Result<usize, Failure> {
 fn print(
     router: Settings,
     dynamodb: dynamodb::Settings,
+    backup: backup::Settings,
     zookeeper: zookeeper::Settings,
     log: log::Settings,
 ) -> Result<(), Failure> {
@@ -75,12 +78,14 @@ fn print(
     struct Sections {
         router: Settings,
         dynamodb: dynamodb::Settings,
+        backup: backup::Settings,
         zookeeper: zookeeper::Settings,
         log: log::Settings,
     }
     config::print(&Sections {
         router,
         dynamodb,
+        backup,
         zookeeper,
         log,
     })

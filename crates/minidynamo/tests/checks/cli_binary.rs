@@ -294,6 +294,8 @@ replace_after = \"10m\"
 
 [dynamodb]
 
+[backup]
+
 [zookeeper]
 auth_file = \"environment:4\"
 tls_ca = \"flag:5\"

@@ -1,0 +1,144 @@
+//! Configures the client of an S3 bucket from the `AWS_` variables.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::prefix::PrefixStore;
+use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
+use reqwest::Url;
+
+use crate::{OpenError, errors, store};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Short, so that operators soon see the reason. The callers try again anyway.
+const RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(100),
+        max_backoff: Duration::from_secs(1),
+        base: 2.0,
+    },
+    max_retries: 3,
+    retry_timeout: Duration::from_secs(5),
+};
+
+/// Opens `BUCKET/PREFIX`.
+pub(crate) fn open(
+    location: &str,
+    mut variables: BTreeMap<String, String>,
+) -> Result<Arc<dyn ObjectStore>, OpenError> {
+    let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
+    check_bucket(bucket)?;
+    let prefix = store::checked(prefix.strip_suffix('/').unwrap_or(prefix));
+    let prefix = prefix.ok().filter(|it| !it.as_ref().contains(['?', '#']));
+    let prefix = prefix.ok_or_else(|| {
+        OpenError("a prefix can't have `?`, `#`, `//`, or the folders `.` and `..`".to_owned())
+    })?;
+    variables.retain(|name, value| name.starts_with("AWS_") && !value.is_empty());
+    let builder = configure(&variables)?.with_bucket_name(bucket);
+    check_keys(&builder, &variables)?;
+    let is_plain = is_plain_http(&variables)?;
+    let builder = builder.with_allow_http(is_plain);
+    // This fails only if the process already has a provider.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let built = builder.clone().build().or_else(|error| {
+        if !is_plain {
+            return Err(error);
+        }
+        // The client wants CA certificates even if it never uses TLS.
+        let no_certificates = Key::Client(ClientConfigKey::NoSystemCertificates);
+        builder.with_config(no_certificates, "true").build()
+    });
+    let client = built.map_err(|error| {
+        let cause = errors::root_cause(&error);
+        OpenError(format!("can't set up the client for S3: {cause}"))
+    })?;
+    Ok(Arc::new(PrefixStore::new(client, prefix)))
+}
+
+pub(crate) fn check_bucket(name: &str) -> Result<(), OpenError> {
+    if name.len() <= 255 && name.starts_with(|c: char| c.is_ascii_alphanumeric()) && is_word(name) {
+        return Ok(());
+    }
+    Err(OpenError(
+        "a bucket's name starts with a letter or digit, and has only those, `.`, `-` and `_`; keys \
+         and the server go into the AWS_ variables"
+            .to_owned(),
+    ))
+}
+
+fn is_word(text: &str) -> bool {
+    text.chars()
+        .all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c))
+}
+
+/// Refuses values with which `object_store` would panic when it makes a request.
+fn configure(variables: &BTreeMap<String, String>) -> Result<AmazonS3Builder, OpenError> {
+    // The timeouts of `store` depend on a file's size.
+    let options = ClientOptions::new()
+        .with_connect_timeout(CONNECT_TIMEOUT)
+        .with_timeout_disabled();
+    let mut builder = AmazonS3Builder::new()
+        .with_client_options(options)
+        .with_retry(RETRIES);
+    for (name, value) in variables {
+        let Ok(key) = name.to_ascii_lowercase().parse() else {
+            continue;
+        };
+        let is_valid = match key {
+            Key::Region | Key::DefaultRegion => is_word(value),
+            Key::AccessKeyId | Key::SecretAccessKey | Key::Token => {
+                !value.contains(char::is_control)
+            }
+            _ => true,
+        };
+        if !is_valid {
+            return Err(OpenError(format!(
+                "{name} has a line break or another character that it can't have"
+            )));
+        }
+        builder = builder.with_config(key, value);
+    }
+    Ok(builder)
+}
+
+/// Without keys, `object_store` asks the cloud's metadata service, even if the user forbids it.
+fn check_keys(
+    builder: &AmazonS3Builder,
+    variables: &BTreeMap<String, String>,
+) -> Result<(), OpenError> {
+    let has = |key| builder.get_config_value(&key).is_some();
+    let is_forbidden = variables
+        .get("AWS_EC2_METADATA_DISABLED")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let has_role = has(Key::WebIdentityTokenFile) && has(Key::RoleArn)
+        || has(Key::ContainerCredentialsRelativeUri)
+        || has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile);
+    match (has(Key::AccessKeyId), has(Key::SecretAccessKey)) {
+        (true, true) => Ok(()),
+        (false, false) if has_role || !is_forbidden => Ok(()),
+        _ => Err(OpenError(
+            "S3 needs keys: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned(),
+        )),
+    }
+}
+
+/// Checks the endpoint, and returns whether it goes without TLS.
+fn is_plain_http(variables: &BTreeMap<String, String>) -> Result<bool, OpenError> {
+    let names = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+    let Some((name, text)) = names.iter().find_map(|it| variables.get_key_value(*it)) else {
+        return Ok(false);
+    };
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-_~:/[]".contains(c);
+    let is_valid = text.chars().all(is_allowed) && Url::parse(text).is_ok();
+    match text.split_once("://") {
+        Some((scheme @ ("http" | "https"), rest)) if is_valid && !rest.starts_with('/') => {
+            Ok(scheme == "http")
+        }
+        _ => Err(OpenError(format!(
+            "{name} must look like https://HOST or http://HOST:PORT"
+        ))),
+    }
+}
