@@ -34,6 +34,7 @@ use tokio::time::Instant;
 use self::call::Call;
 use self::items::RequestIds;
 use crate::admin::Admin;
+use crate::backups::report;
 use crate::cluster::status::{self, Status};
 use crate::data_nodes::DataNodes;
 use crate::directory::Directory;
@@ -118,6 +119,7 @@ impl Database {
             shards: shards.len(),
             replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
             moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
+            backups: report::tables(&self.admin),
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
         }
     }

@@ -9,6 +9,8 @@ use api::{Error, Reason};
 use model::{Action, Response, Scan};
 use tokio::time::Instant;
 
+use crate::backups::report::TableBackups;
+
 /// What a router reports for monitoring.
 #[derive(Debug, Clone)]
 pub struct Metrics {
@@ -26,6 +28,8 @@ pub struct Metrics {
     pub moving_shards: usize,
     /// Data nodes that don't answer this router.
     pub unreachable_nodes: usize,
+    /// The tables that have an archive or are loading.
+    pub backups: Vec<TableBackups>,
 }
 
 /// The requests for one operation.

@@ -581,6 +581,34 @@ pub struct StatusResponse {
     /// What the answering router does not do, and why.
     #[prost(string, repeated, tag = "16")]
     pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The tables that have point-in-time restore or a running backup, or are being loaded, by name.
+    #[prost(message, repeated, tag = "17")]
+    pub backups: ::prost::alloc::vec::Vec<TableBackups>,
+}
+/// The state of a table's backups. Times are up to a few seconds old.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TableBackups {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// The recovery period of point-in-time restore. 0 if that is off.
+    #[prost(uint32, tag = "2")]
+    pub recovery_days: u32,
+    /// The newest moment that can be restored, in milliseconds since the Unix epoch. 0 until the
+    /// first copy is complete.
+    #[prost(uint64, tag = "3")]
+    pub restorable_millis: u64,
+    /// The age of that moment. Before the first copy is complete: the age of the archive.
+    #[prost(uint64, tag = "4")]
+    pub lag_millis: u64,
+    /// The number of backups on demand that are running.
+    #[prost(uint32, tag = "5")]
+    pub running: u32,
+    /// Whether the table is being restored or imported.
+    #[prost(bool, tag = "6")]
+    pub loading: bool,
+    /// What holds up this work, for example a backup store that is away. Empty if nothing does.
+    #[prost(string, tag = "7")]
+    pub trouble: ::prost::alloc::string::String,
 }
 /// Counters of the answering router since its start, unless stated otherwise. Transactions within
 /// one shard are included.

@@ -182,6 +182,19 @@ pub fn status(status: &v1::StatusResponse) -> String {
         notices: &'a [String],
         #[serde(skip_serializing_if = "str::is_empty")]
         outdated: &'a str,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        backups: Vec<Backups<'a>>,
+    }
+    /// What does not apply is null.
+    #[derive(Serialize)]
+    struct Backups<'a> {
+        table: &'a str,
+        recovery_days: Option<u32>,
+        restorable_millis: Option<u64>,
+        lag_millis: Option<u64>,
+        running: u32,
+        loading: bool,
+        trouble: Option<&'a str>,
     }
     #[derive(Serialize)]
     struct TablesByState {
@@ -241,6 +254,19 @@ pub fn status(status: &v1::StatusResponse) -> String {
         behind_replicas: status.behind_replicas,
         notices: &status.notices,
         outdated: &status.outdated,
+        backups: status
+            .backups
+            .iter()
+            .map(|it| Backups {
+                table: &it.table,
+                recovery_days: (it.recovery_days > 0).then_some(it.recovery_days),
+                restorable_millis: (it.restorable_millis > 0).then_some(it.restorable_millis),
+                lag_millis: (it.recovery_days > 0).then_some(it.lag_millis),
+                running: it.running,
+                loading: it.loading,
+                trouble: (!it.trouble.is_empty()).then_some(&it.trouble),
+            })
+            .collect(),
     })
 }
 

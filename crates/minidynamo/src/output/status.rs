@@ -1,4 +1,6 @@
-//! The output of `status`: routers, data nodes, and shards that can't serve.
+//! The output of `status`: routers, data nodes, backups, and shards that can't serve.
+
+mod backups;
 
 use std::time::Duration;
 
@@ -36,9 +38,12 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
         parts.push(routers(status));
     }
     parts.push(nodes(status, wide));
+    parts.extend(backups::table(&status.backups));
     let notices = status.notices.iter().map(|notice| format!("{notice}\n"));
-    let reasons =
-        problems(status) + &super::nodes::remarks(&status.nodes) + &notices.collect::<String>();
+    let reasons = problems(status)
+        + &super::nodes::remarks(&status.nodes)
+        + &backups::troubles(&status.backups)
+        + &notices.collect::<String>();
     if !reasons.is_empty() {
         parts.push(reasons);
     }
@@ -53,6 +58,8 @@ fn troubles(status: &StatusResponse) -> String {
     let unwell = unwell.count();
     let count = |number: u32, noun| units::count(number, noun);
     let problems = status.problems.len() as u32;
+    let held_up = status.backups.iter().filter(|it| !it.trouble.is_empty());
+    let held_up = held_up.count() as u32;
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
         (
@@ -72,6 +79,7 @@ fn troubles(status: &StatusResponse) -> String {
             status.quarantined_replicas,
             count(status.quarantined_replicas, "replica") + " QUARANTINED",
         ),
+        (held_up, count(held_up, "table") + " with BACKUP TROUBLE"),
     ];
     super::lines_above_0(troubles)
 }
@@ -199,7 +207,7 @@ fn problems(status: &StatusResponse) -> String {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use api::v1::{RouterStatus, ShardProblem};
+    use api::v1::{RouterStatus, ShardProblem, TableBackups};
 
     pub(in crate::output) fn example() -> StatusResponse {
         let node = |id: &str, port: u16, live, reachable| NodeStatus {
@@ -321,6 +329,40 @@ data node 127.0.0.1:1: the disk is full
 data node 127.0.0.1:1 has 2 replicas QUARANTINED
 ";
         assert!(text.ends_with(reasons), "{text}");
+    }
+
+    #[test]
+    fn backups_show_their_age_their_work_and_their_troubles() {
+        let of = |table: &str, recovery_days, restorable_millis, trouble: &str| TableBackups {
+            table: table.to_owned(),
+            recovery_days,
+            restorable_millis,
+            lag_millis: 754_900,
+            trouble: trouble.to_owned(),
+            ..TableBackups::default()
+        };
+        let mut status = example();
+        status.problems.clear();
+        status.backups = vec![
+            of("new", 1, 0, "the store is full"),
+            of("old", 35, 1_000, "the store is full"),
+            of("restored", 0, 0, ""),
+        ];
+        (status.backups[1].running, status.backups[2].loading) = (2, true);
+        let text = cluster(&status, false);
+        assert!(text.contains("\n2 tables with BACKUP TROUBLE\n"), "{text}");
+        let end = "
+TABLE     RECOVERY PERIOD  RESTORABLE UNTIL  RUNNING
+new       1 day            not yet           first copy
+old       35 days          12m 34s ago       2 backups
+restored  off                                restore or import
+
+tables new, old: the store is full
+";
+        assert!(text.ends_with(end), "{text}");
+        let json = crate::output::json::status(&status);
+        let end = r#"{"table":"restored","recovery_days":null,"restorable_millis":null,"lag_millis":null,"running":0,"loading":true,"trouble":null}]}"#;
+        assert!(json.ends_with(end), "{json}");
     }
 
     #[test]

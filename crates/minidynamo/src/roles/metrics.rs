@@ -149,6 +149,24 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     ] {
         text.gauge(name, help, value);
     }
+    add_backups(text, &metrics.backups);
+}
+
+fn add_backups(text: &mut Exposition, tables: &[router::TableBackups]) {
+    const LAG: &str = "minidynamo_backup_lag_seconds";
+    const HELP: &str = "The age of the newest moment to which a table can be restored. Each router reports the same.";
+    text.declare(LAG, "gauge", HELP);
+    for backups in tables {
+        if let Some(millis) = backups.lag_millis {
+            let labels = [("table", backups.table.as_str())];
+            text.add(LAG, "gauge", HELP, &labels, millis as f64 / 1000.0);
+        }
+    }
+    text.gauge(
+        "minidynamo_backup_troubled_tables",
+        "Tables whose backups or restore are held up or have failed. Each router reports the same.",
+        tables.iter().filter(|it| !it.trouble.is_empty()).count(),
+    );
 }
 
 fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::internal::{ReplicaState, ReplicaStatus};
 use api::{Error, Reason};
@@ -13,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::list_nodes::NodeReport;
 use crate::admin::Admin;
+use crate::backups::report::{self, TableBackups};
 use crate::data_nodes::describe::Answers;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::placement::{Cluster, too_many_away};
@@ -20,6 +22,9 @@ use crate::session::Session;
 use crate::tables::progress::is_whole;
 use crate::tables::quarantined::{by_table, table_of};
 use crate::transaction::counters::{Counters, Counts};
+
+/// After this time, the status shows what the router last read about backups.
+const BACKUPS_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct Status {
     pub(crate) cluster: Option<ClusterId>,
@@ -33,6 +38,7 @@ pub(crate) struct Status {
     pub(crate) transactions: Counts,
     /// The ages of all routers' pending transactions.
     pub(crate) in_doubt_millis: Vec<u64>,
+    pub(crate) backups: Vec<TableBackups>,
     /// What operators should know, apart from problems.
     pub(crate) notices: Vec<String>,
     /// Why the status may be outdated, or empty.
@@ -53,6 +59,12 @@ pub(crate) async fn status(
             (Processes::from(&*snapshot), reason)
         }
     };
+    if outdated.is_empty()
+        && let Ok(session) = admin.sessions.connected()
+    {
+        let deadline = deadline.min(Instant::now() + BACKUPS_TIMEOUT);
+        let _ = timeout_at(deadline, report::refresh(admin, &*session.store)).await;
+    }
     let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
     let mut answers = admin.data_nodes.describe_all(members, None).await;
     let snapshot = Arc::clone(&admin.directory.snapshot());
@@ -81,6 +93,7 @@ pub(crate) async fn status(
         shards,
         transactions: counters.show(),
         in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
+        backups: report::tables(admin),
         notices,
         outdated,
     })

@@ -1,7 +1,9 @@
 //! `Cluster.Status`.
 
 use api::Error;
-use api::v1::{RouterStatus, ShardProblem, StatusRequest, StatusResponse, TransactionCounters};
+use api::v1::{
+    RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups, TransactionCounters,
+};
 use model::TableState;
 
 use super::nodes::node_status;
@@ -25,6 +27,15 @@ pub(crate) async fn status(
         shard: it.shard,
         reason: it.reason.as_str().to_owned(),
         detail: it.detail,
+    });
+    let backups = status.backups.into_iter().map(|it| TableBackups {
+        table: it.table.to_string(),
+        recovery_days: it.recovery_days.unwrap_or_default(),
+        restorable_millis: it.restorable_millis.unwrap_or_default(),
+        lag_millis: it.lag_millis.unwrap_or_default(),
+        running: it.running as u32,
+        loading: it.is_loading,
+        trouble: it.trouble,
     });
     let tables = || status.snapshot.tables().map(|entry| &entry.value);
     let in_state = |state| tables().filter(|table| table.state == state).count() as u32;
@@ -57,5 +68,6 @@ pub(crate) async fn status(
         behind_replicas: replicas.filter(|replica| replica.behind).count() as u32,
         notices: status.notices,
         outdated: status.outdated,
+        backups: backups.collect(),
     })
 }

@@ -27,6 +27,21 @@ impl Exposition {
         part.clone_into(&mut self.part);
     }
 
+    /// Lists a metric even if it gets no samples. Returns the text of its samples.
+    pub(super) fn declare(
+        &mut self,
+        name: &'static str,
+        kind: &'static str,
+        help: &'static str,
+    ) -> &mut String {
+        let metric = self.metrics.entry(name).or_insert_with(|| Metric {
+            kind,
+            help,
+            samples: String::new(),
+        });
+        &mut metric.samples
+    }
+
     /// Adds a value that can go up and down.
     pub(super) fn gauge(&mut self, name: &'static str, help: &'static str, value: impl Display) {
         self.add(name, "gauge", help, &[], value);
@@ -77,11 +92,6 @@ impl Exposition {
         labels: &[Label<'_>],
         value: impl Display,
     ) {
-        let metric = self.metrics.entry(name).or_insert_with(|| Metric {
-            kind,
-            help,
-            samples: String::new(),
-        });
         let part = (!self.part.is_empty()).then_some(("part", &*self.part));
         let labels = part.iter().chain(labels);
         let labels: Vec<_> = labels
@@ -91,8 +101,9 @@ impl Exposition {
             none if none.is_empty() => none,
             labels => format!("{{{labels}}}"),
         };
+        let samples = self.declare(name, kind, help);
         // Writing to a string can't fail.
-        let _ = writeln!(metric.samples, "{name}{suffix}{labels} {value}");
+        let _ = writeln!(samples, "{name}{suffix}{labels} {value}");
     }
 }
 
