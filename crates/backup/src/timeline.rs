@@ -41,7 +41,7 @@ impl Timeline {
             }
             match folder.read_header(name).await {
                 Ok(header) if header.resolved > timeline.resolved() => {
-                    timeline.newest = Some(header)
+                    timeline.newest = Some(header);
                 }
                 Err(error) if !error.is_damage() => return Err(error),
                 Err(error) if timeline.newest.is_none() => timeline.damage = Some(error),

@@ -345,7 +345,7 @@ impl Applier {
                             match &mut response {
                                 Response::Progress(Some(it)) => board.add_sent(shard, &mut it.1),
                                 Response::ProgressWithBackups(it) => {
-                                    board.add_sent(shard, &mut it.1)
+                                    board.add_sent(shard, &mut it.1);
                                 }
                                 _ => {}
                             }

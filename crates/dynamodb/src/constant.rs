@@ -3,8 +3,8 @@
 use http::HeaderMap;
 use serde_json::json;
 
-/// `DescribeContinuousBackups`. In DynamoDB, too, the first status is always `ENABLED`. The second
-/// one says whether a table can be restored to a point in time.
+/// `DescribeContinuousBackups` without point-in-time recovery. In DynamoDB, too, the first status
+/// is always `ENABLED`.
 pub const DESCRIBE_CONTINUOUS_BACKUPS: &str = r#"{"ContinuousBackupsDescription":{"ContinuousBackupsStatus":"ENABLED","PointInTimeRecoveryDescription":{"PointInTimeRecoveryStatus":"DISABLED"}}}"#;
 
 /// `DescribeLimits`: DynamoDB's defaults. This server does not limit throughput.

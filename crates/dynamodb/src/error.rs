@@ -74,6 +74,18 @@ pub enum Exception {
     DuplicateItem,
     /// The resource has no policy.
     PolicyNotFound,
+    /// There is no such backup.
+    BackupNotFound,
+    /// The backup is being created or restored.
+    BackupInUse,
+    /// The target of a restore exists.
+    TableAlreadyExists,
+    /// Like `ResourceInUse`, for backups.
+    TableInUse,
+    /// The table has no point-in-time recovery.
+    PointInTimeRecoveryUnavailable,
+    /// The table can't be restored to this time.
+    InvalidRestoreTime,
 }
 
 /// Why one action of a transaction was refused.
@@ -265,6 +277,14 @@ impl Exception {
             Self::IdempotentParameterMismatch => (DYNAMODB, "IdempotentParameterMismatchException"),
             Self::DuplicateItem => (DYNAMODB, "DuplicateItemException"),
             Self::PolicyNotFound => (DYNAMODB, "PolicyNotFoundException"),
+            Self::BackupNotFound => (DYNAMODB, "BackupNotFoundException"),
+            Self::BackupInUse => (DYNAMODB, "BackupInUseException"),
+            Self::TableAlreadyExists => (DYNAMODB, "TableAlreadyExistsException"),
+            Self::TableInUse => (DYNAMODB, "TableInUseException"),
+            Self::PointInTimeRecoveryUnavailable => {
+                (DYNAMODB, "PointInTimeRecoveryUnavailableException")
+            }
+            Self::InvalidRestoreTime => (DYNAMODB, "InvalidRestoreTimeException"),
             Self::Throttling => (DYNAMODB, "ThrottlingException"),
             Self::InternalServer => (DYNAMODB, "InternalServerError"),
         }

@@ -61,9 +61,12 @@ impl UpdateTimeToLive {
 
 /// The response to `DescribeTimeToLive`.
 pub fn describe(features: &Features) -> String {
-    let description = match &features.expiry {
+    json!({ "TimeToLiveDescription": description(features) }).to_string()
+}
+
+pub(crate) fn description(features: &Features) -> serde_json::Value {
+    match &features.expiry {
         Some(name) => json!({"AttributeName": name, "TimeToLiveStatus": "ENABLED"}),
         None => json!({"TimeToLiveStatus": "DISABLED"}),
-    };
-    json!({ "TimeToLiveDescription": description }).to_string()
+    }
 }

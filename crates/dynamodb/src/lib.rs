@@ -7,6 +7,7 @@
 
 pub mod access;
 mod attribute;
+pub mod backup;
 pub mod batch;
 mod capacity;
 pub mod constant;

@@ -7,14 +7,13 @@ use serde_json::json;
 use crate::json::Json;
 use crate::{Error, Exception, OperationName, member, stream, table, table_name, tags};
 
-/// `ListBackups`, `ListExports` or `ListImports`. Returns the table that the request names, if any,
+/// `ListExports` or `ListImports`. Returns the table that the request names, if any,
 /// and the response. The table need not exist.
 pub fn list(
     operation: OperationName,
     request: &Json<'_>,
 ) -> Result<(Option<TableName>, String), Error> {
     let (table, limit, most, list) = match operation {
-        OperationName::ListBackups => ("TableName", "Limit", 100, "BackupSummaries"),
         OperationName::ListExports => ("TableArn", "MaxResults", 25, "ExportSummaries"),
         _ => ("TableArn", "PageSize", 25, "ImportSummaryList"),
     };

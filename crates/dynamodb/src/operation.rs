@@ -38,9 +38,12 @@ operations! {
     BatchExecuteStatement,
     BatchGetItem,
     BatchWriteItem,
+    CreateBackup,
     CreateTable,
+    DeleteBackup,
     DeleteItem,
     DeleteTable,
+    DescribeBackup,
     DescribeContinuousBackups,
     DescribeContributorInsights,
     DescribeEndpoints,
@@ -64,11 +67,14 @@ operations! {
     ListTagsOfResource,
     PutItem,
     Query,
+    RestoreTableFromBackup,
+    RestoreTableToPointInTime,
     Scan,
     TagResource,
     TransactGetItems,
     TransactWriteItems,
     UntagResource,
+    UpdateContinuousBackups,
     UpdateItem,
     UpdateTable,
     UpdateTimeToLive,
@@ -116,6 +122,7 @@ impl OperationName {
         match self {
             Self::BatchExecuteStatement
             | Self::BatchGetItem
+            | Self::DescribeBackup
             | Self::DescribeContinuousBackups
             | Self::DescribeContributorInsights
             | Self::DescribeEndpoints
@@ -145,8 +152,13 @@ impl OperationName {
             | Self::PutItem
             | Self::TransactWriteItems
             | Self::UpdateItem => Right::Write,
-            Self::CreateTable
+            Self::CreateBackup
+            | Self::CreateTable
+            | Self::DeleteBackup
             | Self::DeleteTable
+            | Self::RestoreTableFromBackup
+            | Self::RestoreTableToPointInTime
+            | Self::UpdateContinuousBackups
             | Self::TagResource
             | Self::UntagResource
             | Self::UpdateTable

@@ -1,7 +1,7 @@
 //! Operations on tables, and their errors.
 //!
-//! [`CreateTable`], [`UpdateTable`] and [`ListTables`] have their own requests. Those of the other
-//! operations contain only a table's [`name`]. [`response`] describes a table.
+//! [`CreateTable`], [`UpdateTable`], [`Restore`] and [`ListTables`] have their own requests. Those of
+//! the other operations contain only a table's [`name`]. [`response`] describes a table.
 
 use std::fmt::Display;
 
@@ -16,15 +16,17 @@ mod description;
 mod indexes;
 mod keys;
 mod list;
+mod restore;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod update;
 
 pub use create::CreateTable;
-pub(crate) use description::table_keys;
 pub use description::{Sizes, response, response_in};
+pub(crate) use description::{description, table_keys};
 pub use list::ListTables;
+pub use restore::{Restore, RestoreSource};
 pub use update::UpdateTable;
 
 /// The `TableName` of a request about a table.
@@ -80,7 +82,7 @@ pub fn not_found(name: &TableName) -> Error {
     Error::new(Exception::ResourceNotFound, message)
 }
 
-/// There is no such table, in the words of `DescribeContinuousBackups`.
+/// There is no such table, in the words of the operations on backups.
 pub fn not_found_for_backups(name: &TableName) -> Error {
     Error::new(Exception::TableNotFound, format!("Table not found: {name}"))
 }

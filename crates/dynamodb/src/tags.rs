@@ -123,11 +123,13 @@ pub fn resource_not_found_in(name: &TableName, region: Region<'_>) -> Error {
 
 /// The response to `ListTagsOfResource`: all tags on one page.
 pub fn list(settings: &TableSettings) -> String {
+    json!({ "Tags": pairs(settings) }).to_string()
+}
+
+pub(crate) fn pairs(settings: &TableSettings) -> serde_json::Value {
     let tags = settings.tags.iter();
-    let tags: Vec<_> = tags
-        .map(|(key, value)| json!({"Key": key, "Value": value}))
-        .collect();
-    json!({ "Tags": tags }).to_string()
+    tags.map(|(key, value)| json!({"Key": key, "Value": value}))
+        .collect()
 }
 
 /// The request's `Tags`, which may be absent.

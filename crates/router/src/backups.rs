@@ -54,8 +54,6 @@ pub(crate) enum Error {
     TableNotFound(TableName),
     #[error("table {0} is being created or deleted")]
     TableInUse(TableName),
-    #[error("there is no such backup")]
-    BackupNotFound,
     /// The backup is running, or is being restored.
     #[error("{0}")]
     BackupInUse(String),
@@ -118,10 +116,19 @@ fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Erro
 
 /// The start of a recovery period of so many days, in milliseconds since the Unix epoch.
 fn period_start(admin: &Admin, days: u32) -> u64 {
-    let day = admin.options.timing.backups.day.as_millis() as u64;
     admin
         .now_millis()
-        .saturating_sub(u64::from(days).saturating_mul(day))
+        .saturating_sub(period_millis(admin, days))
+}
+
+fn period_millis(admin: &Admin, days: u32) -> u64 {
+    admin
+        .options
+        .timing
+        .backups
+        .day
+        .saturating_mul(days)
+        .as_millis() as u64
 }
 
 /// Pauses that grow, between attempts.

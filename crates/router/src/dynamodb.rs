@@ -9,6 +9,7 @@
 //! This module only finds out which access key has signed a request. The database's
 //! [gate](crate::database::gate) checks the key's rights when an operation opens a table.
 
+mod backup;
 mod batch;
 mod compression;
 mod cost;
@@ -148,9 +149,17 @@ impl Service {
             OperationName::ExecuteTransaction => {
                 Box::pin(self.execute_transaction(request, call)).await
             }
-            OperationName::ListBackups
-            | OperationName::ListExports
-            | OperationName::ListImports => {
+            OperationName::CreateBackup
+            | OperationName::DeleteBackup
+            | OperationName::DescribeBackup
+            | OperationName::DescribeContinuousBackups
+            | OperationName::ListBackups
+            | OperationName::RestoreTableFromBackup
+            | OperationName::RestoreTableToPointInTime
+            | OperationName::UpdateContinuousBackups => {
+                Box::pin(self.back_up(operation, request, context)).await
+            }
+            OperationName::ListExports | OperationName::ListImports => {
                 let (table, body) = off::list(operation, request)?;
                 let table = table.as_ref().map(TableName::as_str);
                 self.database.permit(call, table, Right::Read)?;
@@ -176,7 +185,6 @@ impl Service {
             }
             OperationName::CreateTable
             | OperationName::DeleteTable
-            | OperationName::DescribeContinuousBackups
             | OperationName::DescribeTable
             | OperationName::DescribeTimeToLive
             | OperationName::ListTables

@@ -188,7 +188,7 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>) -> String {
         biased;
         () = watch_session(database, session) => "the session has expired".to_owned(),
         end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
-        () = controller::driver::run(database, session) => "the controller has ended".to_owned(),
+        () = Box::pin(controller::driver::run(database, session)) => "the controller has ended".to_owned(),
         () = Box::pin(backups::follow(database.own_admin(), &*session.store)) =>
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>

@@ -8,7 +8,7 @@ use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState}
 use serde_json::{Value, json};
 
 use super::settings::{decreases_today, merge, stored};
-use super::{arn_in, indexes, keys};
+use super::{arn_in, indexes, keys, restore};
 use crate::operation::OperationName;
 use crate::{Region, stream};
 
@@ -85,7 +85,7 @@ fn count_decreases(described: &mut Value, now_millis: u64) {
     );
 }
 
-fn description(
+pub(crate) fn description(
     table: &Table,
     before: &Features,
     status: &str,
@@ -122,6 +122,18 @@ fn description(
     }
     merge(&mut description, &json!({ indexes::STORED: null }));
     merge(&mut description, &stream::of_table(table, region));
+    if let Some(summary) = description.get_mut(restore::SUMMARY) {
+        let failure = features
+            .backups
+            .loading
+            .as_ref()
+            .and_then(|it| it.failure.as_ref());
+        let is_running = table.state == TableState::Creating && failure.is_none();
+        merge(
+            summary,
+            &json!({"FailureMessage": failure, "RestoreInProgress": is_running}),
+        );
+    }
     if status == "DELETING" {
         return description;
     }
@@ -172,7 +184,7 @@ fn description(
     description
 }
 
-fn index(table: &Table, index: &Index, sizes: &Sizes, region: Region<'_>) -> Value {
+pub(super) fn index(table: &Table, index: &Index, sizes: &Sizes, region: Region<'_>) -> Value {
     let (items, bytes) = sizes.indexes.get(&index.name).copied().unwrap_or_default();
     let projection = match &index.projected {
         Projected::All => json!({"ProjectionType": "ALL"}),

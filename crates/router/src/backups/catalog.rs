@@ -3,12 +3,13 @@
 
 use std::ops::RangeInclusive;
 
+use ::dynamodb::backup::key;
 use backup::{Definition, End, Ending, Folder, Info, Timeline};
 use futures::future::join_all;
-use model::{ArchiveId, TableId, TableName};
+use model::{ArchiveId, TableName};
 use tracing::warn;
 
-use super::{Error, own_cluster, period_start, record, repository};
+use super::{Error, own_cluster, period_millis, period_start, record, repository};
 use crate::admin::Admin;
 use crate::directory::TableEntry;
 
@@ -43,7 +44,8 @@ pub(crate) enum State {
 pub(crate) struct History {
     /// The milliseconds that can be restored.
     pub(crate) window: RangeInclusive<u64>,
-    pub(crate) days: u32,
+    /// When its recovery period ends.
+    pub(crate) expiry_millis: u64,
     /// The table at the end of the window.
     pub(crate) table: Definition,
     /// The numbers of its newest copy.
@@ -53,54 +55,57 @@ pub(crate) struct History {
     pub(crate) end: Option<End>,
 }
 
-/// The part of a table's id that a backup's ARN has, besides the archive's number.
-pub(crate) fn short_id(table: TableId) -> u32 {
-    (table.0 >> 32) as u32
-}
+/// Chooses archives by their `archive.json`.
+type Filter<'a> = &'a (dyn Fn(ArchiveId, &Info) -> bool + Sync);
 
-/// The backup that an ARN names.
+/// The backup of a table with this name that has this [`key`].
 pub(crate) async fn find(
     admin: &Admin,
     table: &TableName,
-    (number, short): (u64, u32),
-) -> Result<Backup, Error> {
+    wanted: (u64, u32),
+) -> Result<Option<Backup>, Error> {
     let repository = repository(admin)?;
+    let number = wanted.0;
     let ids = repository
-        .archives(|_, table| short_id(table) == short)
+        .archives(|cluster, table| {
+            key(ArchiveId {
+                number,
+                table,
+                cluster,
+            }) == wanted
+        })
         .await?;
     for id in ids.into_iter().filter(|id| id.number == number) {
-        if let Some(backup) = read(admin, &repository.folder(id), &|info| {
+        if let Some(backup) = read(admin, &repository.folder(id), &|_, info| {
             info.table.name == *table
         })
         .await?
         {
-            return Ok(backup);
+            return Ok(Some(backup));
         }
     }
-    Err(Error::BackupNotFound)
+    Ok(None)
 }
 
-/// Up to `limit` backups, oldest first, after the one with this number and short id. `may_match`
-/// saves reading the state of a backup that `matches` would not take.
+/// Up to `limit` backups, oldest first, after the one with this [`key`].
 pub(crate) async fn list(
     admin: &Admin,
     after: Option<(u64, u32)>,
     limit: usize,
-    may_match: &(dyn Fn(&Info) -> bool + Sync),
-    matches: &(dyn Fn(&Backup) -> bool + Sync),
+    is_wanted: Filter<'_>,
 ) -> Result<Vec<Backup>, Error> {
     let repository = repository(admin)?;
     let mut ids = repository.archives(|_, _| true).await?;
-    ids.retain(|id| Some((id.number, short_id(id.table))) > after);
+    ids.retain(|id| Some(key(*id)) > after);
     let folders: Vec<_> = ids.into_iter().map(|id| repository.folder(id)).collect();
     let mut backups = Vec::new();
     for some in folders.chunks(AT_ONCE) {
         if backups.len() >= limit {
             break;
         }
-        for found in join_all(some.iter().map(|folder| read(admin, folder, may_match))).await {
+        for found in join_all(some.iter().map(|folder| read(admin, folder, is_wanted))).await {
             match found {
-                Ok(backup) => backups.extend(backup.filter(matches)),
+                Ok(backup) => backups.extend(backup),
                 Err(Error::Archive(error)) if error.is_damage() => {
                     warn!(%error, "a backup can't be listed")
                 }
@@ -117,9 +122,13 @@ pub(crate) async fn list(
 pub(super) async fn read(
     admin: &Admin,
     folder: &Folder,
-    is_wanted: &(dyn Fn(&Info) -> bool + Sync),
+    is_wanted: Filter<'_>,
 ) -> Result<Option<Backup>, Error> {
-    let Some(info) = folder.info().await?.filter(is_wanted) else {
+    let Some(info) = folder
+        .info()
+        .await?
+        .filter(|info| is_wanted(folder.id, info))
+    else {
         return Ok(None);
     };
     let state = match info.time {
@@ -207,8 +216,8 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
         return Ok(None);
     };
     Ok(Some(State::Continuous(Box::new(History {
+        expiry_millis: window.end().saturating_add(period_millis(admin, days)),
         window,
-        days,
         table: newest.table.clone(),
         items: copy.items,
         bytes: copy.bytes,

@@ -19,20 +19,22 @@ pub(crate) struct Recovery {
     pub(crate) window: Option<RangeInclusive<u64>>,
 }
 
-/// `None` if point-in-time restore is off.
-pub(crate) async fn describe(admin: &Admin, table: &Table) -> Result<Option<Recovery>, Error> {
-    let Some(Archive {
-        id,
-        recovery_days: Some(days),
-    }) = table.features.backups.continuous()
-    else {
-        return Ok(None);
+/// `None` if point-in-time restore is off. Without the backup store it offers no times, so that
+/// tools can still describe the table.
+pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) -> Option<Recovery> {
+    let archive = table.features.backups.continuous()?;
+    let days = archive.recovery_days?;
+    let read = async {
+        let timeline = Timeline::read(&own_folder(admin, table.id, archive.id).ok()?)
+            .await
+            .ok()?;
+        timeline.window(period_start(admin, days))
     };
-    let timeline = Timeline::read(&own_folder(admin, table.id, id)?).await?;
-    Ok(Some(Recovery {
+    let patience = deadline.saturating_duration_since(Instant::now()) / 2;
+    Some(Recovery {
         days,
-        window: timeline.window(period_start(admin, days)),
-    }))
+        window: timeout(patience, read).await.ok().flatten(),
+    })
 }
 
 /// Turns point-in-time restore on, or changes its period. A small table is restorable on return.

@@ -114,7 +114,7 @@ pub(super) async fn remove_archive(
     archive: u64,
 ) -> Result<(), Error> {
     edit(admin, table, |backups| {
-        backups.archives.retain(|it| it.id != archive)
+        backups.archives.retain(|it| it.id != archive);
     })
     .await
 }

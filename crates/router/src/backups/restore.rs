@@ -107,7 +107,7 @@ pub(crate) async fn at_time(
         .into_iter()
         .rev()
     {
-        let is_wanted = |info: &backup::Info| info.time.is_none() && info.table.name == *name;
+        let is_wanted = |_, info: &backup::Info| info.time.is_none() && info.table.name == *name;
         let backup = match catalog::read(admin, &repository.folder(id), &is_wanted).await {
             Ok(Some(backup)) => backup,
             Err(Error::Archive(error)) if error.is_damage() => continue,
@@ -116,7 +116,7 @@ pub(crate) async fn at_time(
         };
         match of_backup(admin, &backup, at).await {
             Err(error @ Error::InvalidTime(_)) if matches!(refusal, Error::TableNotFound(_)) => {
-                refusal = error
+                refusal = error;
             }
             Err(Error::InvalidTime(_)) => {}
             found => return found,

@@ -77,7 +77,7 @@ pub(super) async fn close(
                 Closed::Logging(bounds) => drop(answers.bounds.insert(shard, bounds)),
                 Closed::Broken(breakage) => return Err(Error::Broken(breakage.to_string())),
                 Closed::NotYet => {
-                    answers.lack = Some(format!("shard {shard} does not log changes yet"))
+                    answers.lack = Some(format!("shard {shard} does not log changes yet"));
                 }
             },
             Ok(_) => return Err(unexpected_response("close").into()),

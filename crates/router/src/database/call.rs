@@ -23,7 +23,7 @@ pub(crate) enum Caller<'a> {
 }
 
 impl Caller<'_> {
-    pub(super) fn allows(self, right: Right, table: Option<&str>) -> bool {
+    pub(crate) fn allows(self, right: Right, table: Option<&str>) -> bool {
         match self {
             Self::Trusted => true,
             Self::Key(key, _) => key.allows(right, table),

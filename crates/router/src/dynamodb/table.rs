@@ -7,12 +7,13 @@ use ::dynamodb::expiry::{self, UpdateTimeToLive};
 use ::dynamodb::json::Json;
 use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response_in};
 use ::dynamodb::tags::{self, TagResource, UntagResource};
-use ::dynamodb::{Error, Exception, OperationName, Region, constant};
+use ::dynamodb::{Error, Exception, OperationName, Region};
 use api::Reason;
 use model::{Consistency, Features, Level, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
+use crate::backups::deletion::HELD_BY_BACKUP;
 use crate::database::call::Call;
 use crate::database::gate::OpenTable;
 use crate::directory::TableEntry;
@@ -76,12 +77,6 @@ impl Service {
                 let table = self.find(call, &name, Right::Read).await?;
                 let table = table.ok_or_else(|| tags::resource_not_found_in(&name, region))?;
                 tags::list(&table.value.settings)
-            }
-            OperationName::DescribeContinuousBackups => {
-                let name = table::name(request)?;
-                let table = self.find(call, &name, Right::Read).await?;
-                table.ok_or_else(|| table::not_found_for_backups(&name))?;
-                constant::DESCRIBE_CONTINUOUS_BACKUPS.to_owned()
             }
             _ => {
                 let name = table::name(request)?;
@@ -157,6 +152,8 @@ impl Service {
         let entry = self.find(call, &name, Right::Admin).await?;
         let entry = entry.ok_or_else(|| table::not_found(&name))?;
         match entry.value.state {
+            // That cancels a restore, or removes one that has failed.
+            TableState::Creating if entry.value.features.backups.loading.is_some() => {}
             TableState::Creating => return Err(table::being_created(&name).into()),
             TableState::Deleting => return Err(table::being_deleted(&name).into()),
             TableState::Available if entry.value.settings.protected => {
@@ -174,7 +171,14 @@ impl Service {
             )
             .await?;
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
-        delete::delete(admin, &name, Wait::AMoment, call.deadline).await?;
+        let deleted = delete::delete(admin, &name, Wait::AMoment, call.deadline).await;
+        deleted.map_err(|error| {
+            if error.metadata.contains_key(HELD_BY_BACKUP) {
+                Failure::reported_as(Exception::ResourceInUse, error)
+            } else {
+                error.into()
+            }
+        })?;
         Ok(description)
     }
 
@@ -226,7 +230,9 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let mut sizes = Sizes::default();
-        if table.value.state == TableState::Available {
+        let is_filled = table.value.state == TableState::Creating
+            && table.value.features.backups.loading.is_some();
+        if table.value.state == TableState::Available || is_filled {
             (sizes.table, sizes.indexes) = self.database.table_sizes(call, &table.value).await?;
         }
         let now_millis = self.database.now_millis();

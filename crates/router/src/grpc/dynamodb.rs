@@ -8,6 +8,7 @@ use ::dynamodb::{Exception, OperationName};
 use api::v1::{DynamodbRequest, DynamodbResponse};
 use api::{Error, Reason};
 
+use crate::backups::deletion::HELD_BY_BACKUP;
 use crate::database::call::Call;
 use crate::dynamodb::error::Failure;
 use crate::dynamodb::{Context, Service};
@@ -32,6 +33,7 @@ fn ours(failure: Failure, right: Right) -> Error {
     use Exception::{InternalServer, Throttling, TransactionInProgress};
     match (&failure.error.exception, failure.cause) {
         (InternalServer | Throttling | TransactionInProgress, Some(cause)) => *cause,
+        (_, Some(cause)) if cause.metadata.contains_key(HELD_BY_BACKUP) => *cause,
         _ => named(failure.error, right),
     }
 }
@@ -40,7 +42,8 @@ fn ours(failure: Failure, right: Right) -> Error {
 fn named(error: ::dynamodb::Error, right: Right) -> Error {
     let reason = match error.exception {
         Exception::ResourceNotFound | Exception::TableNotFound => Reason::TableNotFound,
-        Exception::ResourceInUse => Reason::TableAlreadyExists,
+        Exception::ResourceInUse | Exception::TableAlreadyExists => Reason::TableAlreadyExists,
+        Exception::TableInUse => Reason::TableNotReady,
         Exception::LimitExceeded => Reason::TooFewNodes,
         Exception::ConditionalCheckFailed { .. } | Exception::DuplicateItem => {
             Reason::ConditionFailed

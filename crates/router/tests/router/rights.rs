@@ -37,6 +37,9 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
     let statement = |table: &str| json!({"Statement": format!("DELETE FROM \"{table}\"")});
     let arn = format!("arn:aws:dynamodb:local:000000000000:table/{table}");
     let stream = format!("{arn}/stream/2001-09-09T01:46:40.000");
+    let backup = |table: &str| {
+        format!("arn:aws:dynamodb:local:000000000000:table/{table}/backup/{MILLIS:014}-00000000")
+    };
     // Requests for several tables begin with one that every key may use.
     let (right, request) = match operation {
         "DescribeContinuousBackups"
@@ -119,6 +122,28 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             json!({"ResourceArn": arn, "Tags": [{"Key": "a", "Value": "b"}]}),
         ),
         "UntagResource" => (Admin, json!({"ResourceArn": arn, "TagKeys": ["a"]})),
+        "DescribeBackup" => (Read, json!({"BackupArn": backup(table)})),
+        "DeleteBackup" => (Admin, json!({"BackupArn": backup(table)})),
+        "UpdateContinuousBackups" => {
+            let wanted = json!({"PointInTimeRecoveryEnabled": true});
+            (
+                Admin,
+                json!({"TableName": table, "PointInTimeRecoverySpecification": wanted}),
+            )
+        }
+        "CreateBackup" | "RestoreTableFromBackup" | "RestoreTableToPointInTime" => {
+            let request = |(source, other): (&str, &str)| {
+                json!({
+                    "TableName": source, "OtherTableNames": [other], "BackupName": "nightly",
+                    "BackupArn": backup(source), "TargetTableName": other,
+                    "SourceTableName": source, "UseLatestRestorableTime": true,
+                })
+            };
+            return (
+                Admin,
+                [(table, "own-1"), ("own-1", table)].map(request).into(),
+            );
+        }
         _ => panic!("{operation} has no sample request: add one"),
     };
     (right, vec![request])
