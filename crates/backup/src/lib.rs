@@ -46,6 +46,8 @@ mod records;
 mod replay;
 mod repository;
 mod store;
+#[cfg(test)]
+mod tests;
 mod timeline;
 mod verify;
 

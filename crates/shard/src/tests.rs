@@ -1,5 +1,6 @@
 //! Scripted tests of the state machine, and their utilities.
 
+mod archives;
 mod attributes;
 mod broken;
 mod commands;
