@@ -1,7 +1,9 @@
 //! A cluster of the embedded store, data nodes and routers.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use api::internal::{self, DescribeRequest, DescribeResponse};
@@ -71,6 +73,14 @@ impl Storage for InMemory {
             dir: dir.display().to_string(),
         }
     }
+}
+
+/// A loopback address that nothing else uses. On a shared one, another test or a connection could
+/// take the port of a stopped node.
+fn own_address() -> SocketAddr {
+    static NEXT: AtomicU16 = AtomicU16::new(1);
+    let [high, low] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+    SocketAddr::from(([127, 2, high, low], 0))
 }
 
 /// Short timeouts for tests.
@@ -176,7 +186,7 @@ impl Cluster {
 impl Node {
     async fn start(number: usize, store: &Embedded, peers: &Peers, tune: fn(&mut Tuning)) -> Self {
         let coordination: Arc<dyn Connect> = Arc::new(Flaky::new(store));
-        let listen = "127.0.0.1:0".parse().unwrap();
+        let listen = own_address();
         let mut options = datanode::Options::new(coordination, format!("/{number}").into(), listen);
         options.storage = Arc::new(InMemory::default());
         options.environment.network = Arc::new(peers.clone());
