@@ -235,6 +235,7 @@ fn seed() -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "scripts/soak runs it. The simulation has the same faults"]
 async fn tables_come_and_go_whole_while_everything_dies_at_random() {
     let seed = seed();
     println!("the same again, as far as processes let it: MINIDYNAMO_CHURN_SEED={seed}");

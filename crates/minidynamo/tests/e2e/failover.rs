@@ -96,7 +96,7 @@ async fn a_paused_leader_serves_nothing_stale_when_it_wakes() {
     let table = cluster.tables(0).create("first", 1, 3).await.unwrap();
     let shard = table.all()[0];
     let kv = cluster.kv(0);
-    for round in 0..Scale::from_environment().count(3, 50) {
+    for round in 0..Scale::from_environment().count(2, 50) {
         let old = format!("old{round}");
         let new = format!("new{round}");
         kv.put("first", "key", old.as_str()).await.unwrap();

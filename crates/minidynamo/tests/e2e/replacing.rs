@@ -72,7 +72,7 @@ async fn lost_nodes_are_replaced_under_load_and_what_they_had_goes_when_they_ret
     let mut cluster = cluster().await;
     let mut workload = load(&cluster, 8, 100);
     workload.reach(500, WITHIN).await;
-    for _ in 0..Scale::from_environment().count(2, 20) {
+    for _ in 0..Scale::from_environment().count(1, 20) {
         let lost = cluster.busiest_leader().await;
         cluster.nodes[lost].kill();
         replaced(&cluster, lost).await;

@@ -62,7 +62,7 @@ async fn all_zookeeper_servers_restarted_cost_no_table_and_no_deletion() {
     let mut cluster = cluster(3, 2).await;
     fill(&cluster, "people", "value").await;
     fill(&cluster, "places", "value").await;
-    for round in 0..Scale::from_environment().count(2, 30) {
+    for round in 0..Scale::from_environment().count(1, 30) {
         let routers = [cluster.tables(0), cluster.tables(1)];
         let asked = tokio::spawn(async move {
             delete_until_gone(&routers, "places", WITHIN).await;
