@@ -28,11 +28,10 @@ pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Proble
 }
 
 fn no_json(scanner: &Scanner<'_>) -> Problem {
-    let text = match scanner.unread() {
-        [b'$', b'i', b'o', ..] | [0xe0, 1, 0, ..] => shape::ION,
-        [b'P', b'K', 3, ..] | [0x28, 0xb5, 0x2f, ..] => "only gzip is supported: unpack the file",
-        _ if scanner.line == 1 => "this is no JSON object or array. For CSV, add --format csv",
-        _ => "this is no JSON object or array",
+    let text = match shape::foreign(scanner.unread()) {
+        Some(reason) => reason,
+        None if scanner.line == 1 => "this is no JSON object or array. For CSV, add --format csv",
+        None => "this is no JSON object or array",
     };
     Problem::at(scanner.line, text)
 }

@@ -17,13 +17,12 @@ use serde_json::Value;
 
 use crate::definition::Definition;
 use crate::error::{Error, quoted};
+use crate::s3::{DATA, DataFile, FILES, STARTED, SUMMARY, Summary};
 use crate::{folder, shape, text};
 
 /// Ends the search in folders that link to each other.
 const MAX_DEPTH: usize = 8;
 const MAX_MANIFEST_BYTES: u64 = 16 << 20;
-const SUMMARY: &str = "manifest-summary.json";
-const FILES: &str = "manifest-files.json";
 
 /// Files that belong together.
 #[derive(Debug, Default)]
@@ -50,7 +49,7 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
         our_export(path, found)?;
     } else if is_our_table(path) {
         found.push(our_table(path)?);
-    } else if has(SUMMARY) || has(FILES) || has("_started") {
+    } else if has(SUMMARY) || has(FILES) || has(STARTED) {
         found.push(s3_export(path)?);
     } else if has("schema.json") && has("data") {
         found.push(dynamodump(path)?);
@@ -199,20 +198,6 @@ fn defined(folder: &Path, file: &Path, definition: Definition) -> Source {
 }
 
 fn s3_export(path: &Path) -> Result<Source, Error> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Summary {
-        table_arn: String,
-        item_count: u64,
-        output_format: Option<String>,
-        export_type: Option<String>,
-    }
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Part {
-        item_count: u64,
-        data_file_s3_key: String,
-    }
     let file = path.join(SUMMARY);
     let summary: Summary = manifest(&file)?;
     if summary.export_type.as_deref() == Some("INCREMENTAL_EXPORT") {
@@ -225,12 +210,27 @@ fn s3_export(path: &Path) -> Result<Source, Error> {
         name: summary.table_arn.rsplit('/').next().map(str::to_owned),
         ..Source::default()
     };
-    for it in manifests::<Part>(&path.join(FILES))? {
+    for it in manifests::<DataFile>(&path.join(FILES))? {
         let name = it.data_file_s3_key.rsplit('/').next().unwrap_or_default();
-        let file = part(&path.join("data"), name)?;
+        let file = part(&path.join(DATA), name)?;
+        check_sum(&file, &it)?;
         source.files.push((file, Some(it.item_count)));
     }
     check_total(&file, summary.item_count, source)
+}
+
+/// The checksum is that of the gzipped file. One that was unpacked has only its count.
+fn check_sum(path: &Path, listed: &DataFile) -> Result<(), Error> {
+    let check = || {
+        let (start, file) = text::peek(Box::new(File::open(path)?), 2)?;
+        Ok::<_, std::io::Error>(start != text::GZIP || listed.matches(file)?)
+    };
+    if check().map_err(|error| unreadable(path, error))? {
+        return Ok(());
+    }
+    let problem = "its checksum is not the one in the manifest: download it again. If you have \
+                   changed it, import the folder `data`";
+    Err(Error::new(path.display(), problem))
 }
 
 /// The count in its schema is an estimate. But its pages are numbered.

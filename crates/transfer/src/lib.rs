@@ -3,6 +3,9 @@
 //! [`Input::find`] lists the files behind some paths, and checks the manifests of exports.
 //! [`Input::read`] then passes their definitions and items to a [`Sink`], in their order. It holds
 //! one item at a time, whatever the size of a file.
+//!
+//! The routers use the same parts for `ExportTableToPointInTime` and `ImportTable`: [`PartWriter`],
+//! the manifests in [`s3`], and [`Lines`] for files that arrive in pieces.
 
 mod definition;
 mod documents;
@@ -12,7 +15,10 @@ pub mod folder;
 mod input;
 mod item;
 mod json;
+mod lines;
+mod part;
 mod rows;
+pub mod s3;
 mod scanner;
 mod schema;
 mod selection;
@@ -26,4 +32,6 @@ pub use error::Error;
 pub use input::{Format, Input, Options, Place, Sink};
 pub use item::Item;
 pub use items::Kind;
+pub use lines::{Lines, Pause, Piece};
+pub use part::PartWriter;
 pub use schema::Schema;

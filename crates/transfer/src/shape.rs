@@ -36,7 +36,8 @@ const WRAPPER: [&str; 8] = [
 
 pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
 pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
-const MANIFEST: &str = "this is the manifest of an export: import the folder that contains it";
+pub(crate) const MANIFEST: &str =
+    "this is the manifest of an export: import the folder that contains it";
 
 pub(crate) enum Shape {
     /// An item, in this part of the text.
@@ -52,6 +53,17 @@ pub(crate) enum Shape {
     /// A model of NoSQL Workbench.
     Model,
     Refused(&'static str),
+}
+
+/// Why a file or a line that begins with these bytes is refused.
+pub(crate) fn foreign(start: &[u8]) -> Option<&'static str> {
+    match start {
+        [b'$', b'i', b'o', ..] | [0xe0, 1, 0, ..] => Some(ION),
+        [b'P', b'K', 3, ..] | [0x28, 0xb5, 0x2f, ..] => {
+            Some("only gzip is supported: unpack the file")
+        }
+        _ => None,
+    }
 }
 
 /// The beginning of a long object is enough.

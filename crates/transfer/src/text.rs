@@ -7,13 +7,16 @@ use flate2::read::MultiGzDecoder;
 /// The byte order mark in UTF-8.
 pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
 
+/// The first bytes of a gzipped file.
+pub(crate) const GZIP: &[u8] = b"\x1f\x8b";
+
 pub(crate) type Bytes<'a> = Box<dyn Read + 'a>;
 
 /// The text in `bytes`.
 pub(crate) fn decode(bytes: Bytes<'_>) -> io::Result<Bytes<'_>> {
     let (mut start, mut bytes) = peek(bytes, 2)?;
-    if start == [0x1f, 0x8b] {
-        (start, bytes) = peek(Box::new(Gzip(MultiGzDecoder::new(bytes))), 2)?;
+    if start == GZIP {
+        (start, bytes) = peek(Box::new(Gzip::new(bytes)), 2)?;
     }
     let bytes = match start[..] {
         [0xff, 0xfe] | [1..=255, 0] => Utf16::decode(bytes, u16::from_le_bytes),
@@ -35,7 +38,17 @@ pub(crate) fn peek(mut bytes: Bytes<'_>, count: u64) -> io::Result<(Vec<u8>, Byt
 }
 
 /// Names gzip in the decoder's errors.
-struct Gzip<R>(MultiGzDecoder<R>);
+pub(crate) struct Gzip<R>(MultiGzDecoder<R>);
+
+impl<R: Read> Gzip<R> {
+    pub(crate) fn new(bytes: R) -> Self {
+        Self(MultiGzDecoder::new(bytes))
+    }
+
+    pub(crate) fn get_mut(&mut self) -> &mut R {
+        self.0.get_mut()
+    }
+}
 
 impl<R: Read> Read for Gzip<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

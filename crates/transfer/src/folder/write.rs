@@ -1,14 +1,13 @@
 //! Writes the folder. Everything is on the disk before the file that declares it complete.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use serde::Serialize;
 
 use super::{EXPORT_FILE, Export, FORMAT, Part, TABLE_FILE, TABLES, Table};
+use crate::PartWriter;
 
 /// A part ends after this many bytes of JSON.
 const PART_BYTES: usize = 64 << 20;
@@ -70,48 +69,34 @@ pub struct TableWriter {
     path: PathBuf,
     table: Table,
     part_bytes: usize,
-    open: Option<OpenPart>,
-}
-
-#[derive(Debug)]
-struct OpenPart {
-    part: Part,
-    bytes: usize,
-    file: BufWriter<GzEncoder<File>>,
+    open: Option<PartWriter<File>>,
 }
 
 impl TableWriter {
     /// Adds an item in DynamoDB's JSON, which must be on one line.
     pub fn add(&mut self, item: &str) -> io::Result<()> {
-        let open = match &mut self.open {
+        let mut open = match self.open.take() {
             Some(open) => open,
-            none => {
-                let name = format!("part-{:05}.json.gz", self.table.parts.len());
-                let file = File::create_new(self.path.join(&name))?;
-                none.insert(OpenPart {
-                    part: Part {
-                        file: name,
-                        item_count: 0,
-                    },
-                    bytes: 0,
-                    file: BufWriter::new(GzEncoder::new(file, Compression::fast())),
-                })
-            }
+            None => PartWriter::new(File::create_new(self.path.join(self.part_name()))?),
         };
-        writeln!(open.file, "{{\"Item\":{item}}}")?;
-        open.part.item_count += 1;
-        open.bytes += item.len();
-        if open.bytes >= self.part_bytes {
+        open.add(item.as_bytes())?;
+        if self.open.insert(open).bytes() >= self.part_bytes {
             self.end_part()?;
         }
         Ok(())
     }
 
+    fn part_name(&self) -> String {
+        format!("part-{:05}.json.gz", self.table.parts.len())
+    }
+
     fn end_part(&mut self) -> io::Result<()> {
-        if let Some(OpenPart { part, file, .. }) = self.open.take() {
-            file.into_inner()?.finish()?.sync_all()?;
-            self.table.item_count += part.item_count;
-            self.table.parts.push(part);
+        if let Some(open) = self.open.take() {
+            let (written, item_count) = open.finish()?;
+            written.sync_all()?;
+            let file = self.part_name();
+            self.table.item_count += item_count;
+            self.table.parts.push(Part { file, item_count });
         }
         Ok(())
     }

@@ -1,0 +1,183 @@
+//! The folder of DynamoDB's export to S3, `PREFIX/AWSDynamoDB/ID`.
+//!
+//! | file | content |
+//! |---|---|
+//! | `_started` | nothing. It is written first |
+//! | `data/*.json.gz` | the [parts](crate::PartWriter) |
+//! | `manifest-files.json` | a [`DataFile`] on each line |
+//! | `manifest-summary.json` | a [`Summary`]. It is written last |
+//! | `manifest-files.md5`, `manifest-summary.md5` | the checksums of the manifests |
+
+use std::io::{self, Read};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use md5::{Digest as _, Md5};
+use serde::{Deserialize, Serialize};
+
+/// The name of the file that is written first.
+pub const STARTED: &str = "_started";
+/// The name of the file with the [`Summary`].
+pub const SUMMARY: &str = "manifest-summary.json";
+pub(crate) const FILES: &str = "manifest-files.json";
+pub(crate) const DATA: &str = "data";
+
+/// What an export contains. Reading needs only some members.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[allow(missing_docs)]
+pub struct Summary {
+    pub table_arn: String,
+    pub item_count: u64,
+    pub output_format: Option<String>,
+    pub export_type: Option<String>,
+    #[serde(flatten, skip_deserializing)]
+    pub details: Details,
+}
+
+/// The members of a [`Summary`] that are only written. Times are like `2015-08-30T12:36:00.123Z`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[allow(missing_docs)]
+pub struct Details {
+    pub version: &'static str,
+    pub export_arn: String,
+    pub start_time: String,
+    pub end_time: String,
+    pub table_id: String,
+    pub export_time: String,
+    pub s3_bucket: String,
+    pub s3_prefix: Option<String>,
+    pub s3_sse_algorithm: &'static str,
+    pub s3_sse_kms_key_id: Option<String>,
+    pub manifest_files_s3_key: String,
+    pub billed_size_bytes: u64,
+}
+
+/// A part, as the manifest lists it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DataFile {
+    /// The number of its lines.
+    pub item_count: u64,
+    /// The MD5 of the gzipped file, in Base64.
+    pub md5_checksum: Option<String>,
+    /// The same in hexadecimal, for our own exports.
+    pub etag: Option<String>,
+    /// Its path in the bucket.
+    pub data_file_s3_key: String,
+}
+
+/// The folder of an export in its bucket.
+pub fn folder(prefix: &str, id: &str) -> String {
+    let folder = format!("{}/AWSDynamoDB/{id}", prefix.trim_end_matches('/'));
+    folder.trim_start_matches('/').to_owned()
+}
+
+impl DataFile {
+    /// Names a part after its content. So a second writer can't replace it with other bytes.
+    pub fn new(folder: &str, content: &[u8], item_count: u64) -> Self {
+        let digest: [u8; 16] = Md5::digest(content).into();
+        let name = hex(digest);
+        Self {
+            item_count,
+            md5_checksum: Some(BASE64_STANDARD.encode(digest)),
+            data_file_s3_key: format!("{folder}/{DATA}/{name}.json.gz"),
+            etag: Some(name),
+        }
+    }
+
+    /// Whether a file has the checksum, if there is one.
+    pub(crate) fn matches(&self, mut file: impl Read) -> io::Result<bool> {
+        let Some(expected) = &self.md5_checksum else {
+            return Ok(true);
+        };
+        let (mut md5, mut buffer) = (Md5::new(), vec![0; 64 << 10]);
+        loop {
+            match file.read(&mut buffer)? {
+                0 => return Ok(BASE64_STANDARD.encode(md5.finalize()) == *expected),
+                count => md5.update(&buffer[..count]),
+            }
+        }
+    }
+}
+
+/// The paths and contents of the manifests of a full export, in the order in which to write them.
+pub fn manifests(
+    folder: &str,
+    table_arn: String,
+    details: Details,
+    files: &[DataFile],
+) -> io::Result<[(String, Vec<u8>); 4]> {
+    let mut list = Vec::new();
+    for file in files {
+        serde_json::to_writer(&mut list, file)?;
+        list.push(b'\n');
+    }
+    let path = |name: &str| format!("{folder}/{name}");
+    let summary = serde_json::to_vec(&Summary {
+        table_arn,
+        item_count: files.iter().map(|file| file.item_count).sum(),
+        output_format: Some("DYNAMODB_JSON".to_owned()),
+        export_type: Some("FULL_EXPORT".to_owned()),
+        details: Details {
+            version: "2020-06-30",
+            s3_sse_algorithm: "AES256",
+            manifest_files_s3_key: path(FILES),
+            ..details
+        },
+    })?;
+    Ok([
+        (path("manifest-files.md5"), hex_md5(&list).into()),
+        (path(FILES), list),
+        (path("manifest-summary.md5"), hex_md5(&summary).into()),
+        (path(SUMMARY), summary),
+    ])
+}
+
+fn hex_md5(content: &[u8]) -> String {
+    hex(Md5::digest(content).into())
+}
+
+fn hex(digest: [u8; 16]) -> String {
+    format!("{:032x}", u128::from_be_bytes(digest))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::{Input, PartWriter};
+
+    #[test]
+    fn an_export_is_found_again_unless_a_part_has_changed() {
+        let mut part = PartWriter::new(Vec::new());
+        part.add(br#"{"id":{"S":"a"}}"#).unwrap();
+        let (content, items) = part.finish().unwrap();
+        let folder = folder("", "1");
+        let file = DataFile::new(&folder, &content, items);
+        let bucket = tempfile::tempdir().unwrap();
+        let data = bucket.path().join(&file.data_file_s3_key);
+        fs::create_dir_all(data.parent().unwrap()).unwrap();
+        fs::write(&data, content).unwrap();
+        let manifests = manifests(&folder, "table/t".into(), Details::default(), &[file]);
+        for (path, content) in manifests.unwrap() {
+            fs::write(bucket.path().join(path), content).unwrap();
+        }
+        let find = || Input::find(&[bucket.path().to_owned()]);
+        find().unwrap();
+        fs::write(&data, b"\x1f\x8b other").unwrap();
+        assert!(find().unwrap_err().message.contains("checksum"));
+    }
+
+    #[test]
+    fn checksums_are_written_as_in_dynamodb() {
+        let file = DataFile::new(&folder("a/b/", "1"), b"", 0);
+        assert_eq!(file.md5_checksum.unwrap(), "1B2M2Y8AsgTpgAmY7PhCfg==");
+        assert_eq!(
+            file.data_file_s3_key,
+            "a/b/AWSDynamoDB/1/data/d41d8cd98f00b204e9800998ecf8427e.json.gz"
+        );
+    }
+}
