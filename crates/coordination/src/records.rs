@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use model::job::Job;
 use model::table::InvalidTable;
 use model::{ClusterId, Level, NodeId, TableId, TableName};
 use serde::de::DeserializeOwned;
@@ -251,6 +252,7 @@ record_in_envelope! {
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
     BackupsRecord: |_, node| *node == Node::Backups,
+    Job: |job, node| *node == Node::Job(job.id),
 }
 
 impl Record for ClusterRecord {

@@ -7,6 +7,7 @@
 //! | data node | [`read_member`], [`change_member`], [`register_live_node`], [`read_tombstones`], [`confirm_destroyed`], [`sweep_tombstones`] |
 //! | controller | [`set_table_state`], [`set_table_placement`], [`remove_table`], [`restore_table`] |
 //! | router, for transactions | [`begin_transaction`], [`decide_transaction`], [`create_cancelled`], [`finish_transaction`] |
+//! | router, for exports and imports | [`create_job`], [`change_job`], [`remove_job`] |
 //! | router, on request of an operator | [`forget_node`], [`drain_node`] |
 //!
 //! # How writes work
@@ -32,6 +33,7 @@ mod election;
 mod forget;
 mod format_1;
 mod initialise;
+mod jobs;
 mod ledger;
 mod nodes;
 mod reading;
@@ -47,6 +49,7 @@ pub use election::{Election, Leadership};
 pub use forget::{Forgotten, forget_node};
 pub use format_1::has_nodes_of_format_1;
 pub use initialise::{initialise, initialise_as, replace_new_cluster};
+pub use jobs::{Jobs, change_job, create_job, read_job, read_jobs, remove_job};
 pub use ledger::{
     Beginning, Decided, begin_transaction, create_cancelled, decide_transaction,
     finish_transaction, list_transactions, read_transaction, read_transactions,

@@ -13,6 +13,7 @@
 //! | `/controller/<router>-<number>` | ephemeral, sequential | a candidate for controller; the lowest number leads |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
 //! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first archive |
+//! | `/jobs/<job>` | persistent | [`Job`](model::job::Job): an export or an import; the first one creates `/jobs`, and each one writes it |
 //!
 //! Tables and transactions are stored under random ids, never under names. A znode that is deleted
 //! and created again starts at version 0, so a late write meant for the old znode would modify the
@@ -21,6 +22,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use model::job::JobId;
 use model::{NodeId, RouterId, TableId, TableName, TransactionId};
 
 /// The number of buckets that the ledger is divided into.
@@ -69,6 +71,10 @@ pub enum Node {
     Transaction(TransactionId),
     /// The controller's report on archives.
     Backups,
+    /// Parent of the jobs.
+    Jobs,
+    /// An export or an import.
+    Job(JobId),
 }
 
 /// A router that stands for election as controller. Candidates sort by precedence: the lowest one
@@ -131,6 +137,8 @@ impl fmt::Display for Node {
         match self {
             Self::Cluster => f.write_str("/cluster"),
             Self::Backups => f.write_str("/backups"),
+            Self::Jobs => f.write_str("/jobs"),
+            Self::Job(job) => write!(f, "/jobs/{job}"),
             Self::Members => f.write_str("/members"),
             Self::Member(node) => write!(f, "/members/{node}"),
             Self::Nodes => f.write_str("/nodes"),
@@ -179,6 +187,8 @@ fn parse_components(components: &[&str]) -> Option<Node> {
     Some(match *components {
         ["cluster"] => Node::Cluster,
         ["backups"] => Node::Backups,
+        ["jobs"] => Node::Jobs,
+        ["jobs", job] => Node::Job(job.parse().ok()?),
         ["members"] => Node::Members,
         ["members", node] => Node::Member(node.parse().ok()?),
         ["nodes"] => Node::Nodes,
@@ -262,6 +272,13 @@ mod tests {
         let cases = [
             (Node::Member(NodeId(1)), "/members/0000000000000001"),
             (Node::Live(NodeId(1)), "/nodes/0000000000000001"),
+            (
+                Node::Job(JobId {
+                    millis: 1,
+                    random: 10,
+                }),
+                "/jobs/00000000000001-0000000a",
+            ),
             (Node::Name("people".parse().unwrap()), "/names/people"),
             (
                 Node::Tombstone(TableId(1), NodeId(2)),

@@ -23,6 +23,7 @@ pub mod features;
 pub mod ids;
 pub mod index;
 pub mod item;
+pub mod job;
 pub mod key;
 pub mod level;
 pub mod limits;

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use items::KeySchema;
 use serde::{Deserialize, Serialize};
 
+use crate::job::JobId;
 use crate::{Features, HashRange, KeyHash, NodeId, ShardId, TableId, limits};
 
 /// A table's name: 3 to 255 characters of `A-Z a-z 0-9 _ . -` (DynamoDB's rule).
@@ -214,6 +215,8 @@ pub struct Table {
 
 /// Precedes the id at the end of an index table's name.
 const INDEX_MARK: &str = ".index-";
+/// The same for a table that an export reads.
+const EXPORT_MARK: &str = ".export-";
 
 /// Why a table record is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -269,6 +272,22 @@ impl Table {
     pub fn is_index(&self) -> bool {
         let id = self.name.0.rsplit_once(INDEX_MARK).map(|(_, id)| id);
         id.is_some_and(|id| id == self.id.to_string())
+    }
+
+    /// The export for which this table holds a restored state of another table.
+    pub fn export(&self) -> Option<JobId> {
+        let (job, id) = self.name.0.rsplit_once(EXPORT_MARK)?;
+        job.parse().ok().filter(|_| id == self.id.to_string())
+    }
+
+    /// The name of the table with this id, for an export.
+    pub fn export_table_name(job: JobId, id: TableId) -> TableName {
+        TableName(format!("{job}{EXPORT_MARK}{id}"))
+    }
+
+    /// Whether the table serves an index or an export, and no client.
+    pub fn is_hidden(&self) -> bool {
+        self.is_index() || self.export().is_some()
     }
 
     /// The name of the index table with this id, for one of this table's indexes.

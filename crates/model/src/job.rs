@@ -1,0 +1,162 @@
+//! Jobs: exports to a bucket, and imports from one. A job's record has all that a controller needs
+//! to continue it. Times are in milliseconds since the Unix epoch.
+
+use std::fmt;
+use std::str::FromStr;
+
+use items::KeySchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{LoadFrom, TableId, TableName};
+
+/// Names a job, as DynamoDB does: `01693685827463-2d8752fd`. Ids sort by their time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct JobId {
+    /// When the job began.
+    pub millis: u64,
+    /// Tells the jobs of one millisecond apart.
+    pub random: u32,
+}
+
+/// A text that is not a [`JobId`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("this is not the id of an export or an import")]
+pub struct InvalidJobId;
+
+/// An export or an import.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Job {
+    /// Its id.
+    pub id: JobId,
+    /// The table that it reads or creates.
+    pub table: TableName,
+    /// That table's id. `None` until an import has created it.
+    pub table_id: Option<TableId>,
+    /// The client's name for the bucket.
+    pub bucket: String,
+    /// The beginning of the paths in the bucket.
+    pub prefix: String,
+    /// Identifies repetitions of the request.
+    pub token: Option<String>,
+    /// The other parameters of the request, as JSON.
+    pub request: String,
+    /// What an export writes. `None`: the job is an import.
+    pub export: Option<Export>,
+    /// The files of an import. `None` until they are fixed.
+    pub files: Option<Files>,
+    /// How far it has come.
+    pub progress: Progress,
+    /// `None` while it runs. After that the record does not change.
+    pub end: Option<End>,
+}
+
+/// What an export writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Export {
+    /// The archive and the time.
+    pub from: LoadFrom,
+    /// The time, for descriptions.
+    pub millis: u64,
+    /// The table's key attributes.
+    pub schema: KeySchema,
+    /// The number of its shards.
+    pub shards: u32,
+    /// A data file is full with this many bytes of JSON.
+    pub part_bytes: usize,
+    /// When all data files were written.
+    pub written_millis: Option<u64>,
+}
+
+/// Recognises a list of files, which may be too long for a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Files {
+    /// Files that were written after this time don't belong to it.
+    pub newest_millis: u64,
+    /// A hash of their paths, sizes and times.
+    pub hash: u64,
+}
+
+/// What a job has done.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The number of complete files.
+    pub files: usize,
+    /// The number of the last line that was read in the next file.
+    pub line: u64,
+    /// The items, good or bad.
+    pub items: u64,
+    /// The size of the good ones.
+    pub bytes: u64,
+    /// The number of the bad ones.
+    pub errors: u64,
+    /// Where the first bad one is, and what is wrong with it.
+    pub first_error: Option<String>,
+}
+
+/// The end of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct End {
+    /// When it ended.
+    pub millis: u64,
+    /// How it ended.
+    pub outcome: Outcome,
+}
+
+/// How a job has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// It has moved all items.
+    Completed,
+    /// The table of an import was deleted.
+    Cancelled,
+    /// It has given up, or has left out bad items.
+    Failed {
+        /// The kind of the failure, such as `S3NoSuchBucket`.
+        code: String,
+        /// What has happened, and what to do.
+        message: String,
+    },
+}
+
+impl Job {
+    /// Whether it has not ended.
+    pub fn is_running(&self) -> bool {
+        self.end.is_none()
+    }
+}
+
+impl fmt::Display for JobId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:014}-{:08x}", self.millis, self.random)
+    }
+}
+
+impl FromStr for JobId {
+    type Err = InvalidJobId;
+
+    fn from_str(text: &str) -> Result<Self, InvalidJobId> {
+        let id = text.split_once('-').and_then(|(millis, random)| {
+            Some(Self {
+                millis: millis.parse().ok()?,
+                random: u32::from_str_radix(random, 16).ok()?,
+            })
+        });
+        id.filter(|id| id.to_string() == text).ok_or(InvalidJobId)
+    }
+}
+
+impl TryFrom<String> for JobId {
+    type Error = InvalidJobId;
+
+    fn try_from(text: String) -> Result<Self, InvalidJobId> {
+        text.parse()
+    }
+}
+
+impl From<JobId> for String {
+    fn from(id: JobId) -> Self {
+        id.to_string()
+    }
+}
