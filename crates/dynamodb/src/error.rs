@@ -74,6 +74,16 @@ pub enum Exception {
     DuplicateItem,
     /// The resource has no policy.
     PolicyNotFound,
+    /// There is no such export.
+    ExportNotFound,
+    /// The token was used for another export.
+    ExportConflict,
+    /// The table can't be exported at this time.
+    InvalidExportTime,
+    /// There is no such import.
+    ImportNotFound,
+    /// The token was used for another import.
+    ImportConflict,
     /// There is no such backup.
     BackupNotFound,
     /// The backup is being created or restored.
@@ -277,6 +287,11 @@ impl Exception {
             Self::IdempotentParameterMismatch => (DYNAMODB, "IdempotentParameterMismatchException"),
             Self::DuplicateItem => (DYNAMODB, "DuplicateItemException"),
             Self::PolicyNotFound => (DYNAMODB, "PolicyNotFoundException"),
+            Self::ExportNotFound => (DYNAMODB, "ExportNotFoundException"),
+            Self::ExportConflict => (DYNAMODB, "ExportConflictException"),
+            Self::InvalidExportTime => (DYNAMODB, "InvalidExportTimeException"),
+            Self::ImportNotFound => (DYNAMODB, "ImportNotFoundException"),
+            Self::ImportConflict => (DYNAMODB, "ImportConflictException"),
             Self::BackupNotFound => (DYNAMODB, "BackupNotFoundException"),
             Self::BackupInUse => (DYNAMODB, "BackupInUseException"),
             Self::TableAlreadyExists => (DYNAMODB, "TableAlreadyExistsException"),

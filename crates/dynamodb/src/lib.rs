@@ -19,6 +19,7 @@ pub mod expiry;
 mod expression;
 pub mod index;
 pub mod item_file;
+pub mod job;
 pub mod json;
 mod key;
 mod legacy;

@@ -7,23 +7,6 @@ use serde_json::json;
 use crate::json::Json;
 use crate::{Error, Exception, OperationName, member, stream, table, table_name, tags};
 
-/// `ListExports` or `ListImports`. Returns the table that the request names, if any,
-/// and the response. The table need not exist.
-pub fn list(
-    operation: OperationName,
-    request: &Json<'_>,
-) -> Result<(Option<TableName>, String), Error> {
-    let (table, limit, most, list) = match operation {
-        OperationName::ListExports => ("TableArn", "MaxResults", 25, "ExportSummaries"),
-        _ => ("TableArn", "PageSize", 25, "ImportSummaryList"),
-    };
-    member::integer(request, limit, 1..=most)?;
-    let name = member::text(request, table)?.map(table_name::checked);
-    let name = name.transpose();
-    let name = name.map_err(|rule| Error::constraint(table, rule))?;
-    Ok((name, json!({ list: [] }).to_string()))
-}
-
 /// The table that a request for [`describe`] is about.
 pub fn subject(operation: OperationName, request: &Json<'_>) -> Result<TableName, Error> {
     if operation != OperationName::GetResourcePolicy {

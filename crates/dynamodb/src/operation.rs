@@ -47,6 +47,8 @@ operations! {
     DescribeContinuousBackups,
     DescribeContributorInsights,
     DescribeEndpoints,
+    DescribeExport,
+    DescribeImport,
     DescribeKinesisStreamingDestination,
     DescribeLimits,
     DescribeStream,
@@ -55,10 +57,12 @@ operations! {
     DescribeTimeToLive,
     ExecuteStatement,
     ExecuteTransaction,
+    ExportTableToPointInTime,
     GetItem,
     GetRecords,
     GetResourcePolicy,
     GetShardIterator,
+    ImportTable,
     ListBackups,
     ListExports,
     ListImports,
@@ -126,6 +130,8 @@ impl OperationName {
             | Self::DescribeContinuousBackups
             | Self::DescribeContributorInsights
             | Self::DescribeEndpoints
+            | Self::DescribeExport
+            | Self::DescribeImport
             | Self::DescribeKinesisStreamingDestination
             | Self::DescribeLimits
             | Self::DescribeStream
@@ -156,6 +162,8 @@ impl OperationName {
             | Self::CreateTable
             | Self::DeleteBackup
             | Self::DeleteTable
+            | Self::ExportTableToPointInTime
+            | Self::ImportTable
             | Self::RestoreTableFromBackup
             | Self::RestoreTableToPointInTime
             | Self::UpdateContinuousBackups

@@ -24,7 +24,7 @@ mod update;
 
 pub use create::CreateTable;
 pub use description::{Sizes, response, response_in};
-pub(crate) use description::{description, table_keys};
+pub(crate) use description::{description, table_keys, uuid};
 pub use list::ListTables;
 pub use restore::{Restore, RestoreSource};
 pub use update::UpdateTable;

@@ -20,7 +20,7 @@
 pub(crate) mod archiver;
 pub(crate) mod catalog;
 pub(crate) mod continuous;
-mod copy;
+pub(crate) mod copy;
 pub(crate) mod deletion;
 pub(crate) mod load;
 pub(crate) mod on_demand;

@@ -7,7 +7,8 @@
 //! state machine and executes its effects.
 //!
 //! The controller also replaces lost replicas, see [`repair`], lists tables again that ZooKeeper
-//! has lost, see [`relist`], sets up indexes, see [`features`], writes backups, see [`backups`], and removes leftovers of
+//! has lost, see [`relist`], sets up indexes, see [`features`], writes backups, see [`backups`], runs
+//! exports and imports, see [`jobs`], and removes leftovers of
 //! transactions, see [`crate::transaction::sweep`].
 //!
 //! # Caveats
@@ -20,6 +21,7 @@ mod deletion;
 pub(crate) mod driver;
 mod features;
 mod index_marks;
+mod jobs;
 pub(crate) mod machine;
 mod pace;
 mod relist;

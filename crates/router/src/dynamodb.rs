@@ -15,6 +15,7 @@ mod compression;
 mod cost;
 pub(crate) mod error;
 mod item;
+mod job;
 mod page;
 mod partiql;
 mod retries;
@@ -159,12 +160,12 @@ impl Service {
             | OperationName::UpdateContinuousBackups => {
                 Box::pin(self.back_up(operation, request, context)).await
             }
-            OperationName::ListExports | OperationName::ListImports => {
-                let (table, body) = off::list(operation, request)?;
-                let table = table.as_ref().map(TableName::as_str);
-                self.database.permit(call, table, Right::Read)?;
-                Ok(body.into())
-            }
+            OperationName::DescribeExport
+            | OperationName::DescribeImport
+            | OperationName::ExportTableToPointInTime
+            | OperationName::ImportTable
+            | OperationName::ListExports
+            | OperationName::ListImports => Box::pin(self.job(operation, request, context)).await,
             OperationName::DescribeContributorInsights
             | OperationName::DescribeKinesisStreamingDestination
             | OperationName::DescribeTableReplicaAutoScaling

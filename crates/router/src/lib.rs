@@ -18,6 +18,7 @@
 //! | [`tables`] | creates, deletes, lists and describes tables |
 //! | [`cluster`] | reports the status, and lists, drains and forgets data nodes |
 //! | [`backups`] | writes archives to the backup store, and restores tables from them |
+//! | [`jobs`] | exports tables to buckets, and imports them |
 //! | [`admin`] | holds the handles that `tables`, `cluster` and `backups` need |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
@@ -57,6 +58,7 @@ mod dynamodb;
 mod fresh_index;
 mod grpc;
 mod health;
+mod jobs;
 mod metrics;
 mod options;
 mod own_writes;

@@ -218,6 +218,8 @@ pub struct BackupTiming {
     pub abandon_after: Duration,
     /// How long a request to the backup store may take.
     pub store_timeout: Duration,
+    /// An export or an import fails if its bucket has failed for this long.
+    pub job_patience: Duration,
     /// The unit of recovery periods. Tests shorten it.
     pub day: Duration,
     /// A file is full when its items have this many bytes.
@@ -234,6 +236,7 @@ impl Default for BackupTiming {
             collect_every: Duration::from_hours(1),
             abandon_after: Duration::from_mins(10),
             store_timeout: Duration::from_mins(1),
+            job_patience: Duration::from_mins(5),
             day: Duration::from_hours(24),
             file_bytes: 4 << 20,
         }

@@ -6,7 +6,7 @@ use backup::Folder;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use model::{
-    Consistency, HashRange, Key, KeyHash, Operation, Read, Response, Scan, Select, limits,
+    Consistency, HashRange, Key, KeyHash, Operation, Read, Response, Scan, Select, TableId, limits,
 };
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -28,18 +28,18 @@ pub(super) struct Copied {
 
 /// Reads a table's items in pieces.
 #[derive(Clone)]
-struct Reader {
+pub(crate) struct Reader {
     /// The next page begins at this hash, or after this key. `None` at the end of the table.
     next: Option<(u64, Option<Key>)>,
     items: u64,
 }
 
 /// The items for one file.
-struct Piece {
-    items: Vec<Bytes>,
+pub(crate) struct Piece {
+    pub(crate) items: Vec<Bytes>,
     /// The number of the items up to its end.
     number: u64,
-    bytes: u64,
+    pub(crate) bytes: u64,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -48,7 +48,7 @@ pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>
     let id = rand::random();
     let read = |reader: Reader| async move {
         reader.next.as_ref()?;
-        Some(retry(reporter, || reader.clone().read(admin, folder)).await)
+        Some(retry(reporter, || reader.clone().read(admin, folder.id.table)).await)
     };
     let write = |piece: Piece| async move {
         if piece.items.is_empty() {
@@ -63,11 +63,10 @@ pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>
         drop(piece);
         Some(written)
     };
-    let reader = Reader {
-        next: Some((0, None)),
-        items: 0,
-    };
-    let mut written = stream::unfold(reader, read).map(write).buffered(2).boxed();
+    let mut written = stream::unfold(Reader::new(), read)
+        .map(write)
+        .buffered(2)
+        .boxed();
     let mut copied = Copied {
         id,
         files: Vec::new(),
@@ -100,14 +99,29 @@ async fn retry<T, F: Future<Output = Result<T, Error>>>(
 }
 
 impl Reader {
-    async fn read(mut self, admin: &Admin, folder: &Folder) -> Result<(Piece, Self), Error> {
+    pub(crate) fn new() -> Self {
+        Self {
+            next: Some((0, None)),
+            items: 0,
+        }
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.next.is_none()
+    }
+
+    pub(crate) async fn read(
+        mut self,
+        admin: &Admin,
+        table: TableId,
+    ) -> Result<(Piece, Self), Error> {
         let permit = Arc::clone(&admin.backups.copies).acquire_owned().await.ok();
         let file_bytes = admin.options.timing.backups.file_bytes;
         let (mut items, mut bytes, mut memory) = (Vec::new(), 0, 0);
         while memory < file_bytes
             && let Some((hash, after)) = self.next.take()
         {
-            let entry = shards::current(admin, folder.id.table)?;
+            let entry = shards::current(admin, table)?;
             let Some((_, shard)) = entry.value.shard_of(KeyHash(hash)) else {
                 return Err(unexpected_response("search for a shard").into());
             };
@@ -128,9 +142,7 @@ impl Reader {
                 scan,
                 consistency: Consistency::Strong,
             });
-            let Response::Page(page) =
-                shards::send(admin, folder.id.table, shard.number, read).await?
-            else {
+            let Response::Page(page) = shards::send(admin, table, shard.number, read).await? else {
                 return Err(unexpected_response("scan").into());
             };
             self.next = match page.last_key {

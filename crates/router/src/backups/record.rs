@@ -24,7 +24,7 @@ pub(super) async fn available(
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
     let entry = admin.directory.look_up(name.clone(), deadline).await?;
-    let entry = entry.filter(|entry| !entry.value.is_index());
+    let entry = entry.filter(|entry| !entry.value.is_hidden());
     let entry = entry.ok_or_else(|| Error::TableNotFound(name.clone()))?;
     match entry.value.state {
         TableState::Available => Ok(entry),

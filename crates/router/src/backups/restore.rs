@@ -25,7 +25,7 @@ const SHARD_BYTES: u64 = 1 << 30;
 #[derive(Debug, Clone)]
 pub(crate) struct Point {
     pub(crate) archive: ArchiveId,
-    copy: u64,
+    pub(crate) copy: u64,
     pub(crate) time: Timestamp,
     /// The newest definition of the table that is known.
     pub(crate) table: Definition,
@@ -88,7 +88,7 @@ pub(crate) async fn at_time(
     deadline: Instant,
 ) -> Result<Point, Error> {
     let entry = admin.directory.look_up(name.clone(), deadline).await?;
-    let entry = entry.filter(|it| !it.value.is_index() && it.value.state != TableState::Deleting);
+    let entry = entry.filter(|it| !it.value.is_hidden() && it.value.state != TableState::Deleting);
     let refusal = match &entry {
         None if admin.options.backup_store.is_none() => {
             return Err(Error::TableNotFound(name.clone()));

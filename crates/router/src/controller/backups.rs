@@ -12,6 +12,7 @@ use tracing::warn;
 use crate::admin::Admin;
 use crate::backups::report::{Reporter, Topic};
 use crate::backups::{self, Error, archiver, load};
+use crate::jobs::import;
 
 /// Work for a table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,7 +92,8 @@ async fn work(admin: &Admin, table: &Table, duty: Duty) {
                 copy,
                 time,
             }) => load::restore(admin, table.id, archive, copy, time).await,
-            Some(LoadFrom::Import(_)) | None => {}
+            Some(LoadFrom::Import(job)) => import::watch_table(admin, table.id, job).await,
+            None => {}
         },
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
-use super::{backups, features, index_marks, relist, repair};
+use super::{backups, features, index_marks, jobs, relist, repair};
 use crate::backups::report;
 use crate::data_nodes::policy::Limits;
 use crate::data_nodes::run::{End, Request, Reread};
@@ -67,6 +67,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = Box::pin(repair::run(database, session)) => {}
             () = Box::pin(backups::run(admin)) => {}
             () = Box::pin(backups::collect(admin)) => {}
+            () = Box::pin(jobs::run(admin, &*session.store)) => {}
             () = Box::pin(report::publish(admin, &*session.store)) => {}
         }
     }

@@ -17,7 +17,7 @@ use model::TableName;
 use super::Database;
 use super::call::{Call, Caller};
 use crate::admin::Admin;
-use crate::directory::TableEntry;
+use crate::directory::{TableEntry, not_found};
 use crate::metrics::Kind;
 use crate::tables::list::TablePage;
 use crate::tables::{describe, list};
@@ -65,6 +65,9 @@ impl<'a> TableRef<'a> {
         if found.value.is_index() {
             let message = format!("{} holds an index: read it through its table", self.name);
             return Err(Error::invalid("table", message));
+        }
+        if found.value.is_hidden() {
+            return Err(not_found(&found.value.name));
         }
         if found.value.settings.schema == *self.schema {
             return Ok(());

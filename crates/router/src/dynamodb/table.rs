@@ -191,13 +191,13 @@ impl Service {
     ) -> Result<Option<OpenTable>, Failure> {
         let found = self.database.open_latest(call, name, right).await;
         match found.map_err(Failure::from) {
-            Ok((table, _)) => Ok(Some(table).filter(|table| !table.value.is_index())),
+            Ok((table, _)) => Ok(Some(table).filter(|table| !table.value.is_hidden())),
             Err(failure) if failure.is_table_not_found() => Ok(None),
             Err(failure) => Err(failure),
         }
     }
 
-    /// Up to `limit` tables after a name, and whether there are more. Index tables are left out,
+    /// Up to `limit` tables after a name, and whether there are more. Hidden tables are left out,
     /// and an access key for some tables does not see the others.
     pub(super) async fn visible_tables(
         &self,
@@ -205,7 +205,7 @@ impl Service {
         after: &str,
         limit: usize,
     ) -> Result<(Vec<Arc<TableEntry>>, bool), Failure> {
-        let is_visible = |entry: &Arc<TableEntry>| !entry.value.is_index();
+        let is_visible = |entry: &Arc<TableEntry>| !entry.value.is_hidden();
         let (mut tables, mut after) = (Vec::new(), Some(after.to_owned()));
         while let Some(name) = after.filter(|_| tables.len() <= limit) {
             let page = self

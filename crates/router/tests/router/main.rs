@@ -11,6 +11,7 @@
 mod damage;
 mod data;
 mod features;
+mod jobs;
 mod life;
 mod listener;
 mod memory;

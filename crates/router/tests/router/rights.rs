@@ -19,6 +19,7 @@ key = [
     { id = "reader", secret = "secret", rights = "read" },
     { id = "writer", secret = "secret", rights = "write" },
     { id = "stranger", secret = "secret", rights = "admin", tables = ["own-*"] },
+    { id = "outsider", secret = "secret", rights = "read", tables = ["existing"] },
 ]
 "#;
 
@@ -69,6 +70,20 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
         }
         "GetResourcePolicy" | "ListTagsOfResource" => (Read, json!({"ResourceArn": arn})),
         "ListExports" | "ListImports" => (Read, json!({"TableArn": arn})),
+        "DescribeExport" | "DescribeImport" => {
+            let [export, import] =
+                ["export", "import"].map(|it| format!("{arn}/{it}/01000000000000-00000000"));
+            (Read, json!({"ExportArn": export, "ImportArn": import}))
+        }
+        "ExportTableToPointInTime" => (Admin, json!({"TableArn": arn, "S3Bucket": "bucket"})),
+        "ImportTable" => {
+            let request = json!({
+                "S3BucketSource": {"S3Bucket": "bucket"},
+                "InputFormat": "DYNAMODB_JSON",
+                "TableCreationParameters": samples("CreateTable", table).1[0],
+            });
+            (Admin, request)
+        }
         "ExecuteStatement" => (Write, statement(table)),
         "BatchExecuteStatement" => (Write, json!({"Statements": [statement(table)]})),
         "ExecuteTransaction" => {
@@ -195,6 +210,21 @@ async fn a_key_gets_what_its_rights_allow() {
     for (key, names) in [("reader", json!(["existing"])), ("stranger", json!([]))] {
         let response = send(&router, key, "ListTables", &nothing).await;
         assert_eq!(response["TableNames"], names, "{key}");
+    }
+    send(
+        &router,
+        "stranger",
+        "ImportTable",
+        &samples("ImportTable", "own-1").1[0],
+    )
+    .await;
+    for (key, count) in [("stranger", 1), ("outsider", 0)] {
+        let response = send(&router, key, "ListImports", &nothing).await;
+        assert_eq!(
+            response["ImportSummaryList"].as_array().unwrap().len(),
+            count,
+            "{key}"
+        );
     }
     let scan = json!({"TableName": "existing"});
     assert_eq!(send(&router, "reader", "Scan", &scan).await["Count"], 0);

@@ -1,0 +1,334 @@
+//! The requests of exports to a bucket and of imports from one. [`describe`] and [`List`] write the
+//! responses.
+
+mod description;
+#[cfg(test)]
+mod tests;
+
+use model::job::{Job, JobId};
+use model::{Action, Condition, Key, Table, TableName, Write, limits};
+use serde_json::{Map, Value};
+
+use crate::constraints::{Constraints, Member};
+use crate::json::Json;
+use crate::table::CreateTable;
+use crate::{Error, Exception, attribute, backup, index, key, member, table_name};
+
+pub use description::{List, describe, names};
+
+/// The paths of the files must fit into S3's 1024 bytes.
+const MAX_EXPORT_PREFIX_BYTES: usize = 900;
+/// Keeps a job's record small.
+const MAX_REQUEST_BYTES: usize = 32 << 10;
+/// No item's JSON needs more memory as a tree.
+const MAX_TREE_BYTES: usize = 32 << 20;
+
+/// The members of requests that the descriptions repeat.
+const EXPORT_MEMBERS: [&str; 7] = [
+    "ExportTime",
+    "S3Bucket",
+    "S3BucketOwner",
+    "S3Prefix",
+    "S3SseAlgorithm",
+    "S3SseKmsKeyId",
+    "TableArn",
+];
+const IMPORT_MEMBERS: [&str; 4] = [
+    "InputCompressionType",
+    "InputFormat",
+    "S3BucketSource",
+    PARAMETERS,
+];
+const PARAMETERS: &str = "TableCreationParameters";
+
+/// The kinds of jobs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// `ExportTableToPointInTime`
+    Export,
+    /// `ImportTable`
+    Import,
+}
+
+impl Kind {
+    /// The kind of a job.
+    pub fn of(job: &Job) -> Self {
+        if job.export.is_some() {
+            Self::Export
+        } else {
+            Self::Import
+        }
+    }
+
+    /// As in the names of members.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Export => "Export",
+            Self::Import => "Import",
+        }
+    }
+
+    /// What stands between a table's ARN and a job's id.
+    fn separator(self) -> &'static str {
+        match self {
+            Self::Export => "/export/",
+            Self::Import => "/import/",
+        }
+    }
+
+    /// There is no such job.
+    pub fn not_found(self) -> Error {
+        let exception = match self {
+            Self::Export => Exception::ExportNotFound,
+            Self::Import => Exception::ImportNotFound,
+        };
+        Error::new(exception, format!("{} not found", self.name()))
+    }
+
+    /// The request's token belongs to a job with other parameters.
+    pub fn conflict(self) -> Error {
+        let exception = match self {
+            Self::Export => Exception::ExportConflict,
+            Self::Import => Exception::ImportConflict,
+        };
+        let message =
+            "This ClientToken was used with other parameters in the last 8 hours: use a new one";
+        Error::new(exception, message)
+    }
+
+    /// The table and the id in a request's `ExportArn` or `ImportArn`. The id is `None` if no job
+    /// of this server has such a one.
+    pub fn arn(self, request: &Json<'_>) -> Result<(TableName, Option<JobId>), Error> {
+        let name = format!("{}Arn", self.name());
+        let arn = member::required(request, &name)?.as_str()?;
+        let parts = arn.rsplit_once(self.separator()).and_then(|(table, id)| {
+            let table = table_name::in_arn(table)?.parse().ok()?;
+            Some((table, id.parse().ok()))
+        });
+        parts.ok_or_else(|| {
+            let separator = self.separator();
+            Error::validation(format!("Invalid {name}: it looks like arn:aws:dynamodb:REGION:ACCOUNT:table/NAME{separator}ID"))
+        })
+    }
+}
+
+/// A request for a new job. The fields are those of [`Job`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct NewJob {
+    pub kind: Kind,
+    pub table: TableName,
+    pub bucket: String,
+    pub prefix: String,
+    pub token: Option<String>,
+    pub request: String,
+    /// `ExportTime`
+    pub at: Option<u64>,
+}
+
+impl NewJob {
+    /// `ExportTableToPointInTime`
+    pub fn export(request: &Json<'_>) -> Result<Self, Error> {
+        let (mut constraints, member) = (Constraints::default(), Member::request(request));
+        constraints.required(&member, &["TableArn"])?;
+        let table = constraints.name(&member, "TableArn")?;
+        let (bucket, prefix) = place(
+            &mut constraints,
+            &member,
+            ("S3Prefix", MAX_EXPORT_PREFIX_BYTES),
+        )?;
+        let format = constraints.choice(&member, "ExportFormat", &["DYNAMODB_JSON", "ION"])?;
+        let kind = constraints.choice(
+            &member,
+            "ExportType",
+            &["FULL_EXPORT", "INCREMENTAL_EXPORT"],
+        )?;
+        constraints.choice(&member, "S3SseAlgorithm", &["AES256", "KMS"])?;
+        constraints.text(&member, "S3SseKmsKeyId", 1..=2048, str::len)?;
+        let token = token(&mut constraints, &member)?;
+        constraints.check()?;
+        refuse(format, "ION", "use DYNAMODB_JSON")?;
+        refuse(kind, "INCREMENTAL_EXPORT", "use FULL_EXPORT")?;
+        refuse_members(
+            request,
+            &["IncrementalExportSpecification", "FilterSpecification"],
+        )?;
+        // To accept it would promise an encryption that the files don't get.
+        let encryption = member::text(request, "S3SseAlgorithm")?;
+        refuse(
+            encryption,
+            "KMS",
+            "set the bucket's default encryption instead",
+        )?;
+        Ok(Self {
+            kind: Kind::Export,
+            table: table.ok_or_else(|| Error::validation("Invalid TableArn"))?,
+            bucket,
+            prefix,
+            token,
+            request: kept(request, &EXPORT_MEMBERS)?,
+            at: backup::millis(request, "ExportTime")?,
+        })
+    }
+
+    /// `ImportTable`
+    pub fn import(request: &Json<'_>) -> Result<Self, Error> {
+        let (mut constraints, member) = (Constraints::default(), Member::request(request));
+        constraints.required(&member, &["S3BucketSource", "InputFormat", PARAMETERS])?;
+        let source = member.get("S3BucketSource")?;
+        let source = source.map(|it| place(&mut constraints, &it, ("S3KeyPrefix", 1024)));
+        let (bucket, prefix) = source.transpose()?.unwrap_or_default();
+        let format =
+            constraints.choice(&member, "InputFormat", &["DYNAMODB_JSON", "ION", "CSV"])?;
+        let compression =
+            constraints.choice(&member, "InputCompressionType", &["GZIP", "ZSTD", "NONE"])?;
+        let token = token(&mut constraints, &member)?;
+        constraints.check()?;
+        refuse(format, "ION", "use DYNAMODB_JSON")?;
+        refuse(
+            format,
+            "CSV",
+            "use DYNAMODB_JSON, or the command `minidynamo import`",
+        )?;
+        refuse(compression, "ZSTD", "use GZIP or NONE")?;
+        let parameters = member::required(request, PARAMETERS)?;
+        let foreign = [
+            "LocalSecondaryIndexes",
+            "StreamSpecification",
+            "Tags",
+            "DeletionProtectionEnabled",
+        ];
+        refuse_members(parameters, &foreign)?;
+        Ok(Self {
+            kind: Kind::Import,
+            table: CreateTable::parse(parameters, 0)?.name,
+            bucket,
+            prefix,
+            token,
+            request: kept(request, &IMPORT_MEMBERS)?,
+            at: None,
+        })
+    }
+}
+
+/// The bucket and the prefix.
+fn place(
+    constraints: &mut Constraints,
+    object: &Member<'_>,
+    (prefix, longest): (&str, usize),
+) -> Result<(String, String), Error> {
+    constraints.required(object, &["S3Bucket"])?;
+    constraints.text(object, "S3BucketOwner", 12..=12, str::len)?;
+    let is_name = |name: &str| {
+        name.bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
+    };
+    let rule =
+        "Member must satisfy regular expression pattern: ^[a-z0-9A-Z]+[\\.\\-\\w]*[a-z0-9A-Z]+$";
+    let bucket = checked(constraints, object, "S3Bucket", 1..=255, (is_name, rule))?;
+    let rule = "Member must be a path in the bucket, without a leading /, //, ., .., \\ or control characters";
+    let prefix = checked(constraints, object, prefix, 0..=longest, (is_inside, rule))?;
+    Ok((bucket.unwrap_or_default(), prefix.unwrap_or_default()))
+}
+
+/// Whether all paths that begin like this are in the bucket, which may be a directory.
+fn is_inside(prefix: &str) -> bool {
+    let mut components = prefix.split_terminator('/');
+    components.all(|it| !matches!(it, "" | "." | ".."))
+        && !prefix.contains(|it: char| it.is_control() || it == '\\')
+}
+
+fn token(constraints: &mut Constraints, request: &Member<'_>) -> Result<Option<String>, Error> {
+    let rule = "Member must satisfy regular expression pattern: ^[^\\$]+$";
+    checked(
+        constraints,
+        request,
+        "ClientToken",
+        1..=1024,
+        (|it| !it.contains('$'), rule),
+    )
+}
+
+/// A text of such a length that follows a rule.
+fn checked(
+    constraints: &mut Constraints,
+    object: &Member<'_>,
+    name: &str,
+    length: std::ops::RangeInclusive<usize>,
+    (follows, rule): (fn(&str) -> bool, &str),
+) -> Result<Option<String>, Error> {
+    let text = constraints.text(object, name, length, str::len)?;
+    if let Some((member, text)) = object
+        .get(name)?
+        .zip(text)
+        .filter(|(_, text)| !follows(text))
+    {
+        constraints.broken(&member, &text.escape_debug().to_string(), rule);
+    }
+    Ok(text.map(str::to_owned))
+}
+
+fn refuse(found: Option<&str>, refused: &str, advice: &str) -> Result<(), Error> {
+    if found == Some(refused) {
+        return Err(Error::invalid_value(&format!(
+            "this server does not support {refused}: {advice}"
+        )));
+    }
+    Ok(())
+}
+
+fn refuse_members(object: &Json<'_>, names: &[&str]) -> Result<(), Error> {
+    match names.iter().find(|name| object.get(name).is_some()) {
+        Some(name) => Err(Error::invalid_value(&format!(
+            "this operation does not support {name}: leave it out"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// These members of the request as JSON, in a form that does not depend on their order.
+fn kept(request: &Json<'_>, names: &[&str]) -> Result<String, Error> {
+    let member = |name: &&str| {
+        Some((
+            (*name).to_owned(),
+            serde_json::to_value(request.get(name)?).ok()?,
+        ))
+    };
+    let mut kept = Value::Object(names.iter().filter_map(member).collect::<Map<_, _>>());
+    kept.sort_all_objects();
+    let kept = kept.to_string();
+    if kept.len() > MAX_REQUEST_BYTES {
+        return Err(Error::validation(
+            "The parameters have more than 32 KiB: add some indexes later, with UpdateTable",
+        ));
+    }
+    Ok(kept)
+}
+
+/// The table that an import creates.
+pub fn new_table(job: &Job) -> Result<CreateTable, Error> {
+    let request = Json::parse(job.request.as_bytes())?;
+    CreateTable::parse(member::required(&request, PARAMETERS)?, job.id.millis)
+}
+
+/// Checks an item of an import as `PutItem` does. The error quotes none of its values.
+pub fn item(json: &str, table: &Table) -> Result<(Key, bytes::Bytes), String> {
+    let too_large = || "the item has more than 400 KB".to_owned();
+    if Json::memory(json.as_bytes()) > MAX_TREE_BYTES {
+        return Err(too_large());
+    }
+    let item = Json::parse(json.as_bytes()).and_then(|json| attribute::parse_item(&json));
+    let item = item.map_err(|_| "this is no valid item in DynamoDB's JSON")?;
+    if item.size() > limits::MAX_ITEM_BYTES {
+        return Err(too_large());
+    }
+    let key = key::of_item(&item, &table.settings.schema).map_err(|it| it.message)?;
+    let write = Write {
+        key,
+        action: Action::Put(item.as_bytes().clone()),
+        condition: Condition::Always,
+        returns: None,
+    };
+    index::check(&write, &table.features).map_err(|it| it.message)?;
+    Ok((write.key, item.into_bytes()))
+}

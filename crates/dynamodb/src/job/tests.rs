@@ -1,0 +1,159 @@
+use model::TableId;
+use model::job::Progress;
+use serde_json::json;
+
+use super::*;
+use crate::Region;
+
+fn parse(kind: Kind, more: &Value) -> Result<NewJob, Error> {
+    let key = |name| json!([{"AttributeName": name, "KeyType": "HASH"}]);
+    let mut request = json!({
+        "TableArn": "arn:aws:dynamodb:local:000000000000:table/books",
+        "S3Bucket": "bucket",
+        "S3BucketSource": {"S3Bucket": "bucket"},
+        "InputFormat": "DYNAMODB_JSON",
+        "TableCreationParameters": {
+            "TableName": "books",
+            "BillingMode": "PAY_PER_REQUEST",
+            "AttributeDefinitions": (["p", "g"].map(|it| json!({"AttributeName": it, "AttributeType": "S"}))),
+            "KeySchema": key("p"),
+            "GlobalSecondaryIndexes": [{"IndexName": "by-g", "KeySchema": key("g"), "Projection": {"ProjectionType": "ALL"}}],
+        },
+    });
+    for (name, value) in more.as_object().unwrap() {
+        request[name] = value.clone();
+    }
+    let request = request.to_string();
+    let request = Json::parse(request.as_bytes()).unwrap();
+    match kind {
+        Kind::Export => NewJob::export(&request),
+        Kind::Import => NewJob::import(&request),
+    }
+}
+
+fn import(millis: u64) -> Job {
+    let new = parse(Kind::Import, &json!({})).unwrap();
+    Job {
+        id: JobId { millis, random: 7 },
+        table: new.table,
+        table_id: None,
+        bucket: new.bucket,
+        prefix: new.prefix,
+        token: new.token,
+        request: new.request,
+        export: None,
+        files: None,
+        progress: Progress::default(),
+        end: None,
+    }
+}
+
+#[test]
+fn a_prefix_stays_inside_the_bucket() {
+    let good = ["", "a", "a/", "a/b..c/.d", "ä b/%2e%2e"].map(|it| (it, true));
+    let bad = [
+        "/", "/a", "..", "a/../b", "a/..", "./a", "a//b", "a\\b", "a\nb", "\0",
+    ]
+    .map(|it| (it, false));
+    for (prefix, is_good) in good.into_iter().chain(bad) {
+        let more = json!({"S3Prefix": prefix, "S3BucketSource": {"S3Bucket": "bucket", "S3KeyPrefix": prefix}});
+        for kind in [Kind::Export, Kind::Import] {
+            assert_eq!(parse(kind, &more).is_ok(), is_good, "{prefix:?}");
+        }
+    }
+}
+
+#[test]
+fn what_is_not_supported_is_named() {
+    for (kind, member, value, named) in [
+        (Kind::Export, "ExportFormat", json!("ION"), "ION"),
+        (
+            Kind::Export,
+            "ExportType",
+            json!("INCREMENTAL_EXPORT"),
+            "INCREMENTAL_EXPORT",
+        ),
+        (
+            Kind::Export,
+            "FilterSpecification",
+            json!({}),
+            "FilterSpecification",
+        ),
+        (Kind::Export, "S3SseAlgorithm", json!("KMS"), "KMS"),
+        (Kind::Import, "InputFormat", json!("ION"), "ION"),
+        (Kind::Import, "InputFormat", json!("CSV"), "CSV"),
+        (Kind::Import, "InputCompressionType", json!("ZSTD"), "ZSTD"),
+        (
+            Kind::Import,
+            PARAMETERS,
+            json!({"LocalSecondaryIndexes": []}),
+            "LocalSecondaryIndexes",
+        ),
+    ] {
+        let error = parse(kind, &json!({ member: value })).unwrap_err();
+        assert!(
+            error.message.contains(&format!("not support {named}")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn items_are_checked_like_puts_and_errors_have_no_values() {
+    let new = new_table(&import(1)).unwrap();
+    let table = Table {
+        settings: new.settings,
+        features: new.features,
+        ..Table::new(TableId(1), new.name, vec![vec![]])
+    };
+    assert!(item(r#"{"p":{"S":"a"}}"#, &table).is_ok());
+    for (json, problem) in [
+        (json!({"p": "secret"}), "no valid item"),
+        (
+            json!({"p": {"S": "a"}, "n": {"N": "secret"}}),
+            "no valid item",
+        ),
+        (json!({"q": {"S": "secret"}}), "Missing the key p"),
+        (
+            json!({"p": {"S": "secret"}, "g": {"N": "1"}}),
+            "Index Key g",
+        ),
+        (
+            json!({"p": {"S": "a"}, "v": {"S": "secret".repeat(70_000)}}),
+            "400 KB",
+        ),
+    ] {
+        let error = item(&json.to_string(), &table).unwrap_err();
+        assert!(
+            error.contains(problem) && !error.contains("secret"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn the_pages_have_each_job_once_and_its_arn_finds_it() {
+    let jobs = [3, 2, 1].map(import);
+    let (mut request, mut found) = (json!({"PageSize": 2}), Vec::new());
+    loop {
+        let text = request.to_string();
+        let list = List::parse(Kind::Import, &Json::parse(text.as_bytes()).unwrap()).unwrap();
+        let page: Value =
+            serde_json::from_str(&list.response(jobs.iter(), Region::default())).unwrap();
+        for summary in page["ImportSummaryList"].as_array().unwrap() {
+            let summary = summary.to_string();
+            found.extend(
+                Kind::Import
+                    .arn(&Json::parse(summary.as_bytes()).unwrap())
+                    .unwrap()
+                    .1,
+            );
+        }
+        let Some(token) = page["NextToken"].as_str() else {
+            break;
+        };
+        assert_eq!(token.len(), 112);
+        request["NextToken"] = token.into();
+    }
+    assert_eq!(found, jobs.map(|job| job.id));
+}

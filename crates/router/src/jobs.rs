@@ -1,0 +1,156 @@
+//! Exports to a bucket, and imports from one.
+//!
+//! The router that gets the call only [records](record) a job in ZooKeeper. The controller does the
+//! work, and any other controller can continue it. Two may work at once: both write the same bytes
+//! to the bucket, and the shards skip items that they have had.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`record`] | adds, reads and changes the records of jobs |
+//! | [`export`] | restores a table into a hidden one, and writes that to the bucket |
+//! | [`import`] | creates a table, and loads the bucket's files into it |
+//! | [`bucket`] | repeats the requests to a bucket for a while |
+
+mod bucket;
+mod export;
+pub(crate) mod import;
+pub(crate) mod record;
+
+use std::sync::Arc;
+
+use api::Reason;
+use model::job::{End, Job, JobId, Outcome};
+use model::{LoadFrom, Table, TableId, TableState};
+use tokio::sync::Semaphore;
+use tracing::{debug, info};
+
+use crate::admin::Admin;
+use crate::backups::record::soon;
+use crate::backups::{self, Backoff, restore};
+use crate::directory::TableEntry;
+use crate::tables::create::NewTable;
+
+/// Why an attempt has stopped early.
+enum Stop {
+    /// The job is over.
+    Ends(Outcome),
+    /// The next attempt may get further.
+    Retry(String),
+}
+
+impl Stop {
+    fn failed(code: &str, message: impl Into<String>) -> Self {
+        let (code, message) = (code.to_owned(), message.into());
+        Self::Ends(Outcome::Failed { code, message })
+    }
+}
+
+impl<E: Into<backups::Error>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Retry(error.into().to_string())
+    }
+}
+
+/// Works on a job until it has ended. A job needs one of the `turns` while it moves items.
+pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
+    let mut backoff = Backoff::new();
+    let outcome = loop {
+        match attempt(admin, id, turns).await {
+            Ok(()) => break Outcome::Completed,
+            Err(Stop::Ends(outcome)) => break outcome,
+            Err(Stop::Retry(reason)) => debug!(job = %id, reason, "an export or an import waits"),
+        }
+        backoff.pause().await;
+    };
+    let end = End {
+        millis: admin.now_millis(),
+        outcome,
+    };
+    while record::change(admin, id, |job| job.end = Some(end.clone()))
+        .await
+        .is_err()
+    {
+        backoff.pause().await;
+    }
+    info!(job = %id, outcome = ?end.outcome, "an export or an import has ended");
+}
+
+async fn attempt(admin: &Admin, id: JobId, turns: &Semaphore) -> Result<(), Stop> {
+    let job = advance(admin, id, |_| {}).await?;
+    match &job.export {
+        Some(export) => export::attempt(admin, &job, export, turns).await,
+        None => import::attempt(admin, job, turns).await,
+    }
+}
+
+/// Changes the record, and returns it. Stops the work if another controller has ended the job.
+async fn advance(admin: &Admin, id: JobId, edit: impl Fn(&mut Job)) -> Result<Job, Stop> {
+    let job = record::change(admin, id, edit).await?;
+    job.filter(Job::is_running)
+        .ok_or(Stop::Ends(Outcome::Cancelled))
+}
+
+/// Creates a job's table, and returns its id once the directory has it.
+async fn create(
+    admin: &Admin,
+    job: &Job,
+    table: NewTable,
+    from: LoadFrom,
+) -> Result<TableId, Stop> {
+    let age = admin.now_millis().saturating_sub(job.id.millis);
+    let has_waited = u128::from(age) > admin.options.timing.backups.job_patience.as_millis();
+    match restore::create_loading(admin, table, from, soon()).await {
+        Ok(table) => {
+            admin.directory.look_up(table.name, soon()).await?;
+            Ok(table.id)
+        }
+        Err(backups::Error::Database(error))
+            if has_waited
+                && matches!(error.reason, Reason::TooFewNodes | Reason::InvalidRequest) =>
+        {
+            Err(Stop::failed("TableCreationFailed", error.message))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Waits until a table meets a condition. Fails if it is deleted.
+async fn until(
+    admin: &Admin,
+    table: TableId,
+    holds: impl Fn(&Table) -> bool,
+) -> Result<Arc<TableEntry>, Stop> {
+    let mut changes = admin.directory.changes();
+    loop {
+        changes.borrow_and_update();
+        let entry = admin.directory.snapshot().by_id(table).cloned();
+        let entry = entry.filter(|it| it.value.state != TableState::Deleting);
+        let entry = entry.ok_or_else(|| Stop::Retry("its table was deleted".to_owned()))?;
+        if holds(&entry.value) {
+            return Ok(entry);
+        }
+        changes
+            .changed()
+            .await
+            .map_err(|error| Stop::Retry(error.to_string()))?;
+    }
+}
+
+/// Why a table will never serve.
+fn failure(table: &Table) -> Option<&str> {
+    table.features.backups.loading.as_ref()?.failure.as_deref()
+}
+
+/// Packs or unpacks, where that delays no request.
+async fn compute<T: Send + 'static>(
+    admin: &Admin,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Stop> {
+    let done = admin.options.environment.offload.run(work).await;
+    done.map_err(internal)
+}
+
+/// For errors that only a bug can cause.
+fn internal(error: impl std::error::Error) -> Stop {
+    Stop::failed("InternalServerError", error.to_string())
+}
