@@ -1,5 +1,6 @@
-//! Indexes, streams and expiry, through DynamoDB's protocol.
+//! Indexes, streams, expiry and backups, through DynamoDB's protocol.
 
+mod backups;
 mod batches;
 mod creation;
 mod expiry;

@@ -1,0 +1,383 @@
+//! Backups and restores, with a backup store in memory.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use backup::{Entry, MemoryStore, Store, StoreError};
+use bytes::Bytes;
+use coordination::tree::Node;
+use coordination::{ANY_VERSION, MultiOp, registry};
+use parking_lot::Mutex;
+
+use super::*;
+use crate::support::now_millis;
+
+/// A store that can refuse to write some files.
+#[derive(Debug)]
+struct Refusing {
+    files: MemoryStore,
+    /// A part of the paths that it refuses.
+    refused: Mutex<Option<&'static str>>,
+}
+
+#[async_trait]
+impl Store for Refusing {
+    async fn put(&self, path: &str, content: Bytes) -> Result<(), StoreError> {
+        if self.refused.lock().is_some_and(|part| path.contains(part)) {
+            return Err(StoreError("it is full".to_owned()));
+        }
+        self.files.put(path, content).await
+    }
+
+    async fn get(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {
+        self.files.get(path, range).await
+    }
+
+    async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, StoreError> {
+        self.files.list(folder, after).await
+    }
+
+    async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
+        self.files.folders(folder).await
+    }
+
+    async fn delete(&self, paths: &[String]) -> Result<(), StoreError> {
+        self.files.delete(paths).await
+    }
+}
+
+impl Refusing {
+    fn refuse(&self, part: Option<&'static str>) {
+        *self.refused.lock() = part;
+    }
+}
+
+impl Things {
+    /// The table has a local and a global index, and the item `g=1 l=1 p=a s=a`.
+    async fn with_store(tune: fn(&mut Tuning)) -> (Self, Arc<Refusing>) {
+        let store = Arc::new(Refusing {
+            files: MemoryStore::new(now_millis),
+            refused: Mutex::default(),
+        });
+        let cluster = Cluster::tuned(3, tune).await;
+        let mut options = cluster.options();
+        options.backup_store = Some(store.clone());
+        options.timing.relist_after = Duration::from_millis(100);
+        let timing = &mut options.timing.backups;
+        (timing.round_every, timing.busy_round_every) =
+            (Duration::from_millis(200), Duration::from_millis(20));
+        timing.file_bytes = 300;
+        let things = Self {
+            router: Client::start(options).await,
+            cluster,
+        };
+        let indexes = json!({
+            "GlobalSecondaryIndexes": [index("by-g", "g", "", "ALL")],
+            "LocalSecondaryIndexes": [index("by-l", "p", "l", "ALL")],
+        });
+        things.create(TABLE, "gl", &indexes).await;
+        things.put("g=1 l=1 p=a s=a").await;
+        (things, store)
+    }
+
+    /// Returns the request that names the backup.
+    async fn begin_backup(&self) -> Value {
+        let created = self
+            .call("CreateBackup", json!({"BackupName": "nightly"}))
+            .await;
+        json!({"BackupArn": created["BackupDetails"]["BackupArn"]})
+    }
+
+    async fn until_available(&self, backup: &Value) {
+        eventually("the backup is available", async || {
+            let described = self.call("DescribeBackup", backup.clone()).await;
+            described["BackupDescription"]["BackupDetails"]["BackupStatus"] == "AVAILABLE"
+        })
+        .await;
+    }
+
+    async fn set_recovery(&self, is_on: bool) {
+        let wanted =
+            json!({"PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": is_on}});
+        self.call("UpdateContinuousBackups", wanted).await;
+    }
+
+    /// Waits until all confirmed writes are restorable. Returns a time that has none of the later
+    /// ones.
+    async fn next_moment(&self) -> Value {
+        let (now, mut latest) = (now_millis() as f64 / 1000.0, Value::Null);
+        eventually("a later time is restorable", async || {
+            let described = self.call("DescribeContinuousBackups", json!({})).await;
+            let recovery =
+                &described["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+            latest = recovery["LatestRestorableDateTime"].clone();
+            latest.as_f64() > Some(now + 0.005)
+        })
+        .await;
+        latest
+    }
+
+    /// Restores to a new table, and returns its items. Its indexes must have the same.
+    async fn restored(&self, mut request: Value, target: &str) -> Vec<String> {
+        let operation = if request["BackupArn"].is_null() {
+            "RestoreTableToPointInTime"
+        } else {
+            "RestoreTableFromBackup"
+        };
+        (request["SourceTableName"], request["TargetTableName"]) = (TABLE.into(), target.into());
+        self.call(operation, request).await;
+        self.until_active(target).await;
+        let mut found = Vec::new();
+        for index in [None, Some("by-g"), Some("by-l")] {
+            let scan = json!({"TableName": target, "IndexName": index});
+            let mut items = self.read("Scan", scan).await.unwrap();
+            items.sort();
+            found.push(items);
+        }
+        assert!(found.iter().all(|items| *items == found[0]), "{found:?}");
+        found.remove(0)
+    }
+
+    async fn listed(&self, request: Value) -> Vec<Value> {
+        let page = self.call("ListBackups", request).await;
+        page["BackupSummaries"].as_array().unwrap().clone()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_has_the_writes_before_its_call_and_keeps_its_table_until_it_is_complete() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    let mut items: Vec<_> = ('a'..='t').map(|p| format!("g=1 l=1 p={p} s=a")).collect();
+    for item in &items {
+        things.put(item).await;
+    }
+    store.refuse(Some("copies"));
+    let backup = things.begin_backup().await;
+    for p in 'a'..='z' {
+        things.put(&format!("g=2 l=2 p={p} s=a")).await;
+    }
+    things
+        .call("DeleteItem", json!({"Key": item("p=t s=a")}))
+        .await;
+    things
+        .refuses(
+            "DeleteTable",
+            json!({}),
+            "a backup of table things is running",
+        )
+        .await;
+    let restore = merged(backup.clone(), &json!({"TargetTableName": TABLE}));
+    things
+        .refuses(
+            "RestoreTableFromBackup",
+            restore.clone(),
+            "still being created",
+        )
+        .await;
+
+    store.refuse(None);
+    things.until_available(&backup).await;
+    things
+        .refuses(
+            "RestoreTableFromBackup",
+            restore,
+            "Table already exists: things",
+        )
+        .await;
+    things.call("DeleteTable", json!({})).await;
+    items.sort();
+    assert_eq!(things.restored(backup, "again").await, items);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_are_listed_in_pages_and_a_deleted_one_leaves_nothing() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    let complete = things.begin_backup().await;
+    things.until_available(&complete).await;
+    store.refuse(Some("copies"));
+    let running = things.begin_backup().await;
+    let first = things.call("ListBackups", json!({"Limit": 1})).await;
+    assert_eq!(first["LastEvaluatedBackupArn"], complete["BackupArn"]);
+    let rest = things
+        .listed(json!({"ExclusiveStartBackupArn": complete["BackupArn"]}))
+        .await;
+    assert_eq!(
+        (rest.len(), &rest[0]["BackupStatus"]),
+        (1, &json!("CREATING"))
+    );
+    for backup in [complete, running] {
+        things.call("DeleteBackup", backup.clone()).await;
+        things
+            .refuses("DeleteBackup", backup, "Backup not found")
+            .await;
+    }
+    things.call("DeleteTable", json!({})).await;
+    eventually("the files are gone", async || {
+        store
+            .list("", "")
+            .await
+            .unwrap()
+            .iter()
+            .all(|file| file.path.contains("clock"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_file_fails_the_restore_and_its_table_never_serves() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    let backup = things.begin_backup().await;
+    things.until_available(&backup).await;
+    let mut files = store.list("", "").await.unwrap().into_iter();
+    let path = files.find(|file| file.path.contains(".gz")).unwrap().path;
+    store.put(&path, "other".into()).await.unwrap();
+    things
+        .call(
+            "RestoreTableFromBackup",
+            merged(backup, &json!({"TargetTableName": "again"})),
+        )
+        .await;
+    let again = json!({"TableName": "again"});
+    eventually("the restore has failed", async || {
+        let table = &things.call("DescribeTable", again.clone()).await["Table"];
+        assert_eq!(table["TableStatus"], "CREATING");
+        table["RestoreSummary"]["FailureMessage"]
+            .as_str()
+            .is_some_and(|it| it.contains(&path))
+    })
+    .await;
+    things.refuses("Scan", again.clone(), "not found").await;
+    things.call("DeleteTable", again).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_is_restored_to_its_past_also_after_its_deletion() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    let at = |time: &Value| json!({"SourceTableName": TABLE, "TargetTableName": "again", "RestoreDateTime": time});
+    things
+        .refuses("RestoreTableToPointInTime", at(&json!(1)), "is not enabled")
+        .await;
+    things.set_recovery(true).await;
+    let first = things.next_moment().await;
+    things.put("g=2 l=2 p=a s=a").await;
+    assert_eq!(
+        things.restored(at(&first), "first").await,
+        ["g=1 l=1 p=a s=a"]
+    );
+    for time in [1, now_millis() / 1000 + 3600] {
+        things
+            .refuses(
+                "RestoreTableToPointInTime",
+                at(&json!(time)),
+                "can be restored to times from",
+            )
+            .await;
+    }
+
+    store.refuse(Some("changes"));
+    things.put("g=3 l=3 p=a s=a").await;
+    things
+        .refuses("DeleteTable", json!({}), "turn point-in-time restore off")
+        .await;
+    store.refuse(None);
+    things.call("DeleteTable", json!({})).await;
+    eventually("the table is gone", async || {
+        things.attempt("DescribeTable", json!({})).await.is_err()
+    })
+    .await;
+    let system = things.listed(json!({"BackupType": "SYSTEM"})).await;
+    assert_eq!(system[0]["BackupName"], "things$DeletedTableBackup");
+    assert_eq!(
+        things
+            .restored(json!({"UseLatestRestorableTime": true}), TABLE)
+            .await,
+        ["g=3 l=3 p=a s=a"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_go_on_without_the_store_and_an_archive_that_breaks_is_followed_by_another() {
+    let (things, store) = Things::with_store(|tuning| tuning.change_log_bytes = 1).await;
+    things
+        .change_index("", json!({"Delete": {"IndexName": "by-g"}}))
+        .await;
+    things.set_recovery(true).await;
+    let first = things.next_moment().await;
+    store.refuse(Some(""));
+    let (session, name) = (things.cluster.store.session(), TABLE.parse().unwrap());
+    let record = async || {
+        registry::find_table(&*session, &name)
+            .await
+            .unwrap()
+            .unwrap()
+            .value
+    };
+    let broken = record().await.features.backups.continuous();
+    things.put("l=2 p=a s=a").await;
+    eventually("the controller reports the store", async || {
+        let report = session.get(&Node::Backups.path()).await.unwrap();
+        report.is_some_and(|it| String::from_utf8_lossy(&it.data).contains("it is full"))
+    })
+    .await;
+    store.refuse(None);
+    eventually("another archive begins", async || {
+        record().await.features.backups.continuous() != broken
+    })
+    .await;
+    for (time, target, expected) in [
+        (things.next_moment().await, "later", "l=2 p=a s=a"),
+        (first, "first", "g=1 l=1 p=a s=a"),
+    ] {
+        let request =
+            json!({"SourceTableName": TABLE, "TargetTableName": target, "RestoreDateTime": time});
+        things.call("RestoreTableToPointInTime", request).await;
+        things.until_active(target).await;
+        assert_eq!(
+            things
+                .read("Scan", json!({"TableName": target}))
+                .await
+                .unwrap(),
+            [expected]
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_that_zookeeper_has_lost_keeps_its_archive() {
+    let (things, _store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    let first = things.next_moment().await;
+    let (session, name) = (things.cluster.store.session(), TABLE.parse().unwrap());
+    let table = registry::find_table(&*session, &name)
+        .await
+        .unwrap()
+        .unwrap()
+        .value;
+    let lost = [Node::Table(table.id), Node::Name(table.name)];
+    session
+        .multi(
+            lost.map(|node| MultiOp::delete(node.path(), ANY_VERSION))
+                .into(),
+        )
+        .await
+        .unwrap();
+    eventually("the table is listed again", async || {
+        let found = registry::find_table(&*session, &name).await.unwrap();
+        found.is_some_and(|it| it.value.features.backups == table.features.backups)
+    })
+    .await;
+    assert_eq!(
+        things
+            .restored(json!({"RestoreDateTime": first}), "first")
+            .await,
+        ["g=1 l=1 p=a s=a"]
+    );
+
+    things.set_recovery(false).await;
+    let system = things.listed(json!({"BackupType": "ALL"})).await;
+    assert_eq!(
+        (system.len(), &system[0]["EndReason"]),
+        (1, &json!("TURNED_OFF"))
+    );
+}
