@@ -12,8 +12,17 @@ impl Client {
     /// JSON.
     pub async fn dynamodb(&self, operation: &str, request: &str) -> Result<Bytes, Error> {
         let kind = match operation {
-            "BatchGetItem" | "DescribeTable" | "DescribeTimeToLive" | "GetItem" | "ListTables"
-            | "ListTagsOfResource" | "Query" | "Scan" => Kind::Read,
+            "BatchGetItem"
+            | "DescribeBackup"
+            | "DescribeContinuousBackups"
+            | "DescribeTable"
+            | "DescribeTimeToLive"
+            | "GetItem"
+            | "ListBackups"
+            | "ListTables"
+            | "ListTagsOfResource"
+            | "Query"
+            | "Scan" => Kind::Read,
             // Has the same effect if it is sent twice.
             "BatchWriteItem" => Kind::Write,
             _ => Kind::Once,

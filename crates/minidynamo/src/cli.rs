@@ -132,6 +132,10 @@ pub enum Command {
     Export(commands::export::Args),
     /// Write the items of files and folders to tables
     Import(commands::import::Args),
+    /// Create, list, check and delete backups
+    Backup(commands::backup::Args),
+    /// Bring tables back from a backup, or to an earlier time
+    Restore(commands::restore::Args),
     /// Copy all tables from data directories of format 1
     Migrate(commands::migrate::Args),
     /// Show routers, data nodes, and shards that can't serve

@@ -1,6 +1,7 @@
 //! The client commands, one file per command.
 
 mod attributes;
+pub mod backup;
 pub mod condition;
 mod confirm;
 pub mod create_table;
@@ -21,6 +22,7 @@ mod pages;
 pub mod put;
 pub mod quarantined;
 pub mod recover_shard;
+pub mod restore;
 pub mod scan;
 pub mod sql;
 pub mod status;

@@ -20,6 +20,7 @@ pub mod commands;
 pub mod config;
 pub mod duration;
 pub mod failure;
+mod moment;
 pub mod number;
 pub mod output;
 pub mod roles;
@@ -98,6 +99,12 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         }),
         Command::Import(args) => Context::run(&cli.client, async |context| {
             commands::import::run(args, &context).await
+        }),
+        Command::Backup(args) => Context::run(&cli.client, async |context| {
+            commands::backup::run(&args, &context).await
+        }),
+        Command::Restore(args) => Context::run(&cli.client, async |context| {
+            commands::restore::run(&args, &context).await
         }),
         Command::Migrate(args) => Context::run(&cli.client, async |context| {
             commands::migrate::run(&args, &context).await

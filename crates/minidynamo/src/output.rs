@@ -3,6 +3,7 @@
 //! Text is for people and may change. JSON is for scripts: neither its keys nor their order change.
 //! Each function here returns the complete text, so that it can be tested and written at once.
 
+pub(crate) mod backups;
 pub mod describe;
 pub(crate) mod items;
 pub mod json;

@@ -62,11 +62,12 @@ fn meant_for_local(error: &clap::Error, arguments: &[OsString]) -> Option<String
 /// The usage of a command as its help shows it. The parser's errors have another one, with all
 /// options that are set, even by the environment.
 fn usage_in_help(usage: &str) -> Option<String> {
-    let name = usage.split_whitespace().nth(1)?;
+    let mut names = usage.split_whitespace().skip(1);
     let mut cli = Cli::definition();
     cli.build();
-    let command = cli.find_subcommand_mut(name)?;
-    Some(command.render_usage().to_string())
+    let command = cli.find_subcommand(names.next()?)?;
+    let inner = names.next().and_then(|name| command.find_subcommand(name));
+    Some(inner.unwrap_or(command).clone().render_usage().to_string())
 }
 
 /// Joins the parser's message into one line: each paragraph and each tip becomes a sentence. The
@@ -108,6 +109,10 @@ mod tests {
             (
                 "minidynamo --router a:1 create-table people --sort-key at:N",
                 "--key <NAME:TYPE>. Usage: minidynamo create-table [OPTIONS] <NAME> [SHARDS] [REPLICAS]",
+            ),
+            (
+                "minidynamo backup delete",
+                "Usage: minidynamo backup delete [OPTIONS] <BACKUP>",
             ),
             (
                 "minidynamo sett",

@@ -55,7 +55,7 @@ pub(super) fn minute(millis: u64) -> String {
 /// Milliseconds since the Unix epoch as date and time (UTC).
 ///
 /// The calendar is that of Howard Hinnant's `civil_from_days`.
-pub(super) fn time(millis: u64) -> String {
+pub(crate) fn time(millis: u64) -> String {
     let seconds = millis / 1000;
     let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
     let days = seconds / 86_400 + 719_468;

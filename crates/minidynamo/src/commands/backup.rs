@@ -1,0 +1,118 @@
+//! `backup create`, `list`, `delete`, `enable`, `disable` and `verify`
+//!
+//! All but `verify` send DynamoDB's calls for backups to a router. The cluster does the work, and
+//! the commands only wait for it.
+
+pub(crate) mod catalog;
+mod continuous;
+mod create;
+mod delete;
+mod list;
+mod verify;
+pub(super) mod wait;
+
+use api::v1::TableState;
+use serde_json::Value;
+
+use super::{Context, attributes, pages};
+use crate::failure::Failure;
+use crate::output;
+
+const EXAMPLES: &str = "\
+Examples:
+  minidynamo backup create people orders --name before-migration
+  minidynamo backup enable --all --days 7
+  minidynamo backup list --table people
+  minidynamo backup verify --backup-store file:///mnt/backups
+
+The routers need --backup-store. `minidynamo restore` brings tables back.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Back up tables, all at the same moment
+    Create(create::Args),
+    /// List the backups, and the times that can be restored
+    List(list::Args),
+    /// Delete a backup
+    Delete(delete::Args),
+    /// Turn point-in-time restore on, and wait until it works
+    Enable(continuous::EnableArgs),
+    /// Turn point-in-time restore off. The history stays
+    Disable(continuous::DisableArgs),
+    /// Check the files of backups. Needs no cluster
+    Verify(verify::Args),
+}
+
+/// Runs one of the commands.
+pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    match &args.command {
+        Command::Create(args) => create::run(args, context).await,
+        Command::List(args) => list::run(args, context).await,
+        Command::Delete(args) => delete::run(args, context).await,
+        Command::Enable(args) => continuous::enable(args, context).await,
+        Command::Disable(args) => continuous::disable(args, context).await,
+        Command::Verify(args) => verify::run(args, context).await,
+    }
+}
+
+/// Some tables, or all.
+#[derive(Debug, clap::Args)]
+struct Tables {
+    /// Names of the tables
+    #[arg(value_name = "TABLE", required_unless_present = "all")]
+    names: Vec<String>,
+    /// Take all tables
+    #[arg(long, conflicts_with = "names")]
+    all: bool,
+}
+
+impl Tables {
+    /// At least one name, and none twice.
+    async fn find(&self, context: &Context) -> Result<Vec<String>, Failure> {
+        if !self.all {
+            return Ok(distinct(&self.names));
+        }
+        let mut names = Vec::new();
+        // Only the cluster's own list has the states, but it also has the tables of indexes.
+        let listed = pages::table_names(&context.client).await?;
+        let tables = context.client.list_tables().await?.tables.into_iter();
+        for table in tables.filter(|it| listed.contains(&it.name)) {
+            match table.state() {
+                TableState::Available => names.push(table.name),
+                TableState::Deleting => {}
+                _ => output::remark(&format!(
+                    "warning: left out table {}, which is being created",
+                    table.name
+                )),
+            }
+        }
+        if names.is_empty() {
+            return Err(Failure::new("there are no tables"));
+        }
+        Ok(names)
+    }
+}
+
+/// The names in their order, each once.
+pub(super) fn distinct(names: &[String]) -> Vec<String> {
+    let mut seen = std::collections::BTreeSet::new();
+    let names = names.iter().filter(|name| seen.insert(*name));
+    names.cloned().collect()
+}
+
+/// Executes an operation of DynamoDB's protocol with the timeout for administration.
+pub(super) async fn call(
+    context: &Context,
+    operation: &str,
+    request: &Value,
+) -> Result<Value, Failure> {
+    let client = context.client.with_timeout(context.admin_timeout);
+    attributes::run(&client, operation, request).await
+}

@@ -1,0 +1,260 @@
+//! What can be restored: the backups in the store, and the tables with point-in-time restore.
+
+use std::collections::BTreeSet;
+
+use client::Reason;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::call;
+use crate::commands::Context;
+use crate::failure::Failure;
+
+/// A backup on demand, or the continuous archive of a table. The JSON output is this struct.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Backup {
+    /// Like the ARN, it is absent while a table of this cluster writes the archive.
+    pub(crate) name: Option<String>,
+    pub(crate) table: String,
+    pub(crate) continuous: bool,
+    pub(crate) status: Status,
+    /// The moment of a backup on demand.
+    pub(crate) time_millis: Option<u64>,
+    pub(crate) window: Option<Window>,
+    pub(crate) bytes: Option<u64>,
+    pub(crate) cluster: String,
+    pub(crate) arn: Option<String>,
+    pub(crate) failure: Option<String>,
+}
+
+/// The moments to which a continuous archive can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub(crate) struct Window {
+    pub(crate) earliest_millis: u64,
+    pub(crate) latest_millis: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Status {
+    /// The first copy is not complete.
+    Creating,
+    /// For a continuous archive: another cluster writes it, or did until it was lost.
+    #[default]
+    Available,
+    Failed,
+    /// A table of this cluster writes the archive.
+    On,
+    TableDeleted,
+    TurnedOff,
+    Broken,
+}
+
+impl Status {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Creating => "creating",
+            Self::Available => "available",
+            Self::Failed => "failed",
+            Self::On => "on",
+            Self::TableDeleted => "table-deleted",
+            Self::TurnedOff => "turned-off",
+            Self::Broken => "broken",
+        }
+    }
+}
+
+impl Backup {
+    /// Reads a `BackupSummary`, or `BackupDetails`.
+    pub(crate) fn of(details: &Value) -> Self {
+        let text = |member: &str| details[member].as_str().map(str::to_owned);
+        let continuous = details["BackupType"] == "SYSTEM";
+        let arn = text("BackupArn");
+        let table = arn.as_deref().and_then(|arn| arn.rsplit('/').nth(2));
+        let status = match (
+            details["BackupStatus"].as_str(),
+            details["EndReason"].as_str(),
+        ) {
+            (Some("CREATING"), _) => Status::Creating,
+            (Some("FAILED"), _) => Status::Failed,
+            (_, None) => Status::Available,
+            (_, Some("DELETED")) => Status::TableDeleted,
+            (_, Some("TURNED_OFF")) => Status::TurnedOff,
+            (_, Some(_)) => Status::Broken,
+        };
+        Self {
+            name: text("BackupName"),
+            table: table.unwrap_or_default().to_owned(),
+            continuous,
+            status,
+            time_millis: millis(&details["BackupCreationDateTime"]).filter(|_| !continuous),
+            window: Window::of(details),
+            bytes: details["BackupSizeBytes"].as_u64(),
+            cluster: text("ClusterId").unwrap_or_default(),
+            failure: text("FailureMessage"),
+            arn,
+        }
+    }
+
+    /// Whether a restore can reach this moment. A table that writes its archive reaches the
+    /// present, because the restore first stores the newest changes.
+    pub(crate) fn reaches(&self, millis: u64) -> bool {
+        self.window.is_some_and(|window| {
+            window.earliest_millis <= millis
+                && (millis <= window.latest_millis || self.status == Status::On)
+        })
+    }
+
+    /// The ARN, or the table if there is none.
+    pub(crate) fn label(&self) -> &str {
+        self.arn.as_deref().unwrap_or(&self.table)
+    }
+}
+
+impl Window {
+    pub(super) fn of(description: &Value) -> Option<Self> {
+        Some(Self {
+            earliest_millis: millis(&description["EarliestRestorableDateTime"])?,
+            latest_millis: millis(&description["LatestRestorableDateTime"])?,
+        })
+    }
+}
+
+/// Converts a time of DynamoDB's protocol.
+pub(crate) fn millis(seconds: &Value) -> Option<u64> {
+    Some((seconds.as_f64()? * 1000.0).round() as u64)
+}
+
+/// All that the store has of any cluster, oldest first, except what this cluster's tables write.
+pub(crate) async fn stored(context: &Context, table: Option<&str>) -> Result<Vec<Backup>, Failure> {
+    let mut request = json!({ "BackupType": "ALL" });
+    if let Some(table) = table {
+        request["TableName"] = table.into();
+    }
+    let mut backups = Vec::new();
+    loop {
+        let mut page = call(context, "ListBackups", &request).await?;
+        let summaries = page["BackupSummaries"].as_array().into_iter().flatten();
+        backups.extend(summaries.map(Backup::of));
+        match page["LastEvaluatedBackupArn"].take() {
+            Value::Null => return Ok(backups),
+            last => request["ExclusiveStartBackupArn"] = last,
+        }
+    }
+}
+
+/// The archives that these tables write. A table that does not exist has none.
+pub(crate) async fn written(
+    context: &Context,
+    cluster: &str,
+    tables: &[String],
+) -> Result<Vec<Backup>, Failure> {
+    let mut archives = Vec::new();
+    for table in tables {
+        let request = json!({ "TableName": table });
+        let response = match call(context, "DescribeContinuousBackups", &request).await {
+            Err(failure) if failure.reason == Reason::TableNotFound.as_str() => continue,
+            response => response?,
+        };
+        archives.extend(recovery(&response).map(|recovery| {
+            let window = Window::of(recovery);
+            Backup {
+                table: table.clone(),
+                continuous: true,
+                status: window.map_or(Status::Creating, |_| Status::On),
+                window,
+                cluster: cluster.to_owned(),
+                ..Backup::default()
+            }
+        }));
+    }
+    Ok(archives)
+}
+
+/// The part of a response that describes point-in-time restore, if that is on.
+pub(super) fn recovery(response: &Value) -> Option<&Value> {
+    let recovery = &response["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+    (recovery["PointInTimeRecoveryStatus"] == "ENABLED").then_some(recovery)
+}
+
+/// The backups with this ARN or name, of these tables or else of all. A name must be unique: it
+/// may only stand for the backups that one `backup create` has made.
+pub(crate) fn named<'a>(
+    backups: &'a [Backup],
+    name: &str,
+    tables: &[String],
+) -> Result<Vec<&'a Backup>, Failure> {
+    // An ARN has the region of the client that asked, so only its end counts.
+    let end = name
+        .split_once(":table/")
+        .map(|it| format!(":table/{}", it.1));
+    let has_arn = |it: &Backup| end.as_ref().is_some_and(|end| it.label().ends_with(end));
+    let is_meant = |it: &&Backup| {
+        (has_arn(it) || it.name.as_deref() == Some(name))
+            && (tables.is_empty() || tables.contains(&it.table))
+    };
+    let found: Vec<_> = backups.iter().filter(is_meant).collect();
+    let lacking = |table: &&String| found.iter().all(|it| it.table != **table);
+    let of_table = tables
+        .iter()
+        .find(lacking)
+        .map(|it| format!(" of table {it}"));
+    if found.is_empty() || of_table.is_some() {
+        return Err(Failure::new(format!(
+            "there is no backup {name}{}: `minidynamo backup list` shows all",
+            of_table.unwrap_or_default()
+        )));
+    }
+    let moments: BTreeSet<_> = found
+        .iter()
+        .map(|it| (&it.cluster, it.time_millis))
+        .collect();
+    let names: BTreeSet<_> = found.iter().map(|it| &it.table).collect();
+    if moments.len() > 1 || names.len() < found.len() {
+        return Err(Failure::usage(format!(
+            "backups of different times have the name {name}: give an ARN from `minidynamo backup list`"
+        )));
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stands_for_the_backups_of_one_moment() {
+        let backup = |name: &str, table: &str, time| Backup {
+            name: Some(name.to_owned()),
+            table: table.to_owned(),
+            time_millis: Some(time),
+            arn: Some(format!("local:table/{table}/{time}")),
+            ..Backup::default()
+        };
+        let backups = [
+            backup("once", "a", 1),
+            backup("once", "b", 1),
+            backup("daily", "a", 2),
+            backup("daily", "a", 3),
+            backup("daily", "b", 3),
+        ];
+        for (name, table, expected) in [
+            ("once", None, "a/1 b/1"),
+            ("once", Some("b"), "b/1"),
+            ("west:table/a/2", None, "a/2"),
+            ("daily", Some("b"), "b/3"),
+            ("daily", None, "backups of different times"),
+            ("once", Some("c"), "there is no backup once of table c"),
+            ("never", None, "there is no backup never:"),
+        ] {
+            let tables = Vec::from_iter(table.map(str::to_owned));
+            match named(&backups, name, &tables) {
+                Ok(found) => {
+                    let labels: Vec<_> = found.iter().map(|it| it.label()).collect();
+                    assert_eq!(labels.join(" ").replace("local:table/", ""), expected);
+                }
+                Err(failure) => assert!(failure.message.starts_with(expected), "{failure:?}"),
+            }
+        }
+    }
+}

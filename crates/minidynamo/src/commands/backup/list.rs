@@ -1,0 +1,29 @@
+//! `backup list [--table NAME]`
+
+use super::catalog;
+use crate::commands::{Context, pages};
+use crate::failure::Failure;
+use crate::output;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Only those of the table with this name
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+}
+
+/// Prints what the store has of all clusters.
+pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    let mut backups = catalog::stored(context, args.table.as_deref()).await?;
+    let mut tables = pages::table_names(&context.client).await?;
+    tables.retain(|name| args.table.as_ref().is_none_or(|wanted| wanted == name));
+    let cluster = context.client.status().await?.cluster_id;
+    backups.extend(catalog::written(context, &cluster, &tables).await?);
+    if context.json() {
+        return output::print(&output::backups::json(&backups));
+    }
+    if backups.is_empty() {
+        output::remark("no backups; `minidynamo backup create TABLE` makes one");
+    }
+    output::print(&output::backups::list(&backups))
+}

@@ -1,0 +1,87 @@
+//! Waits for work that the cluster does by itself, also without this command.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::call;
+use crate::commands::Context;
+use crate::failure::Failure;
+
+/// Pause between two checks: initial and maximum.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+/// The exit codes for "unavailable or busy" and "outcome unknown".
+const TEMPORARY: [u8; 2] = [5, 6];
+
+/// How far one piece of work is.
+pub(crate) struct Progress {
+    pub(crate) done: u64,
+    /// An estimate.
+    pub(crate) total: u64,
+    /// It has succeeded or failed.
+    pub(crate) has_ended: bool,
+}
+
+/// Repeats each request until `progress` finds in the response that its work has ended. Returns
+/// these last responses. `progress` also gets the request's index, and counts in `unit`s.
+pub(crate) async fn for_all(
+    context: &Context,
+    (operation, requests): (&str, &[Value]),
+    unit: &'static str,
+    progress: impl Fn(usize, &Value) -> Progress,
+) -> Result<Vec<Value>, Failure> {
+    let bar = bar(unit);
+    let mut latest: Vec<Option<(Progress, Value)>> = requests.iter().map(|_| None).collect();
+    let is_open = |it: &Option<(Progress, Value)>| it.as_ref().is_none_or(|it| !it.0.has_ended);
+    let mut pause = PAUSE.0;
+    loop {
+        for (index, slot) in latest.iter_mut().enumerate().filter(|it| is_open(it.1)) {
+            let response = retried(context, operation, &requests[index]).await?;
+            *slot = Some((progress(index, &response), response));
+        }
+        if !latest.iter().any(is_open) {
+            return Ok(latest.into_iter().flatten().map(|it| it.1).collect());
+        }
+        let all = latest.iter().flatten().map(|it| &it.0);
+        bar.set_length(all.clone().map(|it| it.total.max(it.done)).sum());
+        bar.set_position(all.map(|it| it.done).sum());
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE.1);
+    }
+}
+
+/// Executes an operation that may be repeated. While the cluster is unavailable, for example during
+/// a router's restart or an election, it tries again until the timeout for administration.
+async fn retried(context: &Context, operation: &str, request: &Value) -> Result<Value, Failure> {
+    let started = Instant::now();
+    loop {
+        match call(context, operation, request).await {
+            Err(failure)
+                if TEMPORARY.contains(&failure.exit)
+                    && started.elapsed() < context.admin_timeout => {}
+            response => return response,
+        }
+        sleep(PAUSE.1).await;
+    }
+}
+
+/// Runs the waiting until it ends or Ctrl-C is pressed. The caller adds to an error that the work
+/// goes on.
+pub(crate) async fn interruptible<T>(
+    waiting: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        result = waiting => result,
+        Ok(()) = tokio::signal::ctrl_c() => Err(Failure::new("interrupted")),
+    }
+}
+
+/// It is hidden unless standard error is a terminal, and disappears when it is dropped.
+pub(super) fn bar(unit: &'static str) -> ProgressBar {
+    let template = "{spinner} {wide_bar} {human_pos} of {human_len} {msg}, {elapsed}";
+    let style = ProgressStyle::with_template(template);
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+    ProgressBar::new(0).with_style(style).with_message(unit)
+}

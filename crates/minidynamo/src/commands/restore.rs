@@ -1,0 +1,195 @@
+//! `restore TABLE… [--at TIME]`, `restore --backup NAME` and `restore --all --from-cluster ID`
+//!
+//! The command [chooses](choice) a source for each table and one time for all. It checks all
+//! targets, and only then asks the cluster to [load] them.
+
+mod choice;
+mod load;
+mod settings;
+
+use client::Reason;
+use model::TableName;
+
+use self::choice::Choice;
+use self::load::Restore;
+use super::Context;
+use super::backup::catalog::{self, Backup};
+use super::backup::{distinct, wait};
+use super::confirm::confirm;
+use crate::failure::Failure;
+use crate::{moment, output};
+
+const EXAMPLES: &str = "\
+Examples:
+  minidynamo restore people                                 a deleted table, under its own name
+  minidynamo restore people --at '10m ago' --to people-old
+  minidynamo restore people orders --at '2026-03-01 14:30 +0200' --suffix -old
+  minidynamo restore --backup before-migration --suffix -old
+  minidynamo restore --all --from-cluster 5f0c3a9e71b2d846 --with-settings
+
+A restore creates new tables, and never overwrites one. Tables that are restored together get the \
+same time, so that no transaction is restored in part.
+
+--all is for a total loss. It takes the tables whose point-in-time restore was on in the cluster's \
+last hour, at the latest time that all of them have. With --at it takes the tables that have that \
+time. With --backup it takes each table's newest backup of that name. If it is interrupted, the same \
+command continues.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Args {
+    /// Names of the tables. With --backup they select among its tables
+    #[arg(value_name = "TABLE", required_unless_present_any = ["backup", "all"])]
+    tables: Vec<String>,
+    /// A date with its zone, like '2026-03-01 14:30 UTC', or '10m ago' [default: the latest]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| moment::parse(text, moment::now()))]
+    at: Option<u64>,
+    /// Restore the backup with this ARN or unique name
+    #[arg(long, value_name = "BACKUP")]
+    backup: Option<String>,
+    /// Name of the new table, if there is only one [default: the old name]
+    #[arg(long, value_name = "NEW", conflicts_with_all = ["suffix", "all"])]
+    to: Option<String>,
+    /// Name each new table like the old one, with this ending
+    #[arg(long, allow_hyphen_values = true)]
+    suffix: Option<String>,
+    /// Restore all tables of the cluster in --from-cluster
+    #[arg(long, conflicts_with = "tables")]
+    all: bool,
+    /// Take the backups of this cluster, which `backup list` shows
+    #[arg(long, value_name = "ID")]
+    from_cluster: Option<String>,
+    /// Also turn on the old expiry, stream, tags, deletion protection and point-in-time restore
+    #[arg(long)]
+    with_settings: bool,
+    /// Don't ask for confirmation. Only --all asks, and only on a terminal
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Returns when all tables serve, with their indexes. Prints a line for each.
+pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    let tables = distinct(&args.tables);
+    let backups = sources(args, &tables, context).await?;
+    let choice = match (&args.backup, args.all) {
+        (None, false) => choice::of_tables(&backups, &tables, args.at),
+        (None, true) => choice::of_cluster(&backups, args.at),
+        (Some(name), false) => {
+            choice::of_backups(catalog::named(&backups, name, &tables)?, args.at)
+        }
+        (Some(name), true) => choice::of_name(&backups, name, args.at),
+    };
+    let choice = choice.map_err(Failure::usage)?;
+    let mut restores = Vec::new();
+    for &source in &choice.sources {
+        let mut restore = Restore::new(
+            source,
+            args.target(source, choice.sources.len())?,
+            choice.time,
+        );
+        restore.check_target(context, args.all).await?;
+        restores.push(restore);
+    }
+    if args.all {
+        output::remark(&plan(&choice));
+        if !args.yes && !confirm("Start the restore?")? {
+            return Err(Failure::new("not confirmed: nothing was restored"));
+        }
+    }
+    let advice = match (args.all, args.with_settings) {
+        (true, _) => "the restores that have begun go on, and the same command continues",
+        (false, true) => "a restore that has begun goes on, but without --with-settings",
+        (false, false) => "a restore that has begun goes on: `minidynamo list-tables` shows it",
+    };
+    let work = load::all(context, &mut restores, args.with_settings);
+    let failures = match wait::interruptible(work).await {
+        Ok(failures) => failures,
+        Err(failure)
+            if failure.reason == Reason::InvalidRequest.as_str()
+                && !restores.iter().any(Restore::has_begun) =>
+        {
+            return Err(failure);
+        }
+        Err(failure) => return Err(failure.with_advice(advice)),
+    };
+    if failures.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(failures.join("; ")))
+}
+
+/// The backups and histories to choose from. A backup's name or ARN may be of any cluster. A table's
+/// name means this cluster.
+async fn sources(
+    args: &Args,
+    tables: &[String],
+    context: &Context,
+) -> Result<Vec<Backup>, Failure> {
+    let mut backups = catalog::stored(context, None).await?;
+    let own = context.client.status().await?.cluster_id;
+    if args.all || args.from_cluster.is_some() {
+        let cluster = args.from_cluster.as_deref();
+        choice::check_cluster(&backups, cluster, &own, args.all).map_err(Failure::usage)?;
+    } else if args.backup.is_some() {
+        return Ok(backups);
+    }
+    let cluster = args.from_cluster.as_ref().unwrap_or(&own);
+    backups.retain(|it| it.cluster == *cluster);
+    if *cluster == own && args.backup.is_none() {
+        backups.extend(catalog::written(context, &own, tables).await?);
+    }
+    Ok(backups)
+}
+
+impl Args {
+    /// The name of the new table for one of so many sources.
+    fn target(&self, source: &Backup, sources: usize) -> Result<String, Failure> {
+        let name = match &self.to {
+            Some(_) if sources > 1 => {
+                let message =
+                    format!("--to names one table, but there are {sources}: use --suffix");
+                return Err(Failure::usage(message));
+            }
+            Some(name) => name.clone(),
+            None => format!(
+                "{}{}",
+                source.table,
+                self.suffix.as_deref().unwrap_or_default()
+            ),
+        };
+        let name = name.parse::<TableName>();
+        Ok(name
+            .map_err(|error| Failure::usage(error.to_string()))?
+            .into())
+    }
+}
+
+/// The error for a target that exists.
+fn exists(table: &str) -> Failure {
+    let reason = Reason::TableAlreadyExists;
+    Failure {
+        exit: reason.exit_code(),
+        reason: reason.as_str(),
+        message: format!(
+            "{reason}: table {table} exists, and a restore never overwrites one: give another name with --to or --suffix"
+        ),
+    }
+}
+
+/// What `--all` is about to do.
+fn plan(choice: &Choice<'_>) -> String {
+    let mut lines = Vec::new();
+    if let Some(time) = choice.time {
+        let tables: Vec<_> = choice.sources.iter().map(|it| it.table.as_str()).collect();
+        let (tables, time) = (tables.join(", "), moment::format(time));
+        lines.push(format!("restoring {tables} as of {time}"));
+    } else {
+        lines.extend(choice.sources.iter().map(|source| {
+            let time = output::units::time(source.time_millis.unwrap_or_default());
+            format!("restoring {} from its backup of {time}", source.table)
+        }));
+    }
+    let left_out = choice.left_out.iter();
+    lines.extend(left_out.map(|(table, why)| format!("leaving out {table}: {why}")));
+    lines.join("\n")
+}

@@ -1,0 +1,109 @@
+//! Parses and formats moments: `2026-03-01 14:30 +0200`, `10m ago`. A moment is in milliseconds
+//! since the Unix epoch.
+
+use std::time::{Duration, SystemTime};
+
+use chrono::DateTime;
+
+use crate::duration;
+
+const EXAMPLE: &str = "like '2026-03-01 14:30:00 UTC', '2026-03-01 16:30 +0200' or '10m ago'";
+
+/// The present moment by this machine's clock.
+pub(crate) fn now() -> u64 {
+    let since = SystemTime::UNIX_EPOCH.elapsed();
+    since.unwrap_or_default().as_millis() as u64
+}
+
+/// Parses a date with its zone, or a duration before `now`. The zone is never guessed, because a
+/// restore that is off by hours would look like a success.
+pub(crate) fn parse(text: &str, now: u64) -> Result<u64, String> {
+    let text = text.trim().to_ascii_uppercase();
+    let millis = match text.strip_suffix("AGO") {
+        Some(age) => before(now, age.trim_end()),
+        None => date(&text),
+    };
+    millis.ok_or_else(|| match date(&format!("{text}Z")) {
+        Some(_) => format!("the time needs a zone, {EXAMPLE}"),
+        None => format!("expected a time {EXAMPLE}"),
+    })
+}
+
+fn before(now: u64, age: &str) -> Option<u64> {
+    let age = age.to_ascii_lowercase();
+    let age: Duration = match age.strip_suffix('d') {
+        Some(days) => duration::parse(&format!("{days}h")).ok()?.checked_mul(24)?,
+        None if age.ends_with(char::is_alphabetic) => duration::parse(&age).ok()?,
+        None => return None,
+    };
+    now.checked_sub(age.as_millis().try_into().ok()?)
+}
+
+fn date(text: &str) -> Option<u64> {
+    let text = match text.strip_suffix("UTC") {
+        Some(rest) => format!("{}Z", rest.trim_end()),
+        None => text.to_owned(),
+    };
+    let text = text.replacen('T', " ", 1);
+    let formats = ["%Y-%m-%d %H:%M:%S%.f %#z", "%Y-%m-%d %H:%M %#z"];
+    let mut parsed = formats.iter().map(|it| DateTime::parse_from_str(&text, it));
+    parsed
+        .find_map(Result::ok)?
+        .timestamp_millis()
+        .try_into()
+        .ok()
+}
+
+/// A moment to the millisecond, as [`parse`] reads it.
+pub(crate) fn format(millis: u64) -> String {
+    let time = crate::output::units::time(millis);
+    time.replace(" UTC", &format!(".{:03} UTC", millis % 1000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-03-01 00:00:00 UTC.
+    const MARCH: u64 = 1_772_323_200_000;
+
+    #[test]
+    fn a_time_is_a_date_with_its_zone_or_an_age() {
+        for (text, millis) in [
+            ("2026-03-01T00:00:00Z", MARCH),
+            ("2026-03-01t00:00:01.25z", MARCH + 1250),
+            ("2026-03-01T02:00:00+02:00", MARCH),
+            ("2026-03-01 02:00 +0200", MARCH),
+            ("2026-02-28 19:00-05", MARCH),
+            ("2026-03-01 00:01 UTC", MARCH + 60_000),
+            (&format(MARCH + 7), MARCH + 7),
+            ("10m ago", MARCH - 600_000),
+            ("500ms ago", MARCH - 500),
+            ("1.5d ago", MARCH - 36 * 3_600_000),
+        ] {
+            assert_eq!(parse(text, MARCH), Ok(millis), "{text}");
+        }
+    }
+
+    #[test]
+    fn other_times_are_refused_with_an_example() {
+        for (text, said) in [
+            ("2026-03-01 14:30", "needs a zone"),
+            ("2026-03-01T14:30:00.5", "needs a zone"),
+            ("2026-03-01", "expected"),
+            ("2026-03-01 14:30 CET", "expected"),
+            ("2026-03-01 14:30 +0200 UTC", "expected"),
+            ("2026-02-30 14:30 UTC", "expected"),
+            ("1969-12-31 00:00 UTC", "expected"),
+            ("10 ago", "expected"),
+            ("10m", "expected"),
+            ("-1s ago", "expected"),
+            ("99999d ago", "expected"),
+            ("", "expected"),
+        ] {
+            let error = parse(text, MARCH).unwrap_err();
+            assert!(error.contains(said), "{text}: {error}");
+            assert!(error.contains("'10m ago'"), "{error}");
+        }
+    }
+}
