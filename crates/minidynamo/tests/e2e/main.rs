@@ -4,6 +4,8 @@
 //! There is one module per promise. [`support`] contains the shared code.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod backup_commands;
+mod backups;
 mod balance;
 mod churn;
 mod deletion;

@@ -6,21 +6,13 @@ use api::v1::DynamodbRequest;
 use futures::future::join_all;
 
 use crate::support::{
-    ClusterOptions, Directory, Machine, Process, eventually, free_port, http_get,
+    ClusterOptions, Directory, Machine, Process, eventually, free_port, http_get, metrics_of,
 };
 
 const DOCUMENTS: [&str; 2] = [
     include_str!("../../../../docs/operators.md"),
     include_str!("../../../../config/grafana-dashboard.json"),
 ];
-
-/// The metrics of a process, which has logged the address of its admin HTTP server.
-async fn metrics(process: &Process) -> String {
-    let stderr = process.stderr();
-    let address = stderr.split("admin HTTP listens on http://").last();
-    let address = address.unwrap().split_whitespace().next().unwrap();
-    http_get(address, "/metrics").await.unwrap()
-}
 
 /// The value of a sample.
 #[track_caller]
@@ -58,7 +50,7 @@ async fn metrics_of_routers_and_data_nodes() {
     };
     kv.raw().dynamodb(get).await.unwrap();
 
-    let router = metrics(&cluster.routers[0]).await;
+    let router = metrics_of(&cluster.routers[0]).await;
     for (sample, expected) in [
         (
             r#"requests_total{part="router",operation="put",outcome="ok"}"#,
@@ -88,7 +80,7 @@ async fn metrics_of_routers_and_data_nodes() {
         value(node, sample)
     };
     let nodes = eventually("every shard leads", Duration::from_secs(10), || async {
-        let nodes = join_all(cluster.nodes.iter().map(metrics)).await;
+        let nodes = join_all(cluster.nodes.iter().map(metrics_of)).await;
         let leaders: u64 = nodes.iter().map(|node| led(node)).sum();
         (leaders == 2).then_some(nodes).ok_or(leaders)
     });
@@ -113,7 +105,7 @@ async fn metrics_of_routers_and_data_nodes() {
             let _ = kv.put("people", format!("key{n}"), "other").await;
         }
         let running = cluster.nodes.iter().filter(|node| node.is_running());
-        let nodes = join_all(running.map(metrics)).await;
+        let nodes = join_all(running.map(metrics_of)).await;
         let sample = r#"minidynamo_follower_lag_entries{part="datanode"}"#;
         let lags: Vec<_> = nodes.iter().map(|node| value(node, sample)).collect();
         let lags_behind = lags.iter().any(|lag| *lag > 0);

@@ -17,6 +17,14 @@ pub(crate) async fn http_get(address: impl ToSocketAddrs, path: &str) -> io::Res
     Ok(response)
 }
 
+/// The metrics of a process, which has logged the address of its admin HTTP server.
+pub(crate) async fn metrics_of(process: &Process) -> String {
+    let stderr = process.stderr();
+    let address = stderr.split("admin HTTP listens on http://").last();
+    let address = address.unwrap().split_whitespace().next().unwrap();
+    http_get(address, "/metrics").await.unwrap()
+}
+
 /// A client of DynamoDB's protocol without an SDK. It can lose responses.
 pub(crate) struct Http(pub(crate) String);
 

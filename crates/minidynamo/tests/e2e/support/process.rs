@@ -65,8 +65,13 @@ impl Process {
     /// Adds an environment variable. The process inherits none of our variables.
     #[must_use]
     pub(crate) fn with_variable(mut self, name: &str, value: &str) -> Self {
-        self.environment.push((name.to_owned(), value.to_owned()));
+        self.set_variable(name, value);
         self
+    }
+
+    /// Sets an environment variable from the next start on.
+    pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
+        self.environment.push((name.to_owned(), value.to_owned()));
     }
 
     pub(crate) fn name(&self) -> &str {
