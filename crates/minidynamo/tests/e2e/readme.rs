@@ -7,6 +7,7 @@ use crate::support::{BINARY, ClusterOptions, Directory, Machine, Output, free_po
 const README: &str = include_str!("../../../../README.md");
 const COMMAND_LINE: &str = include_str!("../../../../docs/command-line.md");
 const DYNAMODB: &str = include_str!("../../../../docs/dynamodb.md");
+const BACKUPS: &str = include_str!("../../../../docs/backups.md");
 
 /// A command with its documented output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,8 +42,12 @@ fn masked(text: &str) -> String {
     let line = |line: &str| {
         let words = line.split_whitespace().map(|word| {
             let hexadecimal = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-            if word.len() == 16 && word.bytes().all(hexadecimal) {
+            // The folder of an archive begins with its cluster's id.
+            let first = word.split('/').next().unwrap_or(word);
+            if first.len() == 16 && first.bytes().all(hexadecimal) {
                 "ID".to_owned()
+            } else if let Some((table, _)) = word.split_once("/backup/") {
+                format!("{table}/backup/ID")
             } else if let Some((host, _)) = word.rsplit_once("127.0.0.1:") {
                 format!("{host}ADDRESS")
             } else if word.starts_with(|c: char| c.is_ascii_digit())
@@ -132,8 +137,8 @@ async fn check(directory: &Directory, session: &[Step], variables: &[(&str, &str
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
+/// Runs a session that starts its own `dev`.
+async fn check_with_dev(page: &str) {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     // Unchanged except for the ports, because another cluster may run on this machine.
@@ -144,10 +149,19 @@ async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
         ("MINIDYNAMO_DYNAMODB_LISTEN", &*address),
         ("MINIDYNAMO_ROUTER", &*router),
     ];
-    // The page about DynamoDB's protocol continues the README's session.
-    let pages = [README, DYNAMODB].concat();
-    let session = steps(&pages.replace("127.0.0.1:8000", &address));
+    let session = steps(&page.replace("127.0.0.1:8000", &address));
     check(&directory, &session, &variables).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
+    // The page about DynamoDB's protocol continues the README's session.
+    check_with_dev(&[README, DYNAMODB].concat()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_drill_brings_back_a_deleted_table_and_a_lost_cluster() {
+    check_with_dev(BACKUPS).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

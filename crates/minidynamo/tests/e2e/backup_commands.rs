@@ -1,0 +1,130 @@
+//! What the commands `backup` and `restore` do beyond the drill in `docs/backups.md`.
+
+use std::fs;
+
+use chrono::DateTime;
+use serde_json::{Value, json};
+
+use crate::support::{Cli, Directory, Http, Machine, Process};
+
+async fn start(directory: &Directory, name: &str, store: &str) -> (Process, Cli) {
+    let flags = ["local", "-port", "0", "-inMemory", "--backup-store", store];
+    let mut local = Process::new(directory, name, flags);
+    local.start().await;
+    let cli = Cli::new(local.address());
+    (local, cli)
+}
+
+/// Runs a command that must succeed. Its words have no spaces.
+async fn ok(cli: &Cli, line: &str) -> String {
+    cli.ok(&line.split(' ').collect::<Vec<_>>()).await
+}
+
+async fn fails(cli: &Cli, line: &str, code: i32, said: &str) {
+    let output = cli.run(&line.split(' ').collect::<Vec<_>>()).await;
+    output.assert_failed(code, said);
+}
+
+async fn lines(cli: &Cli, line: &str) -> Vec<Value> {
+    let printed = ok(cli, &format!("--output json {line}")).await;
+    let lines = printed.lines().map(|it| serde_json::from_str(it).unwrap());
+    lines.collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restores_share_one_time_continue_overwrite_nothing_and_name_damaged_files() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let folder = directory.path().join("store");
+    fs::create_dir(&folder).unwrap();
+    let store = format!("file://{}", folder.display());
+    let (mut old, cli) = start(&directory, "old", &store).await;
+    let verify = format!("backup verify --backup-store {store}");
+    fails(&cli, &verify, 1, "found no such backup").await;
+    ok(&cli, "create-table one").await;
+    ok(&cli, "create-table two").await;
+    ok(&cli, "backup enable one two --days 3").await;
+    ok(&cli, "transact-put one key first two key first").await;
+
+    // Without a time they get the present, and with one they get that.
+    let restored = lines(&cli, "restore one two --suffix -a").await;
+    assert_eq!(restored[0]["time_millis"], restored[1]["time_millis"]);
+    ok(&cli, "put one key second").await;
+    let time = DateTime::from_timestamp_millis(restored[0]["time_millis"].as_i64().unwrap());
+    let time = time.unwrap().format("%FT%T%.3fZ").to_string();
+    ok(&cli, &format!("restore one --at {time} --to two-b")).await;
+    assert_eq!(ok(&cli, "get two-b key --consistent").await, "first");
+    fails(&cli, "restore one two --suffix -b", 4, "two-b exists").await;
+    fails(&cli, "describe-table one-b", 7, "one-b").await;
+
+    let tags = json!([{ "Key": "team", "Value": "blue" }]);
+    let stream = json!({ "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" });
+    let expiry = json!({ "AttributeName": "until", "Enabled": true });
+    let http = Http::of(&old);
+    let table = json!({
+        "TableName": "set", "BillingMode": "PAY_PER_REQUEST", "DeletionProtectionEnabled": true,
+        "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
+        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "S" }],
+        "GlobalSecondaryIndexes": [{
+            "IndexName": "again", "Projection": { "ProjectionType": "ALL" },
+            "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
+        }],
+        "Tags": tags, "StreamSpecification": stream,
+    });
+    http.call("CreateTable", table, "").await;
+    let request = json!({ "TableName": "set", "TimeToLiveSpecification": expiry });
+    http.call("UpdateTimeToLive", request, "").await;
+    ok(&cli, "backup enable set --days 2").await;
+    ok(&cli, "backup create one set --name last").await;
+    ok(&cli, "backup disable two").await;
+    let listed = &lines(&cli, "backup list").await[0]["backups"];
+    let states = listed.as_array().unwrap().iter().map(|it| &it["status"]);
+    let states: Vec<_> = states.collect();
+    assert_eq!(states, ["turned-off", "available", "available", "on", "on"]);
+    let lost = listed[0]["cluster"].as_str().unwrap();
+    old.kill();
+
+    let (new, cli) = start(&directory, "new", &store).await;
+    fails(&cli, "restore --all", 2, lost).await;
+    let all = format!("restore --all --from-cluster {lost} --backup last");
+    // The later runs find all restores begun, and add what is missing.
+    for flag in ["", " --with-settings", " --with-settings"] {
+        ok(&cli, &format!("{all}{flag}")).await;
+    }
+    assert_eq!(ok(&cli, "get one key --consistent").await, "second");
+    let (http, name) = (Http::of(&new), json!({ "TableName": "set" }));
+    let table = &http.call("DescribeTable", name.clone(), "").await["Table"];
+    assert_eq!(table["DeletionProtectionEnabled"], true);
+    assert_eq!(table["StreamSpecification"], stream);
+    let arn = json!({ "ResourceArn": table["TableArn"] });
+    assert_eq!(http.call("ListTagsOfResource", arn, "").await["Tags"], tags);
+    let described = http.call("DescribeTimeToLive", name, "").await;
+    assert_eq!(described["TimeToLiveDescription"]["AttributeName"], "until");
+    assert_eq!(lines(&cli, "backup enable set").await[0]["days"], 2);
+
+    let sound = lines(&cli, &format!("{verify} last --table one")).await;
+    let copies = folder
+        .join(sound[0]["archive"].as_str().unwrap())
+        .join("copies");
+    let files = |folder| fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
+    let file = files(copies)
+        .flat_map(files)
+        .find(|it| it.extension().unwrap() == "gz");
+    let file = file.unwrap();
+    fs::write(&file, "cut").unwrap();
+    let name = file.file_name().unwrap().to_str().unwrap();
+    let damaged = cli
+        .run(&["backup", "verify", "--backup-store", &store])
+        .await;
+    assert!(
+        damaged.code == 1 && damaged.stdout.contains(name),
+        "{damaged:?}"
+    );
+    fails(&cli, "restore --backup last one --to bad", 1, name).await;
+    ok(&cli, "delete-table bad").await;
+    ok(&cli, "backup delete last").await;
+    fails(&cli, "restore --backup last", 1, "there is no backup last").await;
+    // The table that holds an index needs no backup.
+    assert_eq!(ok(&cli, "backup create --all").await.lines().count(), 2);
+    ok(&cli, &verify).await;
+}
