@@ -11,16 +11,17 @@ use ::dynamodb::{Region, item_file};
 use bytes::Bytes;
 use items::EncodedItem;
 use model::job::{Export, Job};
-use model::{Features, Table, TableId, TableSettings, TableState};
+use model::{Features, LoadFrom, Table, TableId, TableSettings, TableState};
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
 use transfer::PartWriter;
 use transfer::s3::{self, DataFile, Details};
 
 use super::bucket::Bucket;
 use super::{Stop, advance, compute, create, failure, internal, until};
 use crate::admin::Admin;
-use crate::backups::Backoff;
 use crate::backups::copy::Reader;
+use crate::backups::{self, Backoff};
 use crate::tables::create::NewTable;
 
 /// The data files of an export.
@@ -110,9 +111,35 @@ async fn restore(admin: &Admin, job: &Job, export: &Export) -> Result<TableId, S
         create(admin, job, table, export.from.clone()).await?
     };
     let has_ended = |it: &Table| it.state == TableState::Available || failure(it).is_some();
-    match failure(&until(admin, id, has_ended).await?.value) {
+    let restored = tokio::select! {
+        biased;
+        restored = until(admin, id, has_ended) => restored?,
+        stop = store_stays_away(admin, &export.from) => return Err(stop),
+    };
+    match failure(&restored.value) {
         Some(reason) => Err(Stop::failed("RestoreFailed", reason)),
         None => Ok(id),
+    }
+}
+
+/// Returns when the backup store has failed for too long. The restore itself would wait for ever.
+async fn store_stays_away(admin: &Admin, from: &LoadFrom) -> Stop {
+    let LoadFrom::Archive { archive, .. } = *from else {
+        return std::future::pending().await;
+    };
+    let (timing, mut answered) = (&admin.options.timing.backups, Instant::now());
+    loop {
+        sleep(timing.check_every).await;
+        let info = async {
+            Ok::<_, backups::Error>(backups::repository(admin)?.folder(archive).info().await?)
+        };
+        match info.await {
+            Ok(_) => answered = Instant::now(),
+            Err(error) if answered.elapsed() >= timing.job_patience => {
+                return Stop::failed("RestoreFailed", error.to_string());
+            }
+            Err(_) => {}
+        }
     }
 }
 

@@ -452,7 +452,7 @@ async fn an_import_ends_when_its_table_its_files_or_its_record_are_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bucket_that_stays_away_fails_an_export_which_leaves_no_table() {
+async fn a_store_that_stays_away_fails_an_export_which_leaves_no_table() {
     let mut site = Site::start().await;
     site.options.timing.backups.job_patience = Duration::from_millis(50);
     let site = site.replace_controller().await;
@@ -460,5 +460,17 @@ async fn a_bucket_that_stays_away_fails_an_export_which_leaves_no_table() {
     site.bucket.allow(2);
     let job = site.run("ExportTableToPointInTime", export("")).await;
     assert_eq!(job["FailureCode"], "S3Unavailable", "{job}");
+    site.until_no_hidden_table().await;
+
+    // The next controller has no backup store.
+    let mut site = site;
+    site.options.timing.backups.job_patience = Duration::from_hours(1);
+    let mut site = site.replace_controller().await;
+    site.bucket.allow(0);
+    let begun = site.call("ExportTableToPointInTime", export("")).await;
+    site.options.timing.backups.job_patience = Duration::from_millis(50);
+    site.options.backup_store = None;
+    let site = site.replace_controller().await;
+    assert_eq!(site.end(&begun).await["FailureCode"], "RestoreFailed");
     site.until_no_hidden_table().await;
 }
