@@ -16,8 +16,10 @@ use serde_json::value::RawValue;
 
 /// The format of all files that this version writes.
 const FORMAT: u32 = 1;
-/// No file is larger, packed or not.
+/// No file is larger.
 pub(crate) const MAX_FILE_BYTES: u64 = 128 << 20;
+/// No file has more text. As JSON, a number like 1E-130 is 50 times as long as in an item.
+const MAX_TEXT_BYTES: u64 = 512 << 20;
 const CHANGED: &str = "is cut or changed: its checksum does not match";
 
 #[derive(Serialize, Deserialize)]
@@ -81,10 +83,10 @@ pub(crate) fn unpack(file: &[u8], checksum: &str) -> Result<Vec<u8>, String> {
     }
     let mut lines = Vec::new();
     match GzDecoder::new(file)
-        .take(MAX_FILE_BYTES)
+        .take(MAX_TEXT_BYTES)
         .read_to_end(&mut lines)
     {
-        Ok(_) if (lines.len() as u64) < MAX_FILE_BYTES => Ok(lines),
+        Ok(_) if (lines.len() as u64) < MAX_TEXT_BYTES => Ok(lines),
         Ok(_) => Err("is larger than any file of a backup".to_owned()),
         Err(error) => Err(format!("can't be unpacked: {error}")),
     }

@@ -353,3 +353,46 @@ async fn garbage_collection_keeps_backups_on_demand_and_the_copies_before_a_dama
     );
     assert_eq!(archive.restore(40).await.unwrap(), "a=40");
 }
+
+/// `dev` has written these files. They never change: a new format gets a sample of its own.
+#[tokio::test]
+async fn the_archives_of_format_1_are_restored() {
+    let store = Arc::new(MemoryStore::new(|| 0));
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/format-1");
+    let mut paths = vec![root.clone()];
+    while let Some(path) = paths.pop() {
+        if let Ok(entries) = path.read_dir() {
+            paths.extend(entries.map(|entry| entry.unwrap().path()));
+        } else {
+            let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
+            store
+                .put(name, std::fs::read(&path).unwrap().into())
+                .await
+                .unwrap();
+        }
+    }
+    let repository = Repository::new(store, Offload::Inline, Duration::from_secs(60));
+    let mut restored = Vec::new();
+    for id in repository.archives(|_, _| true).await.unwrap() {
+        let folder = repository.folder(id);
+        assert_eq!(verify(&folder, |_| {}).await.unwrap().damage, []);
+        let timeline = Timeline::read(&folder).await.unwrap();
+        let time = folder
+            .required_info()
+            .await
+            .unwrap()
+            .time
+            .or(timeline.resolved());
+        let mut items = Items::default();
+        replay(
+            &folder,
+            timeline.copies.complete[0].0,
+            time.unwrap(),
+            &mut items,
+        )
+        .await
+        .unwrap();
+        restored.push(items.0.into_values().collect::<Vec<_>>().join(" "));
+    }
+    assert_eq!(restored, ["a=2 c=3", "a=2 b=1"]);
+}

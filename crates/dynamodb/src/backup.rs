@@ -7,12 +7,12 @@ mod tests;
 
 use std::ops::RangeInclusive;
 
-use model::{ArchiveId, TableName};
+use model::{ArchiveId, Table, TableName};
 use serde_json::{Value, json};
 
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Exception, Region, member, table, table_name};
+use crate::{Error, Exception, Region, member, stream, table, table_name, tags};
 
 pub use description::{Backup, Status};
 
@@ -188,7 +188,7 @@ impl ListBackups {
         })
     }
 
-    /// Whether the request asks for such an archive of this table, which began at this time.
+    /// Whether the request asks for such an archive of this table, which has this time.
     pub fn wants(&self, table: &TableName, is_on_demand: bool, millis: u64) -> bool {
         let kind = if is_on_demand { "USER" } else { "SYSTEM" };
         self.table.as_ref().is_none_or(|it| it == table)
@@ -238,6 +238,27 @@ pub fn recovery(days: u32, window: Option<&RangeInclusive<u64>>) -> String {
     let description =
         json!({"ContinuousBackupsStatus": "ENABLED", "PointInTimeRecoveryDescription": recovery});
     json!({ "ContinuousBackupsDescription": description }).to_string()
+}
+
+/// Our own members of a response about a backup or a restore. With them a client can show the
+/// progress, and turn on what a restored table lacks.
+pub(crate) fn about_source(source: &Table, items: u64, recovery_days: Option<u32>) -> Value {
+    let stream = stream::of_table(source, Region::default())["StreamSpecification"].take();
+    let settings = [
+        (
+            "DeletionProtectionEnabled",
+            source.settings.protected.into(),
+        ),
+        ("RecoveryPeriodInDays", json!(recovery_days)),
+        ("StreamSpecification", stream),
+        ("Tags", tags::pairs(&source.settings)),
+        ("TimeToLiveAttribute", json!(source.features.expiry)),
+    ];
+    let settings: Value = settings
+        .into_iter()
+        .filter(|(_, value)| !value.is_null())
+        .collect();
+    json!({"SourceItemCount": items, "SourceSettings": settings})
 }
 
 fn add_window(object: &mut Value, window: Option<&RangeInclusive<u64>>) {

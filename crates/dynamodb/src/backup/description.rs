@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use model::{ArchiveId, Table};
 use serde_json::{Value, json};
 
-use super::{add_window, arn, seconds};
+use super::{about_source, add_window, arn, seconds};
 use crate::table::{Sizes, description};
 use crate::{Region, expiry};
 
@@ -16,8 +16,13 @@ pub struct Backup {
     pub id: ArchiveId,
     /// `None` for a continuous archive, which DynamoDB calls a system backup.
     pub name: Option<String>,
+    /// The time of a backup on demand, or the start of a continuous archive, in milliseconds since
+    /// the Unix epoch.
+    pub millis: u64,
     /// The table as it was.
     pub table: Table,
+    /// Its recovery period, if it had point-in-time recovery.
+    pub recovery_days: Option<u32>,
     /// The number of its items, and their size in bytes.
     pub size: (u64, u64),
     /// How far it is.
@@ -125,7 +130,9 @@ impl Backup {
             "SourceTableDetails": details,
             "SourceTableFeatureDetails": features,
         });
-        json!({ "BackupDescription": description }).to_string()
+        let mut response = about_source(&self.table, self.size.0, self.recovery_days);
+        response["BackupDescription"] = description;
+        response.to_string()
     }
 
     fn source(&self, region: Region<'_>) -> Value {
@@ -155,7 +162,7 @@ impl Backup {
         let mut details = json!({
             "ArchivePath": self.id.to_string(),
             "BackupArn": arn(table, self.id, region),
-            "BackupCreationDateTime": seconds(self.id.number),
+            "BackupCreationDateTime": seconds(self.millis),
             "BackupName": self.name.clone().unwrap_or_else(system_name),
             "BackupSizeBytes": self.size.1,
             "BackupType": if self.name.is_some() { "USER" } else { "SYSTEM" },

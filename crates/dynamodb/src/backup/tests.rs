@@ -1,4 +1,4 @@
-use model::{ClusterId, NodeId, Table, TableId};
+use model::{ClusterId, NodeId, TableId};
 
 use super::*;
 use crate::table::{CreateTable, Restore};
@@ -185,7 +185,9 @@ fn a_backup_describes_its_table_as_it_was() {
     let backup = Backup {
         id: ID,
         name: Some("nightly".to_owned()),
+        millis: ID.number,
         table: people(),
+        recovery_days: None,
         size: (7, 70),
         status: Status::Available,
     };

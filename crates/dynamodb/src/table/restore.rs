@@ -7,10 +7,10 @@ use super::arn_in;
 use super::description::{self, Sizes, description};
 use super::indexes::{self, NewIndex};
 use super::settings::{Changes, merge, stored, throughputs};
-use crate::backup::{BackupArn, millis, seconds};
+use crate::backup::{BackupArn, about_source, millis, seconds};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Region, stream, tags};
+use crate::{Error, Region};
 
 /// The member of the stored description that says where a table came from.
 pub(super) const SUMMARY: &str = "RestoreSummary";
@@ -231,20 +231,12 @@ impl<'a> Restore<'a> {
         Ok(Some(chosen))
     }
 
-    /// The response. Besides the new `table`, it has what a client needs to show the progress, and
-    /// to turn on what `source` had.
+    /// The response for the new `table`.
     pub fn response(
         table: &Table,
         (source, items, recovery_days): (&Table, u64, Option<u32>),
         region: Region<'_>,
     ) -> String {
-        let mut settings = json!({"DeletionProtectionEnabled": source.settings.protected, "Tags": tags::pairs(&source.settings)});
-        let optional = json!({
-            "RecoveryPeriodInDays": recovery_days,
-            "StreamSpecification": stream::of_table(source, region)["StreamSpecification"],
-            "TimeToLiveAttribute": source.features.expiry,
-        });
-        merge(&mut settings, &optional);
         let described = description(
             table,
             &table.features,
@@ -253,8 +245,9 @@ impl<'a> Restore<'a> {
             region,
             u64::MAX,
         );
-        json!({"SourceItemCount": items, "SourceSettings": settings, "TableDescription": described})
-            .to_string()
+        let mut response = about_source(source, items, recovery_days);
+        response["TableDescription"] = described;
+        response.to_string()
     }
 }
 

@@ -133,6 +133,22 @@ async fn terraform_creates_reads_changes_and_destroys_a_table() {
     call("TagResource", &tag).await;
     assert_eq!(call("ListTagsOfResource", &tags).await["Tags"], tag["Tags"]);
 
+    // `point_in_time_recovery`: it turns that on or off, and waits for the status.
+    for (days, status) in [
+        (Some(7), "ENABLED"),
+        (None, "DISABLED"),
+        (Some(3), "ENABLED"),
+    ] {
+        let wanted =
+            json!({ "PointInTimeRecoveryEnabled": days.is_some(), "RecoveryPeriodInDays": days });
+        let update = json!({ "TableName": "people", "PointInTimeRecoverySpecification": wanted });
+        call("UpdateContinuousBackups", &update).await;
+        let backups = call("DescribeContinuousBackups", &people).await;
+        let recovery = &backups["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+        assert_eq!(recovery["PointInTimeRecoveryStatus"], status);
+        assert_eq!(recovery["RecoveryPeriodInDays"], json!(days));
+    }
+
     let deleted = call("DeleteTable", &people).await;
     assert_eq!(deleted["TableDescription"]["TableStatus"], "DELETING");
     eventually("the table is gone", Duration::from_secs(30), || async {

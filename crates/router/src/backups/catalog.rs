@@ -107,7 +107,7 @@ pub(crate) async fn list(
             match found {
                 Ok(backup) => backups.extend(backup),
                 Err(Error::Archive(error)) if error.is_damage() => {
-                    warn!(%error, "a backup can't be listed")
+                    warn!(%error, "a backup can't be listed");
                 }
                 Err(error) => return Err(error),
             }

@@ -111,7 +111,7 @@ impl Service {
             .admin(call, list.table.as_ref(), Right::Read)?;
         let is_wanted = |id: ArchiveId, info: &Info| {
             let table = &info.table.name;
-            list.wants(table, info.time.is_some(), id.number)
+            list.wants(table, info.time.is_some(), millis(id, info))
                 && call.caller.allows(Right::Read, Some(table.as_str()))
         };
         let found = match catalog::list(admin, list.after, list.limit + 1, &is_wanted).await {
@@ -204,6 +204,11 @@ fn recovery(recovery: Option<continuous::Recovery>) -> String {
     }
 }
 
+/// The tables of one `CreateBackup` share this time.
+fn millis(id: ArchiveId, info: &Info) -> u64 {
+    info.time.map_or(id.number, model::Timestamp::millis)
+}
+
 fn described(
     catalog::Backup {
         id,
@@ -235,6 +240,8 @@ fn described(
     };
     Backup {
         id,
+        millis: millis(id, &info),
+        recovery_days: info.table.recovery_days,
         name: info.name,
         table: info.table.table(id.table),
         size,
