@@ -86,7 +86,7 @@ async fn trim(folder: &Folder, info: &Info, timeline: &Timeline, limit: u64) -> 
     }
     let mut files = folder.change_files(0).await?;
     // A writer continues from the last file.
-    files.pop();
+    files.pop_if(|_| !mutant!(GcTakesIdleFiles));
     let mut garbage = Vec::new();
     for (name, entry) in files {
         if entry.modified_millis >= limit && !mutant!(GcTakesIdleFiles) {
@@ -97,7 +97,7 @@ async fn trim(folder: &Folder, info: &Info, timeline: &Timeline, limit: u64) -> 
             name.number < kept.1.first_change
         } else {
             let header = folder.read_header(&name).await?;
-            let has_newest = header.resolved == timeline.resolved();
+            let has_newest = header.resolved == timeline.resolved() && !mutant!(GcTakesIdleFiles);
             !has_newest && later.iter().all(|(_, it)| header.precedes(&it.start))
         };
         if !is_garbage {

@@ -26,6 +26,8 @@ use storage::disk::SimDisk;
 use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
 use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address};
+use crate::archives::{Auditor, SharedJournal};
+use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
 use crate::host::{Exit, Host, STOPPED};
 use crate::invariants::{Disks, FoundLog, Invariants, Rest};
@@ -36,6 +38,7 @@ use crate::scenario::Scenario;
 use crate::system;
 use crate::trace::Trace;
 use crate::true_time::TrueTime;
+use crate::workload::BANK;
 use crate::znodes::tables_of;
 
 /// The host of all clients.
@@ -68,6 +71,9 @@ pub struct Cluster {
     pub network: SimulatedNetwork,
     /// The simulated ZooKeeper.
     pub ensemble: Ensemble,
+    /// `None` unless the scenario has backups.
+    pub backup_store: Option<Arc<SimulatedStore>>,
+    journal: Option<SharedJournal>,
     /// Faults of the messages between replicas.
     pub tamper: Tamper,
     /// The last leader seen of each shard.
@@ -104,16 +110,25 @@ impl Cluster {
             .iter()
             .map(|&id| (id, NodeDisks::new(id)))
             .collect();
+        let (now, backups) = (TrueTime::default(), scenario.workload.backups);
+        let store = |_| SimulatedStore::new(Rng::new(seed, "backup store"), now.clone());
+        let journal = backups.map(|_| SharedJournal::new(now.clone()));
+        let invariants = Invariants::new(bounds(scenario), scenario.clients_only);
+        if let Some(journal) = &journal {
+            invariants.add(journal.clone());
+        }
         Self {
             seed,
+            backup_store: backups.map(store).map(Arc::new),
+            journal,
             tuning: tuning(scenario),
             timing: timing(scenario),
-            now: TrueTime::default(),
+            now,
             network: SimulatedNetwork::new(seed, trace.clone()),
             ensemble: Ensemble::new(seed, EnsembleOptions::default()),
             tamper: Tamper::new(Rng::new(seed, "messages")),
             leaders: Leaders::default(),
-            invariants: Invariants::new(bounds(scenario), scenario.clients_only),
+            invariants,
             trace,
             hosts,
             disks,
@@ -140,6 +155,13 @@ impl Cluster {
 
     pub fn seed(&self) -> u64 {
         self.seed
+    }
+
+    /// Checks the backups, if the scenario has any.
+    pub fn auditor(&self) -> Option<Auditor> {
+        let (store, journal) = (self.backup_store.as_ref()?, self.journal.clone()?);
+        let rng = Rng::new(self.seed, "auditor");
+        Some(Auditor::new(store, journal, self.time(), rng))
     }
 
     /// The hosts of the data nodes.
@@ -233,9 +255,11 @@ impl Cluster {
             return;
         };
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
+        let backup_store = self.backup_store.clone();
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
+            options.backup_store = backup_store.map(|store| store as _);
             options.environment = environment;
             options.fresh_index_reads = true;
             options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));
@@ -338,14 +362,34 @@ impl Cluster {
         })
     }
 
+    /// Writes the present record of a table with archives again after a while. Returns false as
+    /// `hide_table` does.
+    pub fn restore_archives(&mut self, millis: u64) -> bool {
+        let mut tables = tables_of(&self.ensemble.tree()).unwrap_or_default();
+        tables.retain(|table| BANK.contains(&table.name.as_str()));
+        let table = self.rng.pick(&tables).cloned();
+        self.operate_on(table, move |store, table, exit| async move {
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+            operator::restore(store, table, exit).await;
+        })
+    }
+
     fn operate<F: Future<Output = ()> + Send + 'static>(
         &mut self,
+        work: impl FnOnce(Arc<dyn Connect>, Table, Exit) -> F + Send + 'static,
+    ) -> bool {
+        self.operate_on(self.first_table(), work)
+    }
+
+    fn operate_on<F: Future<Output = ()> + Send + 'static>(
+        &mut self,
+        table: Option<Table>,
         work: impl FnOnce(Arc<dyn Connect>, Table, Exit) -> F + Send + 'static,
     ) -> bool {
         if self.is_up(OPERATOR) {
             return false;
         }
-        let Some(table) = self.first_table() else {
+        let Some(table) = table else {
             return false;
         };
         self.invariants.restored();
@@ -519,6 +563,9 @@ impl Cluster {
         system::set_time(now);
         self.network.advance(now);
         self.ensemble.advance(now);
+        if let Some(store) = &self.backup_store {
+            store.advance(now);
+        }
         let mut ended = Vec::new();
         for (&id, host) in &mut self.hosts {
             if let Some(reason) = host.step(now) {

@@ -178,4 +178,18 @@ kinds! {
     /// ZooKeeper has no majority for a minute. Meanwhile the state store of each node fails, one
     /// after the other.
     FailedStoresInOutage = "stores fail without coordination",
+    /// A server's wall clock is set up to two seconds off, and stays so.
+    ClockSkew = "clock skew",
+    /// All wall clocks are a year ahead for some seconds. At most once per run.
+    BriefWrongTime = "all clocks briefly a year ahead",
+    /// Requests to the backup store take longer, some until they time out.
+    SlowBackupStore = "backup store slow",
+    /// Requests to the backup store fail, and answers to writes are lost.
+    FlakyBackupStore = "backup store flaky",
+    /// Writes to the backup store seem to fail, and land up to three seconds later.
+    LateBackupStore = "backup store writes late",
+    /// All requests to the backup store fail.
+    AbsentBackupStore = "backup store away",
+    /// The record of a table with archives is restored from some seconds ago.
+    RestoreArchives = "old archives restored",
 }

@@ -26,7 +26,7 @@
 //! A cluster has settled when all faults are over and all work is done.
 //!
 //! The crate `history` checks the properties of the clients' history, such as durability of
-//! confirmed writes and linearizability.
+//! confirmed writes and linearizability. The module [`archives`](crate::archives) checks backups.
 
 mod acknowledged_is_durable;
 mod applied_with_data;
@@ -205,6 +205,11 @@ impl Invariants {
         Self {
             state: Arc::new(Mutex::new(state)),
         }
+    }
+
+    /// Adds an invariant that only some scenarios need.
+    pub fn add(&self, invariant: impl Invariant + 'static) {
+        self.state.lock().all.push(Box::new(invariant));
     }
 
     /// The first violation.

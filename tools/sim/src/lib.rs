@@ -20,10 +20,11 @@
 //! | lost, duplicated and reordered messages between replicas | [`probe`] |
 //! | disks that lose and tear unsynced data | `storage::disk::SimDisk`, `storage::state::MemoryStore` |
 //! | a ZooKeeper that lags, loses requests and applies writes late | `coordination::simulated` |
+//! | a backup store that is slow, fails and lands writes late | [`backup_store`] |
 //! | the whole cluster | [`cluster`] |
 //! | faults and their timing | [`nemesis`], [`scenario`] |
 //! | the clients' operations and their outcomes | [`workload`], crate `history` |
-//! | invariants | [`invariants`], crate `history` |
+//! | invariants | [`invariants`], [`archives`], crate `history` |
 //! | one complete run | [`run`] |
 //!
 //! # Time
@@ -49,6 +50,8 @@
 //! * One process does one run, because some libraries keep counters in statics ([`system`]).
 
 mod addresses;
+pub mod archives;
+pub mod backup_store;
 pub mod cluster;
 pub mod disks;
 pub mod fault;

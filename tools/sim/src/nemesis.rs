@@ -68,6 +68,7 @@ enum Undo {
     Coordination(HostId),
     Servers,
     Requests,
+    BackupStore,
 }
 
 impl Nemesis {

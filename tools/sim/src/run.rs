@@ -16,7 +16,7 @@ use crate::nemesis::Nemesis;
 use crate::panics;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
-use crate::workload::{ITEM_TABLE, Record, Replay, Worker, Workload, churn};
+use crate::workload::{BackupUsers, ITEM_TABLE, Record, Replay, Worker, Workload, churn};
 
 /// The result of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -278,12 +278,20 @@ impl<'a> Run<'a> {
         let phase = self.phase.clone();
         let mut rng = Rng::new(self.cluster.seed(), "clients");
         let seed = self.cluster.seed();
+        let mut auditor = self.cluster.auditor();
         self.cluster.start_clients(move |environment| async move {
             let mut worker =
                 |number| Worker::new(number, &routers, &environment, record.clone(), rng.split());
             let Some(mut first) = worker(0) else { return };
             first.set_up(&workload).await;
             first.open_accounts(&workload).await;
+            let backups = workload.backups.zip(auditor.as_ref());
+            let users = backups.and_then(|(backups, auditor)| {
+                BackupUsers::new(backups, auditor, |number| worker(7000 + number))
+            });
+            if let Some(users) = &users {
+                users.set_up().await;
+            }
             phase.store(READY, Ordering::Relaxed);
             let churners = (0..workload.churners).filter_map(|number| worker(1000 + number));
             let churners: Vec<_> = churners
@@ -313,6 +321,8 @@ impl<'a> Run<'a> {
             let things = use_things(things.collect(), &workload);
             let purger = (workload.purged_items > 0).then(|| worker(6000)).flatten();
             let purge = purger.map(|purger| purger.purge(workload.purged_items));
+            let backups = users.zip(auditor.as_mut());
+            let backups = backups.map(|(users, auditor)| users.work(auditor));
             let serve = async {
                 until(&phase, HEALED).await;
                 first.is_served(&workload, seed % 2 == 1).await;
@@ -325,6 +335,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(keepers),
                 futures::future::join_all(pulses),
                 futures::future::join_all(purge),
+                futures::future::join_all(backups),
                 serve,
                 things
             );
@@ -336,6 +347,11 @@ impl<'a> Run<'a> {
             phase.store(DONE, Ordering::Relaxed);
             until(&phase, REST).await;
             first.compare(&workload).await;
+            if let Some(auditor) = &mut auditor
+                && let Err((property, what)) = auditor.conclude().await
+            {
+                record.complain(property, what);
+            }
             phase.store(COMPARED, Ordering::Relaxed);
         });
     }

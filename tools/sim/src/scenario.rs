@@ -1,5 +1,6 @@
 //! The scenarios. Each defines a cluster, the clients' work and the faults.
 
+mod backups;
 mod disks;
 mod features;
 mod replication;
@@ -63,7 +64,9 @@ impl Scenario {
             let mut faults = self.faults.iter();
             faults.any(|(kind, weight)| *weight > 0 && kinds.contains(kind))
         };
-        if has(&[Kind::WrongTime]) || has(&[Kind::NodeHour]) && has(&[Kind::RouterHour]) {
+        if has(&[Kind::WrongTime, Kind::BriefWrongTime])
+            || has(&[Kind::NodeHour]) && has(&[Kind::RouterHour])
+        {
             2 * limits::REQUEST_WINDOW_MILLIS
         } else if has(&[Kind::ClockLeap, Kind::NodeHour, Kind::FirstNodeDay]) {
             limits::MAX_CLOCK_AHEAD_MILLIS
@@ -117,6 +120,10 @@ pub fn all() -> Vec<Scenario> {
         features::index_outage(),
         features::lost_features(),
         features::full_streams(),
+        backups::backups(),
+        backups::backup_races(),
+        backups::backup_clocks(),
+        backups::old_archives(),
     ]
 }
 
@@ -156,6 +163,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             thing_millis: 150,
             index_lookups: 0.0,
             purged_items: 0,
+            backups: None,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,
@@ -205,6 +213,14 @@ fn everything() -> Scenario {
         | Kind::NearlyFullDisks
         | Kind::FailedStoresInOutage
         | Kind::WrongTime
+        // Only for backups.
+        | Kind::ClockSkew
+        | Kind::BriefWrongTime
+        | Kind::SlowBackupStore
+        | Kind::FlakyBackupStore
+        | Kind::LateBackupStore
+        | Kind::AbsentBackupStore
+        | Kind::RestoreArchives
         // Only for nodes with leases.
         | Kind::SlightDrift
         | Kind::PauseBehindCut
@@ -307,6 +323,10 @@ pub fn of_seed(seed: u64) -> Scenario {
         ("tables", 15, 2) => "calm-moves",
         ("compaction", 13, 1..) => "indexes",
         ("compaction", 13, 0) => "expiry",
+        ("transactions", 23, 1 | 3) => "backups",
+        ("transactions", 23, 2) => "backup-races",
+        ("old-backup", _, 2) => "old-archives",
+        ("clocks", _, 3) => "backup-clocks",
         _ => name,
     };
     named(name).unwrap_or_else(everything)

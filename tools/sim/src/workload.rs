@@ -4,6 +4,7 @@
 //! Every written value is unique. The history records each operation with its start, its end and
 //! the outcome that the client library reported.
 
+mod backups;
 mod bank;
 mod churn;
 mod conflicts;
@@ -29,6 +30,7 @@ use history::durable::FinalState;
 use history::{Call, Condition, History, Outcome, Recorder, Refusal, Response, Token};
 use parking_lot::Mutex;
 
+pub use self::backups::{BANK, Backups, SHARDS as BACKUP_SHARDS, Users as BackupUsers};
 pub use self::bank::account;
 pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;
@@ -91,6 +93,9 @@ pub struct Workload {
     /// The number of large items that a client deletes from each of two tables with streams (see
     /// `workload::purge`).
     pub purged_items: u64,
+    /// The clients that back up and restore their own tables (see `workload::backups`). Only with
+    /// them do routers have a backup store.
+    pub backups: Option<Backups>,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.

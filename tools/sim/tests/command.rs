@@ -49,6 +49,7 @@ fn the_same_seed_gives_the_same_trace() {
         "lost-entries",
         "absences",
         "indexes",
+        "backup-races",
     ];
     each(&scenarios, |scenario| {
         let (first, second) = (report("7", scenario), report("7", scenario));

@@ -5,9 +5,10 @@ use std::time::Duration;
 use datanode::Tuning;
 use storage::log::LogOptions;
 
+use crate::archives::DAY_MILLIS;
 use crate::invariants::Bounds;
 use crate::scenario::Scenario;
-use crate::workload::{FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
+use crate::workload::{BACKUP_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
 
 /// Maximum number of bytes that may wait for a node's disks.
 const BACKLOG_BYTES: usize = 4 << 20;
@@ -51,6 +52,21 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
         transactions.pending_after = after;
         transactions.decided_after = after;
     }
+    if let Some(backups) = scenario.workload.backups {
+        // Rounds, copies and collections happen many times in a run, and fill several files.
+        let pauses = |count: u64| Duration::from_millis(count * backups.pause_millis);
+        timing.backups = router::BackupTiming {
+            round_every: pauses(8),
+            busy_round_every: pauses(4),
+            check_every: pauses(6),
+            copy_every: (pauses(30), pauses(60)),
+            collect_every: pauses(25),
+            abandon_after: Duration::from_secs(15),
+            store_timeout: Duration::from_secs(2),
+            day: Duration::from_millis(DAY_MILLIS),
+            file_bytes: 600,
+        };
+    }
     timing
 }
 
@@ -86,7 +102,8 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
     };
     let things = work.thing_writers.min(1) * FEATURE_SHARDS;
     let purged = work.purged_items.min(1) * PURGE_SHARDS;
-    let groups = tables.sum::<u64>() + churned + items + things + purged;
+    let backed_up = work.backups.map_or(0, |_| BACKUP_SHARDS);
+    let groups = tables.sum::<u64>() + churned + items + things + purged + backed_up;
     let backlog_bytes = 2 * BACKLOG_BYTES as u64;
     let live_bytes = groups * (4 * scenario.group_log_bytes + 2 * (64 << 10)) + backlog_bytes;
     Bounds {

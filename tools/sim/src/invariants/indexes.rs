@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Cursor, Progress, ShardId, codec};
+use model::{Backups, Cursor, Progress, ShardId, codec};
 use storage::keys::Derived;
 use storage::snapshot::current_generation;
 use storage::state::StateStore as _;
@@ -35,7 +35,10 @@ impl Invariant for Indexes {
             let get = |record: Derived| view.get(&record.encode(shard, generation)).ok().flatten();
             let progress =
                 get(Derived::Progress).and_then(|it| codec::decode::<Progress>(&it).ok());
-            let mut feeds = progress.iter().flat_map(|progress| &progress.feeds);
+            let backups = get(Derived::Backups).and_then(|it| codec::decode::<Backups>(&it).ok());
+            let backups = backups.unwrap_or_default();
+            let feeds = progress.iter().flat_map(|progress| &progress.feeds);
+            let mut feeds = feeds.filter(|feed| backups.archive(feed.table.0).is_none());
             if let Some(feed) = feeds.find(|feed| feed.fault.is_some()) {
                 return Err(format!("shard {shard} has a faulty index: {feed:?}"));
             }

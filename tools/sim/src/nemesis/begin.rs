@@ -10,6 +10,7 @@ use super::deletion::Deletion;
 use super::hunt::Hunt;
 use super::ledger::Losses;
 use super::{Nemesis, Undo, both_ways};
+use crate::backup_store::StoreFaults;
 use crate::cluster::{CLIENTS, Cluster, Command};
 use crate::disks::Death;
 use crate::fault::Kind;
@@ -115,7 +116,18 @@ impl Nemesis {
                 let fail = |&node| self.disk(cluster, Kind::StoreError, node);
                 at.nodes.iter().map(fail).filter(|up| *up).count() > 0
             }
-            Kind::WrongTime => self.wrong_time(cluster, &at.all),
+            Kind::WrongTime => self.wrong_time(cluster, &at.all, 130_000, 200_000),
+            Kind::BriefWrongTime => {
+                let is_due = cluster.now_micros() > 10_000_000;
+                let is_first = !self.counts.contains_key(kind.name());
+                is_due && is_first && self.wrong_time(cluster, &at.all, 10_000, 30_000)
+            }
+            Kind::ClockSkew => self.clock(cluster, kind, at.server),
+            Kind::SlowBackupStore
+            | Kind::FlakyBackupStore
+            | Kind::LateBackupStore
+            | Kind::AbsentBackupStore => self.backup_store(cluster, kind),
+            Kind::RestoreArchives => cluster.restore_archives(self.rng.between(500, 6_000)),
             Kind::DoomDisk
             | Kind::DiskError
             | Kind::DiskFull
@@ -430,6 +442,10 @@ impl Nemesis {
                 clock.set_right();
                 clock.jump(self.rng.between(0, 90_000).cast_signed() - 45_000);
             }
+            Kind::ClockSkew => {
+                clock.set_right();
+                clock.jump(self.rng.between(0, 4_000).cast_signed() - 2_000);
+            }
             Kind::ClockLeap => {
                 clock.set_right();
                 clock.jump(self.rng.between(125_000, 300_000).cast_signed());
@@ -463,8 +479,14 @@ impl Nemesis {
     }
 
     /// Sets all clocks wrong by the same amount, so that no process can notice a difference.
-    fn wrong_time(&mut self, cluster: &mut Cluster, hosts: &[HostId]) -> bool {
-        let millis = self.rng.between(130_000, 200_000);
+    fn wrong_time(
+        &mut self,
+        cluster: &mut Cluster,
+        hosts: &[HostId],
+        least_millis: u64,
+        most_millis: u64,
+    ) -> bool {
+        let millis = self.rng.between(least_millis, most_millis);
         for &host in hosts {
             if let Some(machine) = cluster.host(host) {
                 machine.clock().set_right();
@@ -472,6 +494,23 @@ impl Nemesis {
             }
             self.until(cluster, millis, millis, Undo::Rate(host));
         }
+        true
+    }
+
+    fn backup_store(&mut self, cluster: &Cluster, kind: Kind) -> bool {
+        let Some(store) = &cluster.backup_store else {
+            return false;
+        };
+        let mut faults = StoreFaults::default();
+        let share = 0.01 * self.rng.between(10, 60) as f64;
+        match kind {
+            Kind::SlowBackupStore => faults.slow_millis = self.rng.around(400).min(2_500),
+            Kind::FlakyBackupStore => (faults.fail, faults.lose_answer) = (share / 5.0, share),
+            Kind::LateBackupStore => faults.late = share,
+            _ => faults.fail = 1.0,
+        }
+        store.set_faults(faults);
+        self.until(cluster, 500, 6_000, Undo::BackupStore);
         true
     }
 

@@ -3,6 +3,7 @@
 use coordination::simulated::Faults;
 
 use super::{Nemesis, Undo};
+use crate::backup_store::StoreFaults;
 use crate::cluster::Cluster;
 use crate::disks::Death;
 use crate::fault::Kind;
@@ -65,6 +66,11 @@ impl Nemesis {
             Undo::Coordination(host) => cluster.ensemble.cut(u64::from(host.0), false),
             Undo::Servers => cluster.ensemble.outage(false),
             Undo::Requests => cluster.ensemble.set_faults(Faults::default()),
+            Undo::BackupStore => {
+                if let Some(store) = &cluster.backup_store {
+                    store.set_faults(StoreFaults::default());
+                }
+            }
         }
     }
 }

@@ -37,6 +37,9 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
                 table.name, table.features
             ));
         }
+        if let Some(archive) = table.features.backups.on_demand().next() {
+            return Some(format!("the backup {} of {} runs", archive.id, table.name));
+        }
         let names_it = |other: &Table| other.features.index_tables().any(|(id, _)| id == table.id);
         if table.is_index() && !tables.iter().any(names_it) {
             return Some(format!("no index has the table {}", table.name));

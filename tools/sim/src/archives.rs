@@ -1,0 +1,36 @@
+//! Checks backups against an independent record of all writes.
+//!
+//! | property | meaning |
+//! |---|---|
+//! | `restore-is-a-cut` | a restore has the writes before its archive began, and the later ones up to its time. It has each transaction whole, and no write of a key without the earlier ones |
+//! | `resolved-is-final` | no write has a timestamp at or below a time that its shard had resolved |
+//! | `backup-brackets-call` | a backup has the writes that shards had got before the call, and none that they got after the answer |
+//! | `offered-is-restorable` | every offered time and backup can be restored, and stays so for as long as promised. An archive breaks only if a shard says so |
+//!
+//! | part | does |
+//! |---|---|
+//! | `shadow` | applies each shard's committed log once more, to see every single write |
+//! | `journal` | keeps these writes |
+//! | `cut` | says what a restore must have |
+//! | `audit` | restores from the store's files, and compares |
+
+mod audit;
+mod cut;
+mod journal;
+mod shadow;
+
+pub use self::audit::{Auditor, Calls, Promise};
+pub use self::journal::SharedJournal;
+
+/// The length of a day for recovery periods, in milliseconds.
+pub const DAY_MILLIS: u64 = 4_000;
+/// The recovery period of all tables.
+pub const RECOVERY_DAYS: u64 = 2;
+
+/// A property, and what was observed.
+pub type Violation = (&'static str, String);
+
+const CUT: &str = "restore-is-a-cut";
+const FINAL: &str = "resolved-is-final";
+const BRACKETS: &str = "backup-brackets-call";
+const RESTORABLE: &str = "offered-is-restorable";

@@ -1,0 +1,286 @@
+//! All writes of all tables with their timestamps, and the part of them that each archive covers.
+//!
+//! In a shard, an archive covers the writes from the command that added it to the last `Close` that
+//! found it intact. So a shard that wrongly continues an archive answers for all writes in between.
+
+use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use coordination::Znode;
+use datanode::worker::ApplyJob;
+use model::{
+    ArchiveId, Closed, Command, Key, LoadFrom, Loading, Response, ShardId, TableId, Timestamp,
+    TransactionId, Upkeep,
+};
+use parking_lot::{Mutex, MutexGuard};
+use raft::{Entry, EntryKind};
+use shard::CommandBatch;
+
+use super::FINAL;
+use super::shadow::{AnyError, Shadow};
+use crate::invariants::{Invariant, Turn};
+use crate::true_time::TrueTime;
+use crate::znodes::tables_of;
+
+/// The content of a table.
+pub(super) type Items = BTreeMap<Key, Bytes>;
+
+/// Clones share the same journal.
+#[derive(Clone)]
+pub struct SharedJournal(Arc<Mutex<Journal>>);
+
+pub(super) struct Journal {
+    time: TrueTime,
+    shards: BTreeMap<ShardId, Shard>,
+    /// The archives, by table and number, of which a shard has said that they are broken.
+    pub(super) broken: BTreeSet<(TableId, u64)>,
+    pub(super) names: BTreeMap<TableId, String>,
+    /// The restored tables, as they were whenever one of their shards began to serve.
+    pub(super) loaded: Vec<(TableId, LoadFrom, Items)>,
+    /// The restores that have failed.
+    pub(super) failed: BTreeMap<TableId, Loading>,
+}
+
+struct Shard {
+    shadow: Shadow,
+    /// The index of the last entry that the shadow has got.
+    applied: u64,
+    writes: Vec<Write>,
+    /// When each transaction was prepared, in microseconds.
+    prepared: BTreeMap<TransactionId, u64>,
+    archives: BTreeMap<u64, Covered>,
+    loading: Option<LoadFrom>,
+}
+
+/// The numbers of the writes that an archive covers in a shard.
+struct Covered {
+    start: usize,
+    end: usize,
+    resolved: Timestamp,
+}
+
+pub(super) struct Write {
+    pub(super) key: Key,
+    pub(super) item: Option<Bytes>,
+    pub(super) timestamp: Timestamp,
+    pub(super) transaction: Option<TransactionId>,
+    /// When the shard got it, in microseconds. For two-phase commit, that is the prepare.
+    pub(super) micros: u64,
+}
+
+/// Where a write is in relation to an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place {
+    Before,
+    Covered,
+    After,
+}
+
+impl Write {
+    /// Whether a restore to this time must have the write.
+    pub(super) fn is_restored(&self, place: Place, time: Timestamp) -> bool {
+        place == Place::Before || place == Place::Covered && self.timestamp <= time
+    }
+}
+
+impl SharedJournal {
+    pub fn new(time: TrueTime) -> Self {
+        Self(Arc::new(Mutex::new(Journal {
+            time,
+            shards: BTreeMap::new(),
+            broken: BTreeSet::new(),
+            names: BTreeMap::new(),
+            loaded: Vec::new(),
+            failed: BTreeMap::new(),
+        })))
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Journal> {
+        self.0.lock()
+    }
+}
+
+impl Invariant for SharedJournal {
+    fn name(&self) -> &'static str {
+        FINAL
+    }
+
+    fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
+        for job in &turn.outputs.apply {
+            if let ApplyJob::Entries { shard, entries, .. } = job {
+                for entry in entries {
+                    let followed = self.lock().follow(*shard, entry);
+                    followed.map_err(|error| format!("shard {shard}: {error}"))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
+        let mut journal = self.lock();
+        for table in tables_of(tree)? {
+            journal.names.insert(table.id, table.name.to_string());
+            let loading = table.features.backups.loading;
+            let failed = loading.filter(|it| it.failure.is_some());
+            journal.failed.extend(failed.map(|it| (table.id, it)));
+        }
+        Ok(())
+    }
+}
+
+impl Journal {
+    /// The writes of an archive's table. Those of each key are in their order.
+    pub(super) fn writes(&self, id: ArchiveId) -> impl Iterator<Item = (&Write, Place)> {
+        self.shards_of(id.table).flat_map(move |shard| {
+            let covered = shard.archives.get(&id.number);
+            let place = move |number| match covered {
+                Some(covered) if number >= covered.end => Place::After,
+                Some(covered) if number >= covered.start => Place::Covered,
+                _ => Place::Before,
+            };
+            shard.writes.iter().zip((0..).map(place))
+        })
+    }
+
+    fn shards_of(&self, table: TableId) -> impl Iterator<Item = &Shard> {
+        let shards = self.shards.iter();
+        shards.filter_map(move |(id, shard)| (id.table == table).then_some(shard))
+    }
+
+    /// Takes a committed entry, if no other replica has applied it before.
+    fn follow(&mut self, id: ShardId, entry: &Entry) -> Result<(), AnyError> {
+        let shard = match self.shards.entry(id) {
+            btree_map::Entry::Occupied(known) => known.into_mut(),
+            btree_map::Entry::Vacant(new) => new.insert(Shard::new(id)?),
+        };
+        if entry.index.0 <= shard.applied {
+            return Ok(());
+        }
+        if entry.index.0 > shard.applied + 1 {
+            return Err(
+                format!("no replica has applied the entry before {}", entry.index.0).into(),
+            );
+        }
+        shard.applied = entry.index.0;
+        if entry.kind != EntryKind::Commands {
+            return Ok(());
+        }
+        let batch = CommandBatch::decode(&entry.payload)?;
+        for command in batch.commands {
+            let Some(shard) = self.shards.get_mut(&id) else {
+                break;
+            };
+            let (response, changed) = shard
+                .shadow
+                .apply((batch.level, batch.now_millis), command.clone())?;
+            let (transaction, micros) = shard.origin(&command, response.as_ref(), &self.time);
+            let writes = changed.into_iter().map(|(key, item, timestamp)| Write {
+                key,
+                item,
+                timestamp,
+                transaction,
+                micros,
+            });
+            shard.writes.extend(writes);
+            let Command::Upkeep(upkeep) = command else {
+                continue;
+            };
+            match (*upkeep, response) {
+                (Upkeep::Close { archive, .. }, Some(Response::Closed(closed))) => match *closed {
+                    Closed::Logging(bounds) => shard.closed(archive, bounds.resolved)?,
+                    Closed::Broken(_) => self.broken.extend([(id.table, archive)]),
+                    Closed::NotYet => {}
+                },
+                (Upkeep::Configure(_) | Upkeep::ConfigureWithBackups(..), _) => {
+                    if let Some(from) = shard.configured()? {
+                        let items = content(self.shards_of(id.table).flat_map(|it| &it.writes));
+                        self.loaded.push((id.table, from, items));
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Shard {
+    fn new(id: ShardId) -> Result<Self, AnyError> {
+        Ok(Self {
+            shadow: Shadow::new(id)?,
+            applied: 0,
+            writes: Vec::new(),
+            prepared: BTreeMap::new(),
+            archives: BTreeMap::new(),
+            loading: None,
+        })
+    }
+
+    /// The transaction of a command's writes, and when the shard got them.
+    fn origin(
+        &mut self,
+        command: &Command,
+        response: Option<&Response>,
+        time: &TrueTime,
+    ) -> (Option<TransactionId>, u64) {
+        let now = time.micros();
+        match *command {
+            Command::Prepare { transaction, .. } if response == Some(&Response::Prepared) => {
+                let since = self.prepared.entry(transaction).or_insert(now);
+                (Some(transaction), *since)
+            }
+            Command::CommitTransaction { transaction, .. } => {
+                let since = self.prepared.remove(&transaction);
+                (Some(transaction), since.unwrap_or(now))
+            }
+            Command::TransactWrite { transaction, .. } => (Some(transaction), now),
+            _ => (None, now),
+        }
+    }
+
+    /// Notes new archives. Returns the source of a restore that has ended.
+    fn configured(&mut self) -> Result<Option<LoadFrom>, AnyError> {
+        let backups = self.shadow.backups()?;
+        for archive in backups.archives {
+            self.archives.entry(archive.id).or_insert(Covered {
+                start: self.writes.len(),
+                end: self.writes.len(),
+                resolved: Timestamp::ZERO,
+            });
+        }
+        let before = std::mem::replace(&mut self.loading, backups.loading.map(|it| it.from));
+        Ok(before.filter(|_| self.loading.is_none()))
+    }
+
+    fn closed(&mut self, archive: u64, resolved: Timestamp) -> Result<(), AnyError> {
+        let covered = self.archives.get_mut(&archive);
+        let covered = covered.ok_or("it logs for an archive that it never had")?;
+        let mut new = self.writes.iter().skip(covered.end);
+        if let Some(write) = new.find(|write| write.timestamp <= covered.resolved) {
+            let (key, timestamp, before) = (name(&write.key), write.timestamp, covered.resolved);
+            let what =
+                format!("archive {archive} had resolved {before}, then {key} got {timestamp}");
+            return Err(what.into());
+        }
+        covered.end = self.writes.len();
+        covered.resolved = covered.resolved.max(resolved);
+        Ok(())
+    }
+}
+
+/// The items after these writes.
+pub(super) fn content<'a>(writes: impl Iterator<Item = &'a Write>) -> Items {
+    let mut last = BTreeMap::new();
+    for write in writes {
+        last.insert(&write.key, &write.item);
+    }
+    let last = last.into_iter();
+    last.filter_map(|(key, item)| Some((key.clone(), item.clone()?)))
+        .collect()
+}
+
+pub(super) fn name(key: &Key) -> String {
+    key.partition.escape_ascii().to_string()
+}

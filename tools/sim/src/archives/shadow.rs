@@ -1,0 +1,99 @@
+//! A further replica of a shard, which no fault hits. It applies one command at a time, so no write
+//! hides another.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::{
+    Backups, Cause, Change, Command, Item, Key, Level, NodeId, Response, ShardId, Timestamp, codec,
+};
+use raft::{Entry, EntryKind, Index, Term};
+use shard::{CommandBatch, StateMachine};
+use storage::keys::{self, Derived};
+use storage::state::{Batch, MemoryStore, StateStore as _};
+
+pub(super) type AnyError = Box<dyn Error>;
+
+pub(super) struct Shadow {
+    store: MemoryStore,
+    machine: StateMachine,
+}
+
+/// A key, its new item or none, and its timestamp.
+pub(super) type Changed = (Key, Option<Bytes>, Timestamp);
+
+impl Shadow {
+    pub(super) fn new(shard: ShardId) -> Result<Self, AnyError> {
+        let store = MemoryStore::new();
+        let machine = StateMachine::create(Arc::new(store.clone()), shard, vec![NodeId(1)])?;
+        Ok(Self { store, machine })
+    }
+
+    /// Applies a command of an entry with this level and clock.
+    pub(super) fn apply(
+        &mut self,
+        (level, now_millis): (Level, u64),
+        command: Command,
+    ) -> Result<(Option<Response>, Vec<Changed>), AnyError> {
+        let entry = Entry {
+            index: Index(self.machine.meta().applied_index + 1),
+            term: Term(1),
+            kind: EntryKind::Commands,
+            payload: CommandBatch::encode_for(level, now_millis, &[command.into()]),
+        };
+        let (staged, batch) = self.machine.stage(&[entry])?;
+        let (items, logged) = self.changes(&batch)?;
+        let applied = self.machine.end(staged, &self.store.write(batch))?;
+        self.store.persist()?;
+        // A deleted item keeps no timestamp. The shard has only an upper bound, unless it logs.
+        let bound = self.machine.meta().max_delete_timestamp;
+        let changed = items.into_iter().map(|(key, item)| {
+            let deleted = logged.iter().find_map(|change| match change.cause {
+                Cause::Timed { timestamp, .. } if change.key == key => Some(timestamp),
+                _ => None,
+            });
+            match item {
+                Some(item) => (key, item.value, item.timestamp),
+                None => (key, None, deleted.unwrap_or(bound)),
+            }
+        });
+        let response = applied.into_iter().flat_map(|it| it.responses).next();
+        Ok((response, changed.collect()))
+    }
+
+    /// The items whose values a batch changes, and the changes that it logs.
+    #[allow(clippy::type_complexity)]
+    fn changes(&self, batch: &Batch) -> Result<(Vec<(Key, Option<Item>)>, Vec<Change>), AnyError> {
+        let visible = |stored: Option<&Bytes>| {
+            let item = stored.map(|stored| Item::decode(stored)).transpose();
+            item.map(|item| item.filter(|item| item.value.is_some()))
+        };
+        let value = |item: &Option<Item>| item.as_ref().map(|item| item.value.clone());
+        let (mut items, mut logged) = (Vec::new(), Vec::new());
+        for (at, stored) in batch.iter() {
+            match keys::Key::decode(at)? {
+                keys::Key::Item { key, .. } => {
+                    let new = visible(stored)?;
+                    if value(&new) != value(&visible(self.store.get(at)?.as_ref())?) {
+                        items.push((key, new));
+                    }
+                }
+                keys::Key::Derived {
+                    record: Derived::Change(_),
+                    ..
+                } => logged.extend(stored.map(codec::decode::<Change>).transpose()?),
+                _ => {}
+            }
+        }
+        Ok((items, logged))
+    }
+
+    /// The archives and the mark `loading` that the shard has.
+    pub(super) fn backups(&self) -> Result<Backups, AnyError> {
+        let at = Derived::Backups.encode(self.machine.shard(), self.machine.generation());
+        let stored = self.store.get(&at)?;
+        let backups = stored.as_ref().map(codec::decode).transpose()?;
+        Ok(backups.unwrap_or_default())
+    }
+}

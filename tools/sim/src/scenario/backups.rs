@@ -1,0 +1,94 @@
+//! Scenarios for backups and point-in-time restore. Only they have a backup store.
+
+use super::{Scenario, base, everything, table};
+use crate::fault::Kind;
+use crate::workload::{Backups, Workload};
+
+const OF_THE_STORE: [(Kind, u64); 4] = [
+    (Kind::SlowBackupStore, 6),
+    (Kind::FlakyBackupStore, 10),
+    (Kind::LateBackupStore, 6),
+    (Kind::AbsentBackupStore, 3),
+];
+
+pub(super) fn backups() -> Scenario {
+    let base = base(
+        "backups",
+        "a bank over two tables is backed up and restored, under every fault",
+    );
+    let more = [
+        (Kind::ClockSkew, 15),
+        (Kind::DelayRequests, 6),
+        (Kind::DoubleRequests, 6),
+        (Kind::PauseRouter, 4),
+        (Kind::CutCoordination, 4),
+    ];
+    Scenario {
+        workload: Workload {
+            tables: vec![table("work", 1)],
+            clients: 0,
+            keys: 2,
+            backups: Some(Backups { pause_millis: 100 }),
+            ..base.workload
+        },
+        faults: [&everything().faults[..], &OF_THE_STORE, &more].concat(),
+        fault_millis: 1_000,
+        group_log_bytes: 12 << 10,
+        ..base
+    }
+}
+
+/// Nodes stay up, so much work gets done, and its steps overlap in many ways.
+pub(super) fn backup_races() -> Scenario {
+    let faults = [
+        (Kind::ClockSkew, 25),
+        (Kind::DelayRequests, 12),
+        (Kind::DoubleRequests, 8),
+        (Kind::HuntCoordinators, 3),
+        (Kind::PauseRouter, 2),
+        (Kind::CutCoordination, 3),
+        (Kind::FarRouter, 3),
+        (Kind::LateWrites, 3),
+    ];
+    Scenario {
+        name: "backup-races",
+        about: "backups while clocks differ a little, requests are late, and the backup store fails",
+        faults: [&faults[..], &OF_THE_STORE].concat(),
+        fault_millis: 700,
+        seconds: 30,
+        ..backups()
+    }
+}
+
+/// The run lasts until the shards have set their clocks back.
+pub(super) fn backup_clocks() -> Scenario {
+    let base = backups();
+    Scenario {
+        name: "backup-clocks",
+        about: "backups while all clocks are a year ahead, and afterwards",
+        workload: Workload {
+            backups: Some(Backups { pause_millis: 800 }),
+            ..base.workload
+        },
+        faults: vec![(Kind::BriefWrongTime, 1)],
+        fault_millis: 10_000,
+        seconds: 200,
+        ..base
+    }
+}
+
+pub(super) fn old_archives() -> Scenario {
+    Scenario {
+        name: "old-archives",
+        about: "ZooKeeper gets back records that name archives which have ended, or lack new ones",
+        faults: vec![
+            (Kind::RestoreArchives, 12),
+            (Kind::ClockSkew, 3),
+            (Kind::DelayRequests, 3),
+            (Kind::KillRouter, 1),
+            (Kind::SlowApply, 2),
+            (Kind::FlakyBackupStore, 2),
+        ],
+        ..backups()
+    }
+}
