@@ -58,6 +58,8 @@ pub enum Command {
     Forget,
     /// Moves some replicas to other nodes.
     Move,
+    /// Recovers a shard of the bank as soon as it has lost its majority.
+    Recover,
 }
 
 /// For each process, a function that returns its number of unanswered operations.
@@ -457,6 +459,7 @@ impl Cluster {
                     Command::Move => {
                         commands::move_replicas(operator, table, members, rng, exit).await;
                     }
+                    Command::Recover => commands::recover(operator, members, exit).await,
                     Command::Forget => commands::forget(operator, node, exit).await,
                 }
             });

@@ -192,4 +192,7 @@ kinds! {
     AbsentBackupStore = "backup store away",
     /// The record of a table with archives is restored from some seconds ago.
     RestoreArchives = "old archives restored",
+    /// Two nodes are down, and an operator recovers a shard with archives from the third. At most
+    /// once per run.
+    RecoverShard = "shard recovered",
 }

@@ -80,6 +80,8 @@ pub struct Turn<'a> {
     pub worker: &'a Worker,
     /// The outputs of the turn.
     pub outputs: &'a Outputs,
+    /// The node's state store.
+    pub store: &'a MemoryStore,
     /// Whether a disk fault has hit this process.
     pub disks_failed: bool,
 }

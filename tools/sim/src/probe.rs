@@ -295,6 +295,7 @@ impl datanode::Probe for Probe {
             process: self.process,
             worker,
             outputs,
+            store: self.disks.store(),
             disks_failed: self.disks.have_failed(),
         };
         self.invariants.turned(&turn);

@@ -124,6 +124,7 @@ pub fn all() -> Vec<Scenario> {
         backups::backup_races(),
         backups::backup_clocks(),
         backups::old_archives(),
+        backups::recovered_archives(),
     ]
 }
 
@@ -221,6 +222,7 @@ fn everything() -> Scenario {
         | Kind::LateBackupStore
         | Kind::AbsentBackupStore
         | Kind::RestoreArchives
+        | Kind::RecoverShard
         // Only for nodes with leases.
         | Kind::SlightDrift
         | Kind::PauseBehindCut
@@ -326,6 +328,7 @@ pub fn of_seed(seed: u64) -> Scenario {
         ("transactions", 23, 1 | 3) => "backups",
         ("transactions", 23, 2) => "backup-races",
         ("old-backup", _, 2) => "old-archives",
+        ("operators", _, 2) => "recovered-archives",
         ("clocks", _, 3) => "backup-clocks",
         _ => name,
     };

@@ -10,15 +10,16 @@ use bytes::Bytes;
 use coordination::Znode;
 use datanode::worker::ApplyJob;
 use model::{
-    ArchiveId, Closed, Command, Key, LoadFrom, Loading, Response, ShardId, TableId, Timestamp,
-    TransactionId, Upkeep,
+    ArchiveId, Backups, Closed, Command, Key, LoadFrom, Loading, Response, ShardId, TableId,
+    Timestamp, TransactionId, Upkeep,
 };
 use parking_lot::{Mutex, MutexGuard};
 use raft::{Entry, EntryKind};
 use shard::CommandBatch;
+use storage::state::MemoryStore;
 
 use super::FINAL;
-use super::shadow::{AnyError, Shadow};
+use super::shadow::{AnyError, Changed, Shadow};
 use crate::invariants::{Invariant, Turn};
 use crate::true_time::TrueTime;
 use crate::znodes::tables_of;
@@ -50,6 +51,8 @@ struct Shard {
     /// When each transaction was prepared, in microseconds.
     prepared: BTreeMap<TransactionId, u64>,
     archives: BTreeMap<u64, Covered>,
+    /// A recovered shard begins with the archives of another shard.
+    inherited: Backups,
     loading: Option<LoadFrom>,
 }
 
@@ -110,7 +113,7 @@ impl Invariant for SharedJournal {
         for job in &turn.outputs.apply {
             if let ApplyJob::Entries { shard, entries, .. } = job {
                 for entry in entries {
-                    let followed = self.lock().follow(*shard, entry);
+                    let followed = self.lock().follow(*shard, entry, turn.store);
                     followed.map_err(|error| format!("shard {shard}: {error}"))?;
                 }
             }
@@ -133,11 +136,12 @@ impl Invariant for SharedJournal {
 impl Journal {
     /// The writes of an archive's table. Those of each key are in their order.
     pub(super) fn writes(&self, id: ArchiveId) -> impl Iterator<Item = (&Write, Place)> {
-        self.shards_of(id.table).flat_map(move |shard| {
-            let covered = shard.archives.get(&id.number);
-            let place = move |number| match covered {
-                Some(covered) if number >= covered.end => Place::After,
-                Some(covered) if number >= covered.start => Place::Covered,
+        let shards = self.shards_of(id.table);
+        let shards = shards.filter_map(move |it| Some((it, it.archives.get(&id.number)?)));
+        shards.flat_map(|(shard, covered)| {
+            let place = move |number| match number {
+                _ if number >= covered.end => Place::After,
+                _ if number >= covered.start => Place::Covered,
                 _ => Place::Before,
             };
             shard.writes.iter().zip((0..).map(place))
@@ -150,10 +154,10 @@ impl Journal {
     }
 
     /// Takes a committed entry, if no other replica has applied it before.
-    fn follow(&mut self, id: ShardId, entry: &Entry) -> Result<(), AnyError> {
+    fn follow(&mut self, id: ShardId, entry: &Entry, store: &MemoryStore) -> Result<(), AnyError> {
         let shard = match self.shards.entry(id) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
-            btree_map::Entry::Vacant(new) => new.insert(Shard::new(id)?),
+            btree_map::Entry::Vacant(new) => new.insert(Shard::new(id, store)?),
         };
         if entry.index.0 <= shard.applied {
             return Ok(());
@@ -175,15 +179,8 @@ impl Journal {
             let (response, changed) = shard
                 .shadow
                 .apply((batch.level, batch.now_millis), command.clone())?;
-            let (transaction, micros) = shard.origin(&command, response.as_ref(), &self.time);
-            let writes = changed.into_iter().map(|(key, item, timestamp)| Write {
-                key,
-                item,
-                timestamp,
-                transaction,
-                micros,
-            });
-            shard.writes.extend(writes);
+            let origin = shard.origin(&command, response.as_ref(), &self.time);
+            shard.add(changed, origin);
             let Command::Upkeep(upkeep) = command else {
                 continue;
             };
@@ -207,15 +204,31 @@ impl Journal {
 }
 
 impl Shard {
-    fn new(id: ShardId) -> Result<Self, AnyError> {
-        Ok(Self {
-            shadow: Shadow::new(id)?,
-            applied: 0,
+    fn new(id: ShardId, store: &MemoryStore) -> Result<Self, AnyError> {
+        let shadow = Shadow::new(id, store)?;
+        let items = shadow.items()?;
+        let mut shard = Self {
+            applied: shadow.applied_index(),
             writes: Vec::new(),
             prepared: BTreeMap::new(),
             archives: BTreeMap::new(),
+            inherited: shadow.backups()?,
             loading: None,
-        })
+            shadow,
+        };
+        shard.add(items, (None, 0));
+        Ok(shard)
+    }
+
+    fn add(&mut self, changed: Vec<Changed>, (transaction, micros): (Option<TransactionId>, u64)) {
+        let writes = changed.into_iter().map(|(key, item, timestamp)| Write {
+            key,
+            item,
+            timestamp,
+            transaction,
+            micros,
+        });
+        self.writes.extend(writes);
     }
 
     /// The transaction of a command's writes, and when the shard got them.
@@ -243,7 +256,8 @@ impl Shard {
     /// Notes new archives. Returns the source of a restore that has ended.
     fn configured(&mut self) -> Result<Option<LoadFrom>, AnyError> {
         let backups = self.shadow.backups()?;
-        for archive in backups.archives {
+        let archives = backups.archives.iter();
+        for archive in archives.filter(|it| self.inherited.archive(it.id).is_none()) {
             self.archives.entry(archive.id).or_insert(Covered {
                 start: self.writes.len(),
                 end: self.writes.len(),
@@ -256,7 +270,7 @@ impl Shard {
 
     fn closed(&mut self, archive: u64, resolved: Timestamp) -> Result<(), AnyError> {
         let covered = self.archives.get_mut(&archive);
-        let covered = covered.ok_or("it logs for an archive that it never had")?;
+        let covered = covered.ok_or("it continues an archive that it did not begin")?;
         let mut new = self.writes.iter().skip(covered.end);
         if let Some(write) = new.find(|write| write.timestamp <= covered.resolved) {
             let (key, timestamp, before) = (name(&write.key), write.timestamp, covered.resolved);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::{
-    Backups, Cause, Change, Command, Item, Key, Level, NodeId, Response, ShardId, Timestamp, codec,
+    Backups, Cause, Change, Command, Item, Key, Level, Response, ShardId, Timestamp, codec,
 };
 use raft::{Entry, EntryKind, Index, Term};
 use shard::{CommandBatch, StateMachine};
@@ -24,10 +24,34 @@ pub(super) struct Shadow {
 pub(super) type Changed = (Key, Option<Bytes>, Timestamp);
 
 impl Shadow {
-    pub(super) fn new(shard: ShardId) -> Result<Self, AnyError> {
-        let store = MemoryStore::new();
-        let machine = StateMachine::create(Arc::new(store.clone()), shard, vec![NodeId(1)])?;
+    /// Begins with the state of a node's replica. Only a recovered shard has items by then.
+    pub(super) fn new(shard: ShardId, node: &MemoryStore) -> Result<Self, AnyError> {
+        let (store, mut batch) = (MemoryStore::new(), Batch::new());
+        for entry in node.view().scan(&keys::shard(shard)) {
+            let (key, value) = entry?;
+            batch.put(key, value);
+        }
+        store.write(batch)?;
+        let machine = StateMachine::open(Arc::new(store.clone()), shard)?;
+        let machine = machine.ok_or("it has no state")?;
         Ok(Self { store, machine })
+    }
+
+    pub(super) fn applied_index(&self) -> u64 {
+        self.machine.meta().applied_index
+    }
+
+    pub(super) fn items(&self) -> Result<Vec<Changed>, AnyError> {
+        let range = keys::items(self.machine.shard(), self.machine.generation());
+        let mut items = Vec::new();
+        for entry in self.store.view().scan(&range) {
+            let (at, stored) = entry?;
+            if let keys::Key::Item { key, .. } = keys::Key::decode(&at)? {
+                let item = Item::decode(&stored)?;
+                items.push((key, item.value, item.timestamp));
+            }
+        }
+        Ok(items)
     }
 
     /// Applies a command of an entry with this level and clock.
@@ -37,8 +61,8 @@ impl Shadow {
         command: Command,
     ) -> Result<(Option<Response>, Vec<Changed>), AnyError> {
         let entry = Entry {
-            index: Index(self.machine.meta().applied_index + 1),
-            term: Term(1),
+            index: Index(self.applied_index() + 1),
+            term: Term(self.machine.meta().applied_term),
             kind: EntryKind::Commands,
             payload: CommandBatch::encode_for(level, now_millis, &[command.into()]),
         };

@@ -15,12 +15,13 @@ use coordination::tree::Node;
 use coordination::{Connect, registry};
 use environment::Environment;
 use model::{NodeId, Table, TableId, TableName, TableState};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::operator::{LATE, PAUSE, hide_for_good, until_it_works};
 use crate::host::Exit;
 use crate::invariants::Invariants;
 use crate::rng::Rng;
+use crate::workload::BANK;
 use crate::znodes::tables_of;
 
 /// The name of the operator's own table.
@@ -135,6 +136,25 @@ pub(super) async fn move_replicas(
         }
     }
     exit.with("the moves are recorded");
+}
+
+/// Tries each node in turn, for some seconds. Only one that is alive is accepted.
+pub(super) async fn recover(operator: Operator, nodes: Vec<NodeId>, exit: Exit) {
+    let recovered = async {
+        for node in nodes.iter().map(ToString::to_string).cycle() {
+            if operator
+                .client
+                .recover_shard(BANK[0], 0, &node)
+                .await
+                .is_ok()
+            {
+                break;
+            }
+            sleep(PAUSE).await;
+        }
+    };
+    let _ = timeout(Duration::from_secs(12), recovered).await;
+    exit.with("the command has ended");
 }
 
 impl Operator {

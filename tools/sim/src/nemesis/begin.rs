@@ -118,9 +118,14 @@ impl Nemesis {
             }
             Kind::WrongTime => self.wrong_time(cluster, &at.all, 130_000, 200_000),
             Kind::BriefWrongTime => {
-                let is_due = cluster.now_micros() > 10_000_000;
-                let is_first = !self.counts.contains_key(kind.name());
-                is_due && is_first && self.wrong_time(cluster, &at.all, 10_000, 30_000)
+                self.is_due_once(cluster, kind) && self.wrong_time(cluster, &at.all, 10_000, 30_000)
+            }
+            Kind::RecoverShard => {
+                let mut others = at.nodes;
+                others.retain(|node| *node != at.node);
+                self.is_due_once(cluster, kind)
+                    && cluster.command(Command::Recover, 0)
+                    && self.down(cluster, &others, Death::Process, 12_000, 16_000)
             }
             Kind::ClockSkew => self.clock(cluster, kind, at.server),
             Kind::SlowBackupStore
@@ -176,6 +181,11 @@ impl Nemesis {
             Kind::FlakyCoordination => self.flaky_coordination(cluster),
             Kind::LateWrites => self.late_writes(cluster),
         }
+    }
+
+    /// Whether a fault that happens once may begin. The archives need some history first.
+    fn is_due_once(&self, cluster: &Cluster, kind: Kind) -> bool {
+        cluster.now_micros() > 10_000_000 && !self.counts.contains_key(kind.name())
     }
 
     fn targets(&mut self, cluster: &Cluster) -> Targets {

@@ -92,3 +92,18 @@ pub(super) fn old_archives() -> Scenario {
         ..backups()
     }
 }
+
+pub(super) fn recovered_archives() -> Scenario {
+    Scenario {
+        name: "recovered-archives",
+        about: "a shard with archives is recovered from one replica, which may lack writes",
+        faults: vec![
+            (Kind::RecoverShard, 2),
+            (Kind::CutNodeFromNodes, 3),
+            (Kind::ClockSkew, 3),
+            (Kind::DelayRequests, 3),
+            (Kind::FlakyBackupStore, 2),
+        ],
+        ..backups()
+    }
+}
