@@ -1155,91 +1155,91 @@ catalogue! {
         mistake: "A change is logged with the shard's clock instead of its item's timestamp.",
         violates: "a restore has exactly the writes up to its time",
         needs: "transactions over shards whose clocks differ",
-        caught_by: Soak("backups"),
+        caught_by: Ci("backup-races", "restore-is-a-cut"),
     }
     TimestampPerItem "timestamp-per-item" {
         mistake: "Each item of a one-shard transaction gets its own timestamp.",
         violates: "a restore has exactly the writes up to its time",
         needs: "a one-shard transaction with an item whose timestamp is ahead",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     HighestIgnoresPrepared "highest-ignores-prepared" {
         mistake: "A shard's highest timestamp leaves out prepared transactions.",
         violates: "a restore has exactly the writes up to its time",
         needs: "a transaction that is committed in one shard and prepared in another when an archive begins",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     CopyBeforeResolved "copy-before-resolved" {
         mistake: "A backup copies the items before its time is resolved.",
         violates: "a restore has exactly the writes up to its time",
         needs: "a transaction that stays prepared while a backup begins",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     CopyValidFromItsStart "copy-valid-from-its-start" {
         mistake: "A continuous archive offers the times at which its copy was still running.",
         violates: "a restore has exactly the writes up to its time",
         needs: "writes during a copy",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     UndoForwards "undo-forwards" {
         mistake: "A restore undoes the changes after a backup's time oldest first.",
         violates: "a restore has exactly the writes up to its time",
         needs: "two writes to one key during a backup",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     BackfillUndone "backfill-undone" {
         mistake: "The copies of an index's backfill count as changes of an archive.",
         violates: "a restore has exactly the writes up to its time",
         needs: "an index that is created during a backup",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     DuplicateFileReplayed "duplicate-file-replayed" {
         mistake: "A restore repeats the changes that two controllers have both written.",
         violates: "a restore has exactly the writes up to its time",
         needs: "two controllers at once",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     LoadIgnoresCursor "load-ignores-cursor" {
         mistake: "A shard applies the writes of a restore again.",
         violates: "a restore has exactly the writes up to its time",
         needs: "late or doubled requests during a restore",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     ArchiveSurvivesRecovery "archive-survives-recovery" {
         mistake: "A recovered shard continues the archives of its predecessor.",
         violates: "a restore has exactly the writes up to its time",
         needs: "recover-shard",
-        caught_by: Soak("backups"),
+        caught_by: Soak("recovered-archives"),
     }
     ArchiveSurvivesReset "archive-survives-reset" {
         mistake: "A shard continues its archives after its clock was set back.",
         violates: "a restore has exactly the writes up to its time",
         needs: "clocks that were far ahead",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-clocks"),
     }
     RemovedArchiveReturns "removed-archive-returns" {
         mistake: "A shard continues an archive that it had dropped.",
         violates: "a restore has exactly the writes up to its time",
         needs: "a ZooKeeper that is restored after an archive was removed",
-        caught_by: Soak("backups"),
+        caught_by: Soak("old-archives"),
     }
     ResolvedIgnoresPrepared "resolved-ignores-prepared" {
         mistake: "The resolved time passes a prepared transaction.",
         violates: "no change appears at or below a resolved time",
         needs: "a transaction that is prepared during a round",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     PrepareBelowClosed "prepare-below-closed" {
         mistake: "A shard accepts a prepare at or below its closed time.",
         violates: "no change appears at or below a resolved time",
         needs: "a prepare that is delayed across a round",
-        caught_by: Soak("backups"),
+        caught_by: Ci("backup-races", "resolved-is-final"),
     }
     WriteBelowClosed "write-below-closed" {
         mistake: "A write gets a timestamp at or below the closed time.",
         violates: "no change appears at or below a resolved time",
         needs: "a leader whose clock is behind the controller's",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     ClosedNotInSnapshot "closed-not-in-snapshot" {
         mistake: "A replica that installs a snapshot forgets the closed time.",
@@ -1251,43 +1251,43 @@ catalogue! {
         mistake: "A backup's time is the router's clock, although shards have higher timestamps.",
         violates: "a backup has the writes before its call, and none after its answer",
         needs: "a router whose clock is behind",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     AnswerBeforeClose "answer-before-close" {
         mistake: "CreateBackup answers before all shards are closed at the backup's time.",
         violates: "a backup has the writes before its call, and none after its answer",
         needs: "a shard whose clock is behind another's",
-        caught_by: Soak("backups"),
+        caught_by: Ci("backup-races", "backup-brackets-call"),
     }
     SettleBeforeUpload "settle-before-upload" {
         mistake: "A round lets the shards trim changes before the backup store has them.",
         violates: "every offered time and backup can be restored",
         needs: "a backup store that fails",
-        caught_by: Soak("backups"),
+        caught_by: Ci("backup-races", "offered-is-restorable"),
     }
     GcByFileNumber "gc-by-file-number" {
         mistake: "Garbage collection deletes the change files whose numbers precede the kept copy.",
         violates: "every offered time and backup can be restored",
         needs: "two controllers that advance differently",
-        caught_by: Soak("backups"),
+        caught_by: Test("backup"),
     }
     GcTakesIdleFiles "gc-takes-idle-files" {
         mistake: "Garbage collection deletes recent change files that have no changes.",
         violates: "every offered time and backup can be restored",
         needs: "an idle table",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
     GcByOwnClock "gc-by-own-clock" {
         mistake: "Garbage collection trusts the controller's clock alone.",
         violates: "every offered time and backup can be restored",
         needs: "clocks that are far ahead",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-clocks"),
     }
     TableDeletedDuringBackup "table-deleted-during-backup" {
         mistake: "A table can be deleted while its backup runs.",
         violates: "every offered time and backup can be restored",
         needs: "a deletion right after CreateBackup",
-        caught_by: Soak("backups"),
+        caught_by: Soak("backup-races"),
     }
 
     // The client.

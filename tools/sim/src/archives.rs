@@ -22,8 +22,6 @@ mod shadow;
 pub use self::audit::{Auditor, Calls, Promise};
 pub use self::journal::SharedJournal;
 
-/// The length of a day for recovery periods, in milliseconds.
-pub const DAY_MILLIS: u64 = 4_000;
 /// The recovery period of all tables.
 pub const RECOVERY_DAYS: u64 = 2;
 

@@ -163,7 +163,13 @@ impl Cluster {
     pub fn auditor(&self) -> Option<Auditor> {
         let (store, journal) = (self.backup_store.as_ref()?, self.journal.clone()?);
         let rng = Rng::new(self.seed, "auditor");
-        Some(Auditor::new(store, journal, self.time(), rng))
+        Some(Auditor::new(
+            store,
+            journal,
+            self.time(),
+            self.timing.backups.day,
+            rng,
+        ))
     }
 
     /// The hosts of the data nodes.
@@ -364,14 +370,24 @@ impl Cluster {
         })
     }
 
-    /// Writes the present record of a table with archives again after a while. Returns false as
-    /// `hide_table` does.
+    /// Writes the present record of a table of the bank again after a while, or soon after its
+    /// continuous archive has ended. Returns false as `hide_table` does.
     pub fn restore_archives(&mut self, millis: u64) -> bool {
-        let mut tables = tables_of(&self.ensemble.tree()).unwrap_or_default();
-        tables.retain(|table| BANK.contains(&table.name.as_str()));
-        let table = self.rng.pick(&tables).cloned();
-        self.operate_on(table, move |store, table, exit| async move {
-            tokio::time::sleep(Duration::from_millis(millis)).await;
+        let ensemble = self.ensemble.clone();
+        let find = move |name: &str| {
+            let tables = tables_of(&ensemble.tree()).unwrap_or_default();
+            tables.into_iter().find(|table| table.name.as_str() == name)
+        };
+        let name = BANK[usize::from(self.rng.chance(0.8))];
+        self.operate_on(find(name), move |store, table, exit| async move {
+            let archive = table.features.backups.continuous();
+            let ended = async {
+                while find(name).is_some_and(|it| it.features.backups.continuous() == archive) {
+                    tokio::time::sleep(operator::PAUSE).await;
+                }
+            };
+            let _ = tokio::time::timeout(Duration::from_millis(millis), ended).await;
+            tokio::time::sleep(operator::PAUSE).await;
             operator::restore(store, table, exit).await;
         })
     }

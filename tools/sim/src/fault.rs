@@ -182,6 +182,8 @@ kinds! {
     ClockSkew = "clock skew",
     /// All wall clocks are a year ahead for some seconds. At most once per run.
     BriefWrongTime = "all clocks briefly a year ahead",
+    /// Prepares and commits arrive at data nodes much later.
+    DelayPhases = "prepares and commits delayed",
     /// Requests to the backup store take longer, some until they time out.
     SlowBackupStore = "backup store slow",
     /// Requests to the backup store fail, and answers to writes are lost.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use datanode::operation::{Reply, ReplySink, Request, ShardResult};
 use datanode::wire::PeerMessage;
 use datanode::worker::{Input, Outputs, Worker};
-use model::{NodeId, Refusal, Response, ShardId};
+use model::{Command, NodeId, Operation, Refusal, Response, ShardId};
 use parking_lot::Mutex;
 
 use crate::disks::NodeDisks;
@@ -30,6 +30,8 @@ pub struct Tampering {
     pub double_requests: f64,
     /// A request is delayed by some turns.
     pub delay_requests: f64,
+    /// A prepare or a commit is delayed for long enough that a backup can pass it.
+    pub delay_phases: f64,
     /// All messages of this shard are lost.
     pub silence: Option<ShardId>,
 }
@@ -180,6 +182,17 @@ impl ReplySink for Again {
     }
 }
 
+/// Whether a request is a phase of two-phase commit.
+fn is_phase(request: &Request) -> bool {
+    let Operation::Command(command) = &request.operation else {
+        return false;
+    };
+    matches!(
+        **command,
+        Command::Prepare { .. } | Command::CommitTransaction { .. }
+    )
+}
+
 /// Wraps a write so that it arrives again, `turns` turns after its answer.
 fn doubled(request: Request, turns: u64, held: &Arc<Mutex<Held>>) -> Request {
     let copy = Request {
@@ -263,7 +276,7 @@ impl datanode::Probe for Probe {
         let late: Vec<_> = due.map(|(_, request)| request).collect();
         let mut state = self.tamper.state.lock();
         let State { rng, now, counts } = &mut *state;
-        if now.delay_requests + now.double_requests > 0.0 {
+        if now.delay_requests + now.double_requests + now.delay_phases > 0.0 {
             for input in &mut *inputs {
                 let Input::Requests(came) = input else {
                     continue;
@@ -277,6 +290,9 @@ impl datanode::Probe for Probe {
                     if rng.chance(now.delay_requests) {
                         *counts.entry("request delayed").or_default() += 1;
                         requests.push((*turn + turns, request));
+                    } else if rng.chance(now.delay_phases) && is_phase(&request) {
+                        *counts.entry("prepare or commit delayed").or_default() += 1;
+                        requests.push((*turn + 3 * turns, request));
                     } else {
                         came.push(request);
                     }

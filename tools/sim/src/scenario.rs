@@ -221,6 +221,7 @@ fn everything() -> Scenario {
         | Kind::FlakyBackupStore
         | Kind::LateBackupStore
         | Kind::AbsentBackupStore
+        | Kind::DelayPhases
         | Kind::RestoreArchives
         | Kind::RecoverShard
         // Only for nodes with leases.

@@ -13,10 +13,13 @@ use model::{ArchiveId, IndexWrite, LoadFrom, Timestamp};
 use parking_lot::Mutex;
 
 use super::journal::{Items, Place, SharedJournal};
-use super::{CUT, DAY_MILLIS, RECOVERY_DAYS, RESTORABLE, Violation};
+use super::{CUT, RECOVERY_DAYS, RESTORABLE, Violation};
 use crate::backup_store::SimulatedStore;
 use crate::rng::Rng;
 use crate::true_time::TrueTime;
+
+/// How far an archive may be behind in a settled cluster, in milliseconds.
+const CATCH_UP_MILLIS: u64 = 50_000;
 
 /// What the clients were promised, and what they have given up.
 #[derive(Default)]
@@ -43,6 +46,8 @@ pub struct Auditor {
     journal: SharedJournal,
     calls: Arc<Mutex<Calls>>,
     time: TrueTime,
+    /// The unit of recovery periods.
+    day: Duration,
     rng: Rng,
     /// The times of the backups on demand that were restored.
     complete: BTreeMap<ArchiveId, Timestamp>,
@@ -91,12 +96,19 @@ fn unreadable(error: backup::Error) -> Violation {
 }
 
 impl Auditor {
-    pub fn new(store: &SimulatedStore, journal: SharedJournal, time: TrueTime, rng: Rng) -> Self {
+    pub fn new(
+        store: &SimulatedStore,
+        journal: SharedJournal,
+        time: TrueTime,
+        day: Duration,
+        rng: Rng,
+    ) -> Self {
         Self {
             repository: Repository::new(store.files(), Offload::Inline, Duration::from_secs(1)),
             journal,
             calls: Arc::default(),
             time,
+            day,
             rng,
             complete: BTreeMap::new(),
             offered: BTreeMap::new(),
@@ -133,6 +145,7 @@ impl Auditor {
 
     /// Checks everything again, once the cluster has settled.
     pub async fn conclude(&mut self) -> Result<(), Violation> {
+        self.catches_up().await?;
         self.complete.clear();
         self.bracketed = 0;
         self.audit().await?;
@@ -146,6 +159,33 @@ impl Auditor {
         }
         let mut restores = self.restores.iter();
         restores.try_for_each(|(id, time, items)| journal.is_cut(*id, *time, items))
+    }
+
+    /// Each table with point-in-time restore must come to offer the present time.
+    async fn catches_up(&mut self) -> Result<(), Violation> {
+        let now = self.time.wall_millis();
+        loop {
+            self.audit().await?;
+            let offers = |table, number| {
+                let mut offered = self.offered.iter();
+                offered.any(|(id, it)| {
+                    (id.table, id.number) == (table, number) && *it.window.end() >= now
+                })
+            };
+            let behind = {
+                let journal = self.journal.lock();
+                let mut written = journal.continuous.iter().copied();
+                written.find(|&(table, number)| !offers(table, number) && !journal.is_ahead(table))
+            };
+            let Some((table, number)) = behind else {
+                return Ok(());
+            };
+            if self.time.wall_millis() > now + CATCH_UP_MILLIS {
+                let detail = format!("the archive {table}/{number} does not reach {now}");
+                return Err((RESTORABLE, detail));
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
     }
 
     async fn has_cause_to_end(&self, folder: &Folder) -> Result<(), Violation> {
@@ -225,7 +265,7 @@ impl Auditor {
         let mut grown_millis = self.time.wall_millis();
         if let Some(before) = self.offered.remove(&id) {
             let (first, last) = before.window.into_inner();
-            let period = grown_millis - RECOVERY_DAYS * DAY_MILLIS;
+            let period = grown_millis - RECOVERY_DAYS * self.day.as_millis() as u64;
             let owed = first.max(period)..=last.min(before.grown_millis);
             let has = |millis| window.as_ref().is_some_and(|it| it.contains(millis));
             if !(owed.is_empty() || has(owed.start()) && has(owed.end())) {

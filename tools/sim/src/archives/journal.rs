@@ -37,6 +37,8 @@ pub(super) struct Journal {
     /// The archives, by table and number, of which a shard has said that they are broken.
     pub(super) broken: BTreeSet<(TableId, u64)>,
     pub(super) names: BTreeMap<TableId, String>,
+    /// The continuous archives in ZooKeeper, by table and number.
+    pub(super) continuous: Vec<(TableId, u64)>,
     /// The restored tables, as they were whenever one of their shards began to serve.
     pub(super) loaded: Vec<(TableId, LoadFrom, Items)>,
     /// The restores that have failed.
@@ -94,6 +96,7 @@ impl SharedJournal {
             shards: BTreeMap::new(),
             broken: BTreeSet::new(),
             names: BTreeMap::new(),
+            continuous: Vec::new(),
             loaded: Vec::new(),
             failed: BTreeMap::new(),
         })))
@@ -123,7 +126,12 @@ impl Invariant for SharedJournal {
 
     fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
         let mut journal = self.lock();
+        journal.continuous.clear();
         for table in tables_of(tree)? {
+            let archive = table.features.backups.continuous();
+            journal
+                .continuous
+                .extend(archive.map(|it| (table.id, it.id)));
             journal.names.insert(table.id, table.name.to_string());
             let loading = table.features.backups.loading;
             let failed = loading.filter(|it| it.failure.is_some());
@@ -146,6 +154,12 @@ impl Journal {
             };
             shard.writes.iter().zip((0..).map(place))
         })
+    }
+
+    /// Whether a shard of the table has a time from a clock that was far ahead.
+    pub(super) fn is_ahead(&self, table: TableId) -> bool {
+        let mut clocks = self.shards_of(table).map(|it| it.shadow.clock_millis());
+        clocks.any(|millis| shard::clock::is_ahead(millis, self.time.wall_millis()))
     }
 
     fn shards_of(&self, table: TableId) -> impl Iterator<Item = &Shard> {

@@ -41,6 +41,10 @@ impl Shadow {
         self.machine.meta().applied_index
     }
 
+    pub(super) fn clock_millis(&self) -> u64 {
+        self.machine.meta().clock_millis
+    }
+
     pub(super) fn items(&self) -> Result<Vec<Changed>, AnyError> {
         let range = keys::items(self.machine.shard(), self.machine.generation());
         let mut items = Vec::new();

@@ -5,7 +5,6 @@ use std::time::Duration;
 use datanode::Tuning;
 use storage::log::LogOptions;
 
-use crate::archives::DAY_MILLIS;
 use crate::invariants::Bounds;
 use crate::scenario::Scenario;
 use crate::workload::{BACKUP_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
@@ -63,7 +62,7 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
             collect_every: pauses(25),
             abandon_after: Duration::from_secs(15),
             store_timeout: Duration::from_secs(2),
-            day: Duration::from_millis(DAY_MILLIS),
+            day: pauses(40),
             file_bytes: 600,
         };
     }

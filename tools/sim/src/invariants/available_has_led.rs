@@ -34,7 +34,9 @@ impl Invariant for AvailableHasLed {
         let available = tables
             .iter()
             .filter(|table| table.state == TableState::Available);
-        let mut shards = available.flat_map(Table::shard_ids).map(|(id, _)| id);
+        // A recovered shard joins a table that is available already.
+        let shards = available.flat_map(Table::shard_ids);
+        let mut shards = shards.filter_map(|(id, shard)| (!shard.is_recovered()).then_some(id));
         match shards.find(|shard| !self.led.contains(shard)) {
             Some(shard) => Err(format!(
                 "the table of shard {shard} is available, and the shard has never had a leader"

@@ -150,7 +150,8 @@ impl Invariant for RowsCoverVoters {
     }
 }
 
-/// No member of a group is destroyed, unless it has stopped or its table is deleted.
+/// No member of a group is destroyed, unless it has stopped, its table is deleted or its shard was
+/// given up.
 #[derive(Default)]
 pub(super) struct MembersStay {
     committed: Committed,
@@ -190,8 +191,11 @@ impl Invariant for MembersStay {
 
     fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
         for (node, shard) in self.destroyed.drain(..) {
-            let is_in_use =
-                |table: &Table| table.id == shard.table && table.state == TableState::Available;
+            let is_in_use = |table: &Table| {
+                table.id == shard.table
+                    && table.state == TableState::Available
+                    && table.shard(shard.number).is_some()
+            };
             if tables_of(tree)?.iter().any(is_in_use) {
                 return Err(format!("{node} destroys a member of shard {shard}"));
             }

@@ -50,7 +50,10 @@ impl Timestamps {
             rises(key, known, (index, shard.meta.max_delete_timestamp))?;
         }
         for (key, item) in shard.items.iter().filter(|(_, item)| item.value.is_some()) {
-            let now = (index, item.timestamp);
+            // A reset does not rewrite the items.
+            let reset = shard.meta.clock_reset.filter(|reset| item.lsn <= reset.lsn);
+            let most = reset.map_or(item.timestamp, |it| Timestamp::from_millis(it.to_millis));
+            let now = (index, item.timestamp.min(most));
             let known = seen.entry(key.clone()).or_insert(now);
             rises(key, known, now)?;
         }

@@ -99,6 +99,9 @@ impl Nemesis {
             Kind::DelayRequests => {
                 self.tamper(cluster, |tampering, rate| tampering.delay_requests = rate)
             }
+            Kind::DelayPhases => {
+                self.tamper(cluster, |tampering, rate| tampering.delay_phases = rate)
+            }
             Kind::DoubleRequests => {
                 self.tamper(cluster, |tampering, rate| tampering.double_requests = rate)
             }
@@ -118,12 +121,13 @@ impl Nemesis {
             }
             Kind::WrongTime => self.wrong_time(cluster, &at.all, 130_000, 200_000),
             Kind::BriefWrongTime => {
-                self.is_due_once(cluster, kind) && self.wrong_time(cluster, &at.all, 10_000, 30_000)
+                self.is_due_once(cluster, kind, 40)
+                    && self.wrong_time(cluster, &at.all, 15_000, 30_000)
             }
             Kind::RecoverShard => {
                 let mut others = at.nodes;
                 others.retain(|node| *node != at.node);
-                self.is_due_once(cluster, kind)
+                self.is_due_once(cluster, kind, 10)
                     && cluster.command(Command::Recover, 0)
                     && self.down(cluster, &others, Death::Process, 12_000, 16_000)
             }
@@ -132,7 +136,7 @@ impl Nemesis {
             | Kind::FlakyBackupStore
             | Kind::LateBackupStore
             | Kind::AbsentBackupStore => self.backup_store(cluster, kind),
-            Kind::RestoreArchives => cluster.restore_archives(self.rng.between(500, 6_000)),
+            Kind::RestoreArchives => cluster.restore_archives(self.rng.between(500, 15_000)),
             Kind::DoomDisk
             | Kind::DiskError
             | Kind::DiskFull
@@ -184,8 +188,8 @@ impl Nemesis {
     }
 
     /// Whether a fault that happens once may begin. The archives need some history first.
-    fn is_due_once(&self, cluster: &Cluster, kind: Kind) -> bool {
-        cluster.now_micros() > 10_000_000 && !self.counts.contains_key(kind.name())
+    fn is_due_once(&self, cluster: &Cluster, kind: Kind, seconds: u64) -> bool {
+        cluster.now_micros() > seconds * 1_000_000 && !self.counts.contains_key(kind.name())
     }
 
     fn targets(&mut self, cluster: &Cluster) -> Targets {

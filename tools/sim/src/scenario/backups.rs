@@ -18,7 +18,7 @@ pub(super) fn backups() -> Scenario {
     );
     let more = [
         (Kind::ClockSkew, 15),
-        (Kind::DelayRequests, 6),
+        (Kind::DelayPhases, 10),
         (Kind::DoubleRequests, 6),
         (Kind::PauseRouter, 4),
         (Kind::CutCoordination, 4),
@@ -42,8 +42,9 @@ pub(super) fn backups() -> Scenario {
 pub(super) fn backup_races() -> Scenario {
     let faults = [
         (Kind::ClockSkew, 25),
-        (Kind::DelayRequests, 12),
-        (Kind::DoubleRequests, 8),
+        (Kind::DelayPhases, 16),
+        (Kind::DelayRequests, 5),
+        (Kind::DoubleRequests, 12),
         (Kind::HuntCoordinators, 3),
         (Kind::PauseRouter, 2),
         (Kind::CutCoordination, 3),
@@ -67,12 +68,12 @@ pub(super) fn backup_clocks() -> Scenario {
         name: "backup-clocks",
         about: "backups while all clocks are a year ahead, and afterwards",
         workload: Workload {
-            backups: Some(Backups { pause_millis: 800 }),
+            backups: Some(Backups { pause_millis: 600 }),
             ..base.workload
         },
         faults: vec![(Kind::BriefWrongTime, 1)],
-        fault_millis: 10_000,
-        seconds: 200,
+        fault_millis: 3_000,
+        seconds: 220,
         ..base
     }
 }
@@ -89,6 +90,7 @@ pub(super) fn old_archives() -> Scenario {
             (Kind::SlowApply, 2),
             (Kind::FlakyBackupStore, 2),
         ],
+        seconds: 40,
         ..backups()
     }
 }
@@ -104,6 +106,7 @@ pub(super) fn recovered_archives() -> Scenario {
             (Kind::DelayRequests, 3),
             (Kind::FlakyBackupStore, 2),
         ],
+        seconds: 40,
         ..backups()
     }
 }

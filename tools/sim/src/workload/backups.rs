@@ -7,7 +7,7 @@
 //! | the owner | creates and deletes an index, turns point-in-time restore off and on, and rarely writes to a quiet table |
 //! | the keeper | makes backups of one table or of both, and deletes some |
 //! | the restorer | restores backups and points in time, and deletes these tables |
-//! | a tenant | fills a table, backs it up and deletes it at once |
+//! | a tenant | creates a table, backs it up during transactions and deletes it at once |
 
 mod bank;
 mod restores;

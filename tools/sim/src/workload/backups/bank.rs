@@ -129,8 +129,8 @@ impl User {
         let create = json!({"Create": index("passing", ["g", "p"], "KEYS_ONLY")});
         let delete = json!({"Delete": {"IndexName": "passing"}});
         let mut is_on = false;
-        while self.rest(25).await {
-            if !is_on {
+        while self.rest(20).await {
+            if !is_on && self.worker.rng.chance(0.6) {
                 is_on = self.set_recovery(BANK[1], true).await;
                 continue;
             }

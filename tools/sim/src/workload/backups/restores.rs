@@ -12,6 +12,8 @@ use crate::archives::Promise;
 
 /// The pause between two looks at a table.
 const PAUSE: Duration = Duration::from_millis(300);
+/// A tenant leaves its table after so many attempts. Wrong clocks delay backups for minutes.
+const ATTEMPTS: usize = 8;
 /// How long a restore may take once nothing fails any more, in microseconds.
 const PATIENCE: u64 = 40_000_000;
 
@@ -85,7 +87,8 @@ impl User {
             };
             let has_failed = table["RestoreSummary"]["FailureMessage"].is_string();
             if table["TableStatus"] == "ACTIVE" || has_failed {
-                return self.delete_table(target).await;
+                self.delete_table(target, usize::MAX).await;
+                return;
             }
             if self.worker.record.stopped() {
                 deadline = deadline.min(self.micros() + PATIENCE);
@@ -98,36 +101,56 @@ impl User {
         }
     }
 
-    async fn delete_table(&self, table: &str) {
+    /// Returns false if the table is still there after so many attempts.
+    async fn delete_table(&self, table: &str, attempts: usize) -> bool {
         let request = json!({"TableName": table});
-        while let Err(error) = self.call("DeleteTable", &request).await {
-            if is_not_found(&error) {
-                return;
+        for _ in 0..attempts {
+            match self.call("DeleteTable", &request).await {
+                Err(error) if !is_not_found(&error) => sleep(PAUSE).await,
+                _ => return true,
             }
-            sleep(PAUSE).await;
         }
+        false
     }
 
     pub(super) async fn rent(mut self) {
-        while self.rest(60).await {
+        while self.rest(40).await {
             let table = self.new_name("rented");
-            while !self.create(&table, 1).await {
+            while !self.create(&table, 2).await {
                 sleep(PAUSE).await;
             }
-            let is_continuous =
-                self.worker.rng.chance(0.5) && self.set_recovery(&table, true).await;
-            for _ in 0..3 {
-                let note = self.note(&table);
-                let _ = self.call("PutItem", &note).await;
+            if self.worker.rng.chance(0.3) && self.set_recovery(&table, true).await {
+                self.lose_and_restore(&table).await;
+            } else {
+                for _ in 0..4 {
+                    self.back_up_in_transaction(&table).await;
+                }
+                self.delete_table(&table, ATTEMPTS).await;
             }
-            if !is_continuous {
-                self.back_up(&table, &[]).await;
-            }
-            let promise = Promise::Since(self.micros());
-            self.delete_table(&table).await;
-            if is_continuous {
-                self.restore_point(&table, promise).await;
-            }
+        }
+    }
+
+    /// No later write raises the shards' timestamps, so the backup's time depends on this one.
+    async fn back_up_in_transaction(&mut self, table: &str) {
+        let [one, other] = [(); 2].map(|()| json!({"Put": self.note(table)}));
+        let request = json!({"TransactItems": [one, other]}).to_string();
+        let router = self.worker.rng.pick(&self.worker.each_router);
+        let write = async { router?.dynamodb("TransactWriteItems", &request).await.ok() };
+        let _ = tokio::time::timeout(PAUSE, write).await;
+        self.back_up(table, &[]).await;
+        // It begins after the answer.
+        let note = self.note(table);
+        let _ = self.call("PutItem", &note).await;
+    }
+
+    async fn lose_and_restore(&mut self, table: &str) {
+        for _ in 0..3 {
+            let note = self.note(table);
+            let _ = self.call("PutItem", &note).await;
+        }
+        let promise = Promise::Since(self.micros());
+        if self.delete_table(table, ATTEMPTS).await {
+            self.restore_point(table, promise).await;
         }
     }
 }
