@@ -32,6 +32,9 @@ pub(super) struct Writer<'a> {
     stored: Positions,
     /// The highest number of a change file that it knows. `None` until it has looked.
     number: Option<u64>,
+    /// The highest resolved time in the files that it knows. Each new file names at least this one,
+    /// because readers look only at the last files, and a delayed round has an old time.
+    resolved: Option<Timestamp>,
 }
 
 /// The result of a round.
@@ -71,6 +74,7 @@ impl<'a> Writer<'a> {
             folder,
             stored: Positions::new(),
             number: None,
+            resolved: None,
         }
     }
 
@@ -175,7 +179,10 @@ impl<'a> Writer<'a> {
             self.number = Some(number);
             for (name, _) in files.iter().rev() {
                 match self.folder.read_header(name).await {
-                    Ok(header) => header.advance(&mut self.stored),
+                    Ok(header) => {
+                        header.advance(&mut self.stored);
+                        self.resolved = self.resolved.max(header.resolved);
+                    }
                     Err(error) if error.is_damage() => damage = Some(error),
                     Err(error) => return Err(error.into()),
                 }
@@ -217,6 +224,7 @@ impl<'a> Writer<'a> {
         let entry = shards::current(self.admin, id.table)?;
         let mut after = self.stored.clone();
         after.extend(&pending.after);
+        let resolved = resolved.max(self.resolved);
         let header = Header {
             table: Definition::of(&entry.value),
             before: self.stored.clone(),
@@ -231,7 +239,7 @@ impl<'a> Writer<'a> {
         self.folder
             .write_changes(number, header, pending.lines)
             .await?;
-        (self.stored, self.number) = (after, Some(number));
+        (self.stored, self.number, self.resolved) = (after, Some(number), resolved);
         Ok(())
     }
 
