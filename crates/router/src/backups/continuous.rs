@@ -151,7 +151,7 @@ async fn begin(
 ) -> Result<Option<u64>, Error> {
     let table = &entry.value;
     let (items, bytes) = describe::size(admin, table).await;
-    let id = record::next_version(admin, table).await?;
+    let id = record::next_archive(admin, table, true).await?;
     let folder = own_folder(admin, table.id, id)?;
     let info = Info {
         table: Definition::of(table),

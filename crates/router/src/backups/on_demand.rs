@@ -69,7 +69,7 @@ async fn add(admin: &Admin, name: &TableName, deadline: Instant) -> Result<(Tabl
         if backups.on_demand().count() >= MAX_RUNNING {
             return Err(Error::TooManyBackups(name.clone()));
         }
-        let id = record::next_version(admin, &entry.value).await?;
+        let id = record::next_archive(admin, &entry.value, false).await?;
         backups.archives.push(Archive {
             id,
             recovery_days: None,

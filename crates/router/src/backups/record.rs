@@ -49,6 +49,17 @@ pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Er
     Ok(table.features.next_version(admin.now_millis()))
 }
 
+/// The id for a new archive: even for a continuous one, and otherwise odd. A continuous archive gets
+/// its `archive.json` before its id is certain, and that file must not replace a backup's.
+pub(super) async fn next_archive(
+    admin: &Admin,
+    table: &Table,
+    is_continuous: bool,
+) -> Result<u64, Error> {
+    let version = next_version(admin, table).await?;
+    Ok(version + u64::from(version.is_multiple_of(2) != is_continuous))
+}
+
 /// Records new archives. Returns false if the table has changed since it was read.
 pub(super) async fn set(
     admin: &Admin,
