@@ -353,3 +353,23 @@ async fn garbage_collection_keeps_backups_on_demand_and_the_copies_before_a_dama
     );
     assert_eq!(archive.restore(40).await.unwrap(), "a=40");
 }
+
+#[tokio::test]
+async fn garbage_collection_keeps_later_changes_under_an_earlier_number() {
+    let archive = Archive::new(None).await;
+    archive.changes(3, 0, &[], 50).await;
+    archive.copy(50, (0, 3), "a=10", &[]).await;
+    archive.changes(2, 0, &[(52, "a=52")], 53).await;
+    archive.changes(4, 1, &[], 60).await;
+    archive.collect(2 * DAY + 55, Some(1)).await;
+    assert_eq!(archive.restore(60).await.unwrap(), "a=52");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn garbage_collection_by_file_number_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::GcByFileNumber,
+        garbage_collection_keeps_later_changes_under_an_earlier_number
+    ));
+}
