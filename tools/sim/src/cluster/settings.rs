@@ -64,6 +64,7 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
             store_timeout: Duration::from_secs(2),
             day: pauses(40),
             file_bytes: 600,
+            ..timing.backups
         };
     }
     timing

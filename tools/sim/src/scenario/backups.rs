@@ -21,6 +21,7 @@ pub(super) fn backups() -> Scenario {
         (Kind::DelayPhases, 10),
         (Kind::DoubleRequests, 6),
         (Kind::PauseRouter, 4),
+        (Kind::CutNodeFromNodes, 8),
         (Kind::CutCoordination, 4),
     ];
     Scenario {
