@@ -1220,8 +1220,8 @@ catalogue! {
     RemovedArchiveReturns "removed-archive-returns" {
         mistake: "A shard continues an archive that it had dropped.",
         violates: "a restore has exactly the writes up to its time",
-        needs: "a ZooKeeper that is restored after an archive was removed",
-        caught_by: Soak("old-archives"),
+        needs: "a ZooKeeper that is restored after an archive was removed, and a router that does not notice it",
+        caught_by: Test("shard"),
     }
     ResolvedIgnoresPrepared "resolved-ignores-prepared" {
         mistake: "The resolved time passes a prepared transaction.",

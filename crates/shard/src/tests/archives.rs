@@ -156,7 +156,7 @@ fn a_change_has_the_item_that_its_archive_needs() {
 }
 
 #[test]
-fn an_archive_that_lacks_changes_is_broken() {
+pub(super) fn an_archive_that_lacks_changes_is_broken() {
     let overflow = |replica: &mut Replica| {
         let settle = Upkeep::Settle {
             settled: Vec::new(),

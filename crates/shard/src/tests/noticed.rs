@@ -3,8 +3,8 @@
 use mutants::{Mutant, is_noticed};
 
 use super::{
-    NOW, Replica, attributes, commands, dump, entry, features, once, put, reads, request, tokens,
-    transactions,
+    NOW, Replica, archives, attributes, commands, dump, entry, features, once, put, reads, request,
+    tokens, transactions,
 };
 
 #[test]
@@ -151,6 +151,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
         (
             Mutant::FloorStaysInFuture,
             once::a_shard_takes_writes_again_after_all_clocks_were_wrong,
+        ),
+        (
+            Mutant::RemovedArchiveReturns,
+            archives::an_archive_that_lacks_changes_is_broken,
         ),
         (
             Mutant::SealIgnored,
