@@ -228,6 +228,16 @@ async fn the_files_of_two_writers_may_overlap_and_be_numbered_differently() {
 }
 
 #[tokio::test]
+async fn many_attempts_under_one_number_do_not_hide_the_latest_time() {
+    let archive = Archive::counting().await;
+    for resolved in 46..66 {
+        archive.changes(4, 4, &[], resolved).await;
+        let timeline = Timeline::read(&archive.folder).await.unwrap();
+        assert_eq!(timeline.window(0), Some(10..=resolved));
+    }
+}
+
+#[tokio::test]
 async fn a_backup_on_demand_undoes_what_followed_its_time() {
     let archive = Archive::new(Some(10)).await;
     let names = [

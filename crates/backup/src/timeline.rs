@@ -6,9 +6,9 @@ use model::Timestamp;
 
 use crate::{Copies, Error, Folder, Header};
 
-/// Two writers may number their files differently. So the newest resolved time is searched in this
-/// many files.
-const LAST_FILES: usize = 4;
+/// Two writers may number their files differently. So the newest resolved time is searched in the
+/// files with this many numbers. Failed attempts may have left many files under one number.
+const LAST_NUMBERS: u64 = 4;
 
 /// What a continuous archive holds.
 #[derive(Debug, Clone)]
@@ -35,8 +35,9 @@ impl Timeline {
         if files.is_empty() && first > 0 {
             files = folder.change_files(0).await?;
         }
-        for (read, (name, _)) in files.iter().rev().enumerate() {
-            if read >= LAST_FILES && timeline.newest.is_some() {
+        let last = files.last().map_or(0, |(name, _)| name.number);
+        for (name, _) in files.iter().rev() {
+            if last.saturating_sub(name.number) >= LAST_NUMBERS && timeline.newest.is_some() {
                 break;
             }
             match folder.read_header(name).await {

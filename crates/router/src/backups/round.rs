@@ -8,7 +8,7 @@
 //! Several routers may run rounds at once. Each one continues only from positions that it has seen
 //! in the store, under a number above all that it has seen. So the files never have a gap.
 
-use backup::{ChangeLine, Definition, Folder, Header, Info, Positions};
+use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
 use futures::{StreamExt as _, stream};
 use model::{
     Archive, Bounds, Cause, Change, Command, Operation, Read, Response, Timestamp, Upkeep,
@@ -167,7 +167,7 @@ impl<'a> Writer<'a> {
 
     /// Reads the newest change files, until it has seen all that the shards have settled.
     async fn find_stored(&mut self, answers: &Answers) -> Result<(), Error> {
-        let copies = self.folder.copies().await?;
+        let Timeline { copies, newest, .. } = Timeline::read(&self.folder).await?;
         let recent = copies.complete.last().map_or(0, |(_, it)| it.first_change);
         let (mut number, mut damage) = (self.number.unwrap_or_default(), None);
         for first in [recent, 0] {
@@ -177,12 +177,12 @@ impl<'a> Writer<'a> {
                 .map_or(number, |(name, _)| name.number.max(number));
             // The number must be known before the positions, in case this future is dropped.
             self.number = Some(number);
+            if let Some(header) = &newest {
+                self.learn(header);
+            }
             for (name, _) in files.iter().rev() {
                 match self.folder.read_header(name).await {
-                    Ok(header) => {
-                        header.advance(&mut self.stored);
-                        self.resolved = self.resolved.max(header.resolved);
-                    }
+                    Ok(header) => self.learn(&header),
                     Err(error) if error.is_damage() => damage = Some(error),
                     Err(error) => return Err(error.into()),
                 }
@@ -198,6 +198,11 @@ impl<'a> Writer<'a> {
                 "the backup store has lost changes of shard {shard}"
             ))),
         }
+    }
+
+    fn learn(&mut self, stored: &Header) {
+        stored.advance(&mut self.stored);
+        self.resolved = self.resolved.max(stored.resolved);
     }
 
     async fn read(
@@ -235,7 +240,8 @@ impl<'a> Writer<'a> {
             self.stored = after.clone();
             self.settle(pending.after.into_keys().collect()).await;
         }
-        let number = self.number.unwrap_or_default() + 1;
+        // A write that fails may still store its file, so the next round must look again.
+        let number = self.number.take().unwrap_or_default() + 1;
         self.folder
             .write_changes(number, header, pending.lines)
             .await?;
