@@ -228,6 +228,16 @@ async fn the_files_of_two_writers_may_overlap_and_be_numbered_differently() {
 }
 
 #[tokio::test]
+async fn many_attempts_under_one_number_do_not_hide_the_latest_time() {
+    let archive = Archive::counting().await;
+    for resolved in 46..66 {
+        archive.changes(4, 4, &[], resolved).await;
+        let timeline = Timeline::read(&archive.folder).await.unwrap();
+        assert_eq!(timeline.window(0), Some(10..=resolved));
+    }
+}
+
+#[tokio::test]
 async fn a_backup_on_demand_undoes_what_followed_its_time() {
     let archive = Archive::new(Some(10)).await;
     let names = [
@@ -395,4 +405,24 @@ async fn the_archives_of_format_1_are_restored() {
         restored.push(items.0.into_values().collect::<Vec<_>>().join(" "));
     }
     assert_eq!(restored, ["a=2 c=3", "a=2 b=1"]);
+}
+
+#[tokio::test]
+async fn garbage_collection_keeps_later_changes_under_an_earlier_number() {
+    let archive = Archive::new(None).await;
+    archive.changes(3, 0, &[], 50).await;
+    archive.copy(50, (0, 3), "a=10", &[]).await;
+    archive.changes(2, 0, &[(52, "a=52")], 53).await;
+    archive.changes(4, 1, &[], 60).await;
+    archive.collect(2 * DAY + 55, Some(1)).await;
+    assert_eq!(archive.restore(60).await.unwrap(), "a=52");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn garbage_collection_by_file_number_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::GcByFileNumber,
+        garbage_collection_keeps_later_changes_under_an_earlier_number
+    ));
 }

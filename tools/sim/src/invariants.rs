@@ -26,7 +26,7 @@
 //! A cluster has settled when all faults are over and all work is done.
 //!
 //! The crate `history` checks the properties of the clients' history, such as durability of
-//! confirmed writes and linearizability.
+//! confirmed writes and linearizability. The module [`archives`](crate::archives) checks backups.
 
 mod acknowledged_is_durable;
 mod applied_with_data;
@@ -80,6 +80,8 @@ pub struct Turn<'a> {
     pub worker: &'a Worker,
     /// The outputs of the turn.
     pub outputs: &'a Outputs,
+    /// The node's state store.
+    pub store: &'a MemoryStore,
     /// Whether a disk fault has hit this process.
     pub disks_failed: bool,
 }
@@ -205,6 +207,11 @@ impl Invariants {
         Self {
             state: Arc::new(Mutex::new(state)),
         }
+    }
+
+    /// Adds an invariant that only some scenarios need.
+    pub fn add(&self, invariant: impl Invariant + 'static) {
+        self.state.lock().all.push(Box::new(invariant));
     }
 
     /// The first violation.
