@@ -4,11 +4,11 @@
 //! it contains its checksum.
 
 use std::fmt::Write as _;
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead, BufReader, Write as _};
 
 use bytes::Bytes;
 use flate2::Compression;
-use flate2::read::GzDecoder;
+use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -18,8 +18,8 @@ use serde_json::value::RawValue;
 const FORMAT: u32 = 1;
 /// No file is larger.
 pub(crate) const MAX_FILE_BYTES: u64 = 128 << 20;
-/// No file has more text. As JSON, a number like 1E-130 is 50 times as long as in an item.
-const MAX_TEXT_BYTES: u64 = 512 << 20;
+/// How much text is packed or unpacked at a time.
+const PIECE_BYTES: usize = 64 << 10;
 const CHANGED: &str = "is cut or changed: its checksum does not match";
 
 #[derive(Serialize, Deserialize)]
@@ -70,24 +70,40 @@ pub(crate) fn unseal<T: DeserializeOwned>(file: &[u8]) -> Result<T, String> {
     serde_json::from_str(content).map_err(|error| format!("can't be read: {error}"))
 }
 
-pub(crate) fn pack(lines: &[u8]) -> Bytes {
-    let mut encoder = GzEncoder::new(Vec::with_capacity(lines.len() / 2), Compression::fast());
-    // Can't fail: a vector takes all bytes.
-    let packed = encoder.write_all(lines).and_then(|()| encoder.finish());
-    packed.unwrap_or_default().into()
+/// Packs lines in small pieces, so that the whole text is never in memory.
+pub(crate) struct Packer {
+    /// The lines that are not packed yet.
+    pub(crate) text: Vec<u8>,
+    encoder: GzEncoder<Vec<u8>>,
 }
 
-pub(crate) fn unpack(file: &[u8], checksum: &str) -> Result<Vec<u8>, String> {
+impl Packer {
+    pub(crate) fn new() -> Self {
+        Self {
+            text: Vec::new(),
+            encoder: GzEncoder::new(Vec::new(), Compression::fast()),
+        }
+    }
+
+    pub(crate) fn end_line(&mut self) {
+        self.text.push(b'\n');
+        if self.text.len() >= PIECE_BYTES {
+            // Can't fail: a vector takes all bytes.
+            let _ = self.encoder.write_all(&self.text);
+            self.text.clear();
+        }
+    }
+
+    pub(crate) fn finish(mut self) -> Bytes {
+        let _ = self.encoder.write_all(&self.text);
+        self.encoder.finish().unwrap_or_default().into()
+    }
+}
+
+/// The lines of a file whose checksum matches. They are unpacked as they are read.
+pub(crate) fn unpack<'a>(file: &'a [u8], checksum: &str) -> Result<impl BufRead + use<'a>, String> {
     if sha256(file) != checksum {
         return Err(CHANGED.to_owned());
     }
-    let mut lines = Vec::new();
-    match GzDecoder::new(file)
-        .take(MAX_TEXT_BYTES)
-        .read_to_end(&mut lines)
-    {
-        Ok(_) if (lines.len() as u64) < MAX_TEXT_BYTES => Ok(lines),
-        Ok(_) => Err("is larger than any file of a backup".to_owned()),
-        Err(error) => Err(format!("can't be unpacked: {error}")),
-    }
+    Ok(BufReader::with_capacity(PIECE_BYTES, GzDecoder::new(file)))
 }

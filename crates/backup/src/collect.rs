@@ -35,7 +35,10 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
         return purge_withdrawn(folder, retention).await;
     };
     if info.time.is_some() {
-        return Ok(());
+        // Without a complete copy, the others may be all that is left of a damaged backup.
+        let mut copies = folder.copies().await?;
+        copies.incomplete.retain(|_| !copies.complete.is_empty());
+        return remove_abandoned(folder, &copies.incomplete, retention.limit(0)).await;
     }
     let timeline = Timeline::read(folder).await?;
     let recorded = timeline
@@ -43,16 +46,22 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
         .as_ref()
         .and_then(|it| it.table.recovery_days);
     let limit = retention.limit(retention.days.or(recorded).unwrap_or(MAX_RECOVERY_DAYS));
-    if retention.days.is_none() && folder.modified_millis(None).await? < limit {
+    if retention.days.is_none() && !folder.is_written_since(None, limit).await? {
         folder.withdraw().await?;
         return folder.purge().await;
     }
-    for &copy in &timeline.copies.incomplete {
-        if folder.modified_millis(Some(copy)).await? < limit {
+    remove_abandoned(folder, &timeline.copies.incomplete, limit).await?;
+    trim(folder, &info, &timeline, limit).await
+}
+
+/// Removes those of the incomplete copies whose writers have died.
+async fn remove_abandoned(folder: &Folder, copies: &[u64], limit: u64) -> Result<(), Error> {
+    for &copy in copies {
+        if !folder.is_written_since(Some(copy), limit).await? {
             folder.remove_copy(copy).await?;
         }
     }
-    trim(folder, &info, &timeline, limit).await
+    Ok(())
 }
 
 /// Finishes a deletion that was interrupted. A folder with a manifest is not one of those.
@@ -60,7 +69,7 @@ async fn purge_withdrawn(folder: &Folder, retention: Retention) -> Result<(), Er
     let copies = folder.copies().await?;
     let is_withdrawn =
         retention.days.is_none() && copies.complete.is_empty() && copies.damage.is_empty();
-    if is_withdrawn && folder.modified_millis(None).await? < retention.limit(0) {
+    if is_withdrawn && !folder.is_written_since(None, retention.limit(0)).await? {
         folder.purge().await?;
     }
     Ok(())
@@ -84,7 +93,7 @@ async fn trim(folder: &Folder, info: &Info, timeline: &Timeline, limit: u64) -> 
     for (copy, _) in older {
         folder.remove_copy(*copy).await?;
     }
-    let mut files = folder.change_files(0).await?;
+    let mut files = folder.oldest_change_files().await?;
     // A writer continues from the last file.
     files.pop_if(|_| !mutant!(GcTakesIdleFiles));
     let mut garbage = Vec::new();

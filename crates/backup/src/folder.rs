@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::io::BufRead;
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -9,7 +10,7 @@ use items::KeySchema;
 use model::{ArchiveId, Key, Timestamp};
 use serde::de::DeserializeOwned;
 
-use crate::repository::AT_ONCE;
+use crate::repository::{AT_ONCE, PAGE};
 use crate::{
     ChangeLine, End, Entry, Error, Header, Info, Manifest, Repository, StoreError, checksum, lines,
 };
@@ -200,13 +201,13 @@ impl Folder {
         name: &str,
         schema: KeySchema,
     ) -> Result<Vec<(Key, Bytes)>, Error> {
-        let read = move |text: &[u8]| lines::read_items(text, &schema);
+        let read = move |text: &mut dyn BufRead| lines::read_items(text, &schema);
         self.read_lines(&self.copy_path(copy), name, read).await
     }
 
     /// The files of a copy that exist, in order.
     pub async fn copy_files(&self, copy: u64) -> Result<Vec<(FileName, Entry)>, Error> {
-        self.list_lines(&self.copy_path(copy), 0).await
+        self.list_lines(&self.copy_path(copy), 0, usize::MAX).await
     }
 
     /// Writes a change file.
@@ -234,7 +235,13 @@ impl Folder {
 
     /// The change files from this number on, in order.
     pub async fn change_files(&self, first: u64) -> Result<Vec<(FileName, Entry)>, Error> {
-        self.list_lines(&self.path(CHANGES), first).await
+        self.list_lines(&self.path(CHANGES), first, usize::MAX)
+            .await
+    }
+
+    /// The oldest change files, more than any archive gets in some hours.
+    pub(crate) async fn oldest_change_files(&self) -> Result<Vec<(FileName, Entry)>, Error> {
+        self.list_lines(&self.path(CHANGES), 0, PAGE).await
     }
 
     /// The error for a gap before this change file.
@@ -275,21 +282,41 @@ impl Folder {
         self.remove_all(&self.copy_path(copy)).await
     }
 
-    /// When the newest file of the archive, or of one copy, was written.
-    pub(crate) async fn modified_millis(&self, copy: Option<u64>) -> Result<u64, Error> {
+    /// Whether a file of the archive, or of one copy, was written at this time or later.
+    pub async fn is_written_since(&self, copy: Option<u64>, millis: u64) -> Result<bool, Error> {
         let folder = copy.map_or_else(|| self.id.to_string(), |copy| self.copy_path(copy));
-        let files = self.repository.list(&folder, "").await?;
-        Ok(files
-            .iter()
-            .map(|file| file.modified_millis)
-            .max()
-            .unwrap_or_default())
+        let mut after = Some(String::new());
+        while after.is_some() {
+            let files = self.next_page(&folder, &mut after).await?;
+            if files.iter().any(|file| file.modified_millis >= millis) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn remove_all(&self, folder: &str) -> Result<(), Error> {
-        let files = self.repository.list(folder, "").await?;
-        let paths: Vec<_> = files.into_iter().map(|file| file.path).collect();
-        self.repository.delete(&paths).await
+        let mut after = Some(String::new());
+        while after.is_some() {
+            let files = self.next_page(folder, &mut after).await?;
+            let paths: Vec<_> = files.into_iter().map(|file| file.path).collect();
+            self.repository.delete(&paths).await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the files that follow `after`, and moves that on. It is `None` at the end.
+    async fn next_page(
+        &self,
+        folder: &str,
+        after: &mut Option<String>,
+    ) -> Result<Vec<Entry>, Error> {
+        let files = self
+            .repository
+            .list(folder, after.as_deref().unwrap_or_default())
+            .await?;
+        *after = files.get(PAGE - 1).map(|last| last.path.clone());
+        Ok(files)
     }
 
     fn path(&self, name: &str) -> String {
@@ -310,26 +337,37 @@ impl Folder {
         content.map_err(|problem| Error::damaged(path, problem))
     }
 
-    async fn list_lines(&self, folder: &str, first: u64) -> Result<Vec<(FileName, Entry)>, Error> {
-        let entries = self
-            .repository
-            .list(folder, &format!("{folder}/{first:014}"))
-            .await?;
+    /// It stops once it has at least `enough` files.
+    async fn list_lines(
+        &self,
+        folder: &str,
+        first: u64,
+        enough: usize,
+    ) -> Result<Vec<(FileName, Entry)>, Error> {
         let named = |entry: Entry| {
             let name = FileName::parse(entry.path.strip_prefix(folder)?.strip_prefix('/')?)?;
             Some((name, entry))
         };
-        Ok(entries.into_iter().filter_map(named).collect())
+        let (mut files, mut after) = (Vec::new(), Some(format!("{folder}/{first:014}")));
+        while after.is_some() && files.len() < enough {
+            files.extend(
+                self.next_page(folder, &mut after)
+                    .await?
+                    .into_iter()
+                    .filter_map(named),
+            );
+        }
+        Ok(files)
     }
 
     async fn write_lines(
         &self,
         folder: &str,
         number: u64,
-        write: impl FnOnce() -> Result<Vec<u8>, String> + Send + 'static,
+        write: impl FnOnce() -> Result<Bytes, String> + Send + 'static,
     ) -> Result<FileName, Error> {
         let pack = || {
-            let file = checksum::pack(&write()?);
+            let file = write()?;
             Ok((checksum::sha256(&file), file))
         };
         let (checksum, file) = self.repository.compute(pack).await?.map_err(StoreError)?;
@@ -345,7 +383,7 @@ impl Folder {
         &self,
         folder: &str,
         name: &str,
-        read: impl FnOnce(&[u8]) -> Result<T, String> + Send + 'static,
+        read: impl FnOnce(&mut dyn BufRead) -> Result<T, String> + Send + 'static,
     ) -> Result<T, Error> {
         let Some(name) = FileName::parse(name) else {
             return Err(Error::damaged(
@@ -357,7 +395,7 @@ impl Folder {
         let Some(file) = self.repository.get(&path).await? else {
             return Err(missing(path));
         };
-        let unpack = move || read(&checksum::unpack(&file, &name.checksum)?);
+        let unpack = move || read(&mut checksum::unpack(&file, &name.checksum)?);
         let content = self.repository.compute(unpack).await?;
         content.map_err(|problem| Error::damaged(path, problem))
     }

@@ -62,6 +62,9 @@ pub use store::{Entry, Store, StoreError};
 pub use timeline::Timeline;
 pub use verify::{Verified, verify};
 
+/// An archive that got no file for this many milliseconds counts as one that nobody writes.
+pub const IDLE_MILLIS: u64 = 600_000;
+
 /// Why an archive can't be read or written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {

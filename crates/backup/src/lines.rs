@@ -6,7 +6,7 @@
 //! {"Source":3,"Position":"17","Timestamp":"117817344000000001","Key":{"id":{"S":"ada"}},"Item":{…}}
 //! ```
 
-use std::io::Write as _;
+use std::io::{BufRead, Read as _, Write as _};
 
 use bytes::Bytes;
 use dynamodb::item_file;
@@ -15,6 +15,7 @@ use items::{EncodedItem, KeySchema};
 use model::{Key, Timestamp};
 
 use crate::Header;
+use crate::checksum::Packer;
 
 /// A change in an archive.
 #[derive(Clone, PartialEq, Eq)]
@@ -31,26 +32,34 @@ pub struct ChangeLine {
     pub item: Option<Bytes>,
 }
 
-pub(crate) fn write_items(items: Vec<Bytes>) -> Vec<u8> {
-    let mut out = Vec::new();
+/// No line is longer. As JSON, a number like 1E-130 is 50 times as long as in an item.
+const MAX_LINE_BYTES: u64 = 64 << 20;
+
+pub(crate) fn write_items(items: Vec<Bytes>) -> Bytes {
+    let mut out = Packer::new();
     for item in items {
-        out.extend_from_slice(b"{\"Item\":");
-        item_file::write(EncodedItem::from_bytes(item), &mut out);
-        out.extend_from_slice(b"}\n");
+        out.text.extend_from_slice(b"{\"Item\":");
+        item_file::write(EncodedItem::from_bytes(item), &mut out.text);
+        out.text.push(b'}');
+        out.end_line();
     }
-    out
+    out.finish()
 }
 
-pub(crate) fn read_items(text: &[u8], schema: &KeySchema) -> Result<Vec<(Key, Bytes)>, String> {
-    read_each(text, 0, |line| {
+pub(crate) fn read_items(
+    text: &mut dyn BufRead,
+    schema: &KeySchema,
+) -> Result<Vec<(Key, Bytes)>, String> {
+    read_each(text, 1, |line| {
         let (key, item) = item_file::parse(line.get("Item")?, schema).ok()?;
         Some((key, item.into_bytes()))
     })
 }
 
-pub(crate) fn write_changes(header: &Header, changes: Vec<ChangeLine>) -> Result<Vec<u8>, String> {
-    let mut out = serde_json::to_vec(header).map_err(|error| error.to_string())?;
-    out.push(b'\n');
+pub(crate) fn write_changes(header: &Header, changes: Vec<ChangeLine>) -> Result<Bytes, String> {
+    let mut out = Packer::new();
+    serde_json::to_writer(&mut out.text, header).map_err(|error| error.to_string())?;
+    out.end_line();
     let schema = &header.table.settings.schema;
     for ChangeLine {
         source,
@@ -64,30 +73,32 @@ pub(crate) fn write_changes(header: &Header, changes: Vec<ChangeLine>) -> Result
         let key = key.ok_or_else(|| {
             format!("the key of change {position} of shard {source} does not fit its table")
         })?;
-        let timestamp = timestamp.0;
+        let (text, timestamp) = (&mut out.text, timestamp.0);
         let _ = write!(
-            out,
+            text,
             r#"{{"Source":{source},"Position":"{position}","Timestamp":"{timestamp}","Key":"#
         );
-        item_file::write(key, &mut out);
+        item_file::write(key, text);
         if let Some(item) = item {
-            out.extend_from_slice(b",\"Item\":");
-            item_file::write(EncodedItem::from_bytes(item), &mut out);
+            text.extend_from_slice(b",\"Item\":");
+            item_file::write(EncodedItem::from_bytes(item), text);
         }
-        out.extend_from_slice(b"}\n");
+        text.push(b'}');
+        out.end_line();
     }
-    Ok(out)
+    Ok(out.finish())
 }
 
-pub(crate) fn read_header(text: &[u8]) -> Result<Header, String> {
-    let first = lines(text).next().unwrap_or_default();
-    serde_json::from_slice(first).map_err(|error| format!("has an invalid first line: {error}"))
+pub(crate) fn read_header(text: &mut dyn BufRead) -> Result<Header, String> {
+    let mut first = Vec::new();
+    read_line(text, &mut first)?;
+    serde_json::from_slice(&first).map_err(|error| format!("has an invalid first line: {error}"))
 }
 
-pub(crate) fn read_changes(text: &[u8]) -> Result<(Header, Vec<ChangeLine>), String> {
+pub(crate) fn read_changes(text: &mut dyn BufRead) -> Result<(Header, Vec<ChangeLine>), String> {
     let header = read_header(text)?;
     let schema = &header.table.settings.schema;
-    let changes = read_each(text, 1, |line| {
+    let changes = read_each(text, 2, |line| {
         let number = |name| line.get(name)?.as_str().ok()?.parse().ok();
         let item = line.get("Item").map(|item| item_file::parse(item, schema));
         Some(ChangeLine {
@@ -106,25 +117,24 @@ pub(crate) fn read_changes(text: &[u8]) -> Result<(Header, Vec<ChangeLine>), Str
     Ok((header, changes))
 }
 
-fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let mut rest = text;
-    std::iter::from_fn(move || {
-        let end = memchr::memchr(b'\n', rest).map_or(rest.len(), |end| end + 1);
-        let line;
-        (line, rest) = rest.split_at(end);
-        (!line.is_empty()).then_some(line)
-    })
+/// Returns false at the end of the text.
+fn read_line(text: &mut dyn BufRead, line: &mut Vec<u8>) -> Result<bool, String> {
+    line.clear();
+    let read = text.take(MAX_LINE_BYTES).read_until(b'\n', line);
+    Ok(read.map_err(|error| format!("can't be unpacked: {error}"))? > 0)
 }
 
-/// An error names only the line, because its content is users' data.
+/// Reads the lines from the number `first` on. An error names only the number, because the content
+/// is users' data.
 fn read_each<T>(
-    text: &[u8],
-    skip: usize,
+    text: &mut dyn BufRead,
+    first: usize,
     read: impl Fn(&Json<'_>) -> Option<T>,
 ) -> Result<Vec<T>, String> {
-    let read = |(number, line): (u64, &[u8])| {
-        let found = Json::parse(line).ok().as_ref().and_then(&read);
-        found.ok_or_else(|| format!("has an invalid line {number}"))
-    };
-    (1..).zip(lines(text)).skip(skip).map(read).collect()
+    let (mut all, mut line) = (Vec::new(), Vec::new());
+    while read_line(text, &mut line)? {
+        let found = Json::parse(&line).ok().as_ref().and_then(&read);
+        all.push(found.ok_or_else(|| format!("has an invalid line {}", first + all.len()))?);
+    }
+    Ok(all)
 }

@@ -17,7 +17,7 @@ use futures::future::join;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
 
-use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions};
+use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions, StoreError};
 
 /// The source of the copy's items. No shard has this number, or the next.
 const COPY: u32 = u32::MAX;
@@ -42,6 +42,17 @@ pub trait Target: Send {
         writes: Vec<IndexWrite>,
         last: u64,
     ) -> Result<(), Self::Error>;
+
+    /// [`Self::load`] for several sources that share no key, in any order.
+    async fn load_all(
+        &mut self,
+        batches: Vec<(u32, Vec<IndexWrite>, u64)>,
+    ) -> Result<(), Self::Error> {
+        for (source, writes, last) in batches {
+            self.load(source, writes, last).await?;
+        }
+        Ok(())
+    }
 }
 
 /// Gives `target` the items that the archive's table had at `time`, beginning with this copy.
@@ -166,15 +177,16 @@ async fn redo_from<T: Target>(
             }
         }
         header.advance(had);
-        for (source, writes) in by_source {
-            target
-                .load(
-                    source,
-                    writes,
-                    had.get(&source).copied().unwrap_or_default(),
-                )
-                .await?;
-        }
+        let batch = |(source, writes)| {
+            (
+                source,
+                writes,
+                had.get(&source).copied().unwrap_or_default(),
+            )
+        };
+        target
+            .load_all(by_source.into_iter().map(batch).collect())
+            .await?;
         if header.resolved >= Some(time) {
             return Ok(None);
         }
@@ -190,7 +202,9 @@ fn change_files(folder: &Folder, names: Vec<String>) -> BoxStream<'static, Chang
     let folder = folder.clone();
     let read = move |name: String| {
         let folder = folder.clone();
-        async move { folder.read_changes(&name).await }
+        // A read must go on while the caller loads, or its time would run out.
+        let read = tokio::spawn(async move { folder.read_changes(&name).await });
+        async { read.await.map_err(|error| StoreError(error.to_string()))? }
     };
     stream::iter(names).map(read).buffered(READ_AHEAD).boxed()
 }

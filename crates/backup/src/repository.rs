@@ -13,6 +13,8 @@ use crate::{Entry, Error, Folder, Store, StoreError};
 
 /// How many requests for small files or lists are made at a time.
 pub(crate) const AT_ONCE: usize = 16;
+/// How many files are listed at a time. The archive of a busy table has millions.
+pub(crate) const PAGE: usize = 50_000;
 /// How many files one request removes.
 const DELETED_AT_ONCE: usize = 1000;
 
@@ -105,8 +107,10 @@ impl Repository {
         self.in_time(self.store.folders(folder)).await
     }
 
+    /// Up to [`PAGE`] files.
     pub(crate) async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, Error> {
-        self.in_time(self.store.list(folder, after)).await
+        self.in_time(self.store.list_page(folder, after, PAGE))
+            .await
     }
 
     pub(crate) async fn put(&self, path: &str, content: Bytes) -> Result<(), Error> {

@@ -21,6 +21,18 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// The files at any depth below a folder whose paths sort after `after`, in that order.
     async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, StoreError>;
 
+    /// The first `limit` of these files. A store that can should stop early.
+    async fn list_page(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        let mut files = self.list(folder, after).await?;
+        files.truncate(limit);
+        Ok(files)
+    }
+
     /// The names of the folders directly in a folder. The empty path is the whole store.
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError>;
 

@@ -131,7 +131,7 @@ impl Objects {
         }
     }
 
-    async fn files(&self, folder: &str, after: &str) -> Outcome<Vec<Entry>> {
+    async fn files(&self, folder: &str, after: &str, limit: usize) -> Outcome<Vec<Entry>> {
         let prefix = checked(folder)?;
         let Some(client) = self.client(false).await? else {
             return Ok(Vec::new());
@@ -140,8 +140,19 @@ impl Objects {
             Ok(offset) => client.list_with_offset(Some(&prefix), &offset),
             Err(_) => client.list(Some(&prefix)),
         };
+        let keep_first = |entries: &mut Vec<Entry>| {
+            entries.sort_unstable_by(|a, b| a.path.cmp(&b.path));
+            entries.truncate(limit);
+        };
+        // S3 lists in the order of the paths, and a directory in any order.
+        let is_ordered = matches!(self.place, Place::Bucket(_));
         let mut entries = Vec::new();
-        while let Some(file) = in_time(0, files.next()).await? {
+        while !(is_ordered && entries.len() >= limit)
+            && let Some(file) = in_time(0, files.next()).await?
+        {
+            if entries.len() / 2 >= limit {
+                keep_first(&mut entries);
+            }
             let file = file?;
             // S3's console marks a folder by an empty file of its name.
             if file.location != prefix && file.location.as_ref() > after {
@@ -152,7 +163,7 @@ impl Objects {
                 });
             }
         }
-        entries.sort_unstable_by(|a, b| a.path.cmp(&b.path));
+        keep_first(&mut entries);
         Ok(entries)
     }
 
@@ -208,7 +219,16 @@ impl Store for Objects {
     }
 
     async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, StoreError> {
-        self.explained(self.files(folder, after).await)
+        self.list_page(folder, after, usize::MAX).await
+    }
+
+    async fn list_page(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        self.explained(self.files(folder, after, limit).await)
     }
 
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {

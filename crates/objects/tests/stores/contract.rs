@@ -6,6 +6,8 @@ use backup::Store;
 pub(crate) async fn check(store: &dyn Store) {
     let list = async |folder, after| {
         let entries = store.list(folder, after).await.unwrap();
+        let page = store.list_page(folder, after, 1).await.unwrap();
+        assert_eq!(page, entries[..entries.len().min(1)]);
         entries.into_iter().map(|it| it.path).collect::<Vec<_>>()
     };
     assert!(list("", "").await.is_empty());

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use ::dynamodb::backup::key;
 use backup::{Definition, End, Ending, Folder, Info, Timeline};
 use futures::future::join_all;
-use model::{ArchiveId, TableName};
+use model::{ArchiveId, Table, TableName, Timestamp};
 use tracing::warn;
 
 use super::{Error, own_cluster, period_millis, period_start, record, repository};
@@ -94,9 +94,27 @@ pub(crate) async fn list(
     limit: usize,
     is_wanted: Filter<'_>,
 ) -> Result<Vec<Backup>, Error> {
-    let repository = repository(admin)?;
-    let mut ids = repository.archives(|_, _| true).await?;
+    let mut ids = repository(admin)?.archives(|_, _| true).await?;
     ids.retain(|id| Some(key(*id)) > after);
+    read_all(admin, ids, limit, is_wanted).await
+}
+
+/// The continuous archives of this name that this cluster has written and ended, newest first.
+pub(super) async fn histories(admin: &Admin, table: &TableName) -> Result<Vec<Backup>, Error> {
+    let cluster = own_cluster(admin)?;
+    let mut ids = repository(admin)?.archives(|of, _| of == cluster).await?;
+    ids.retain(|id| record::is_continuous(id.number));
+    ids.reverse();
+    read_all(admin, ids, usize::MAX, &|_, info| info.table.name == *table).await
+}
+
+async fn read_all(
+    admin: &Admin,
+    ids: Vec<ArchiveId>,
+    limit: usize,
+    is_wanted: Filter<'_>,
+) -> Result<Vec<Backup>, Error> {
+    let repository = repository(admin)?;
     let folders: Vec<_> = ids.into_iter().map(|id| repository.folder(id)).collect();
     let mut backups = Vec::new();
     for some in folders.chunks(AT_ONCE) {
@@ -119,17 +137,25 @@ pub(crate) async fn list(
 
 /// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
 /// nothing.
-pub(super) async fn read(
+async fn read(
     admin: &Admin,
     folder: &Folder,
     is_wanted: Filter<'_>,
 ) -> Result<Option<Backup>, Error> {
-    let Some(info) = folder
-        .info()
-        .await?
-        .filter(|info| is_wanted(folder.id, info))
-    else {
-        return Ok(None);
+    let info = match folder.info().await {
+        // A deletion removes the manifests first.
+        Ok(None) if folder.copies().await?.complete.is_empty() => return Ok(None),
+        Ok(None) => folder.required_info().await,
+        Ok(Some(info)) => Ok(info),
+        Err(error) => Err(error),
+    };
+    let info = match info {
+        Ok(info) if is_wanted(folder.id, &info) => info,
+        Ok(_) => return Ok(None),
+        Err(damage) if damage.is_damage() => {
+            return nameless(folder, damage, is_wanted).await.map(Some);
+        }
+        Err(error) => return Err(error.into()),
     };
     let state = match info.time {
         Some(_) => Some(state(admin, folder, &info).await?),
@@ -141,6 +167,42 @@ pub(super) async fn read(
         info,
         state,
     }))
+}
+
+/// An archive whose `archive.json` is damaged must still be listed, or a restore of its cluster
+/// would leave its table out unnoticed. Unless a change file has the table, its id is its name.
+async fn nameless(
+    folder: &Folder,
+    damage: backup::Error,
+    is_wanted: Filter<'_>,
+) -> Result<Backup, Error> {
+    let id = folder.id;
+    let table = match (
+        Timeline::read(folder).await?.newest,
+        id.table.to_string().parse(),
+    ) {
+        (Some(header), _) => header.table,
+        (None, Ok(name)) => Definition::of(&Table::new(id.table, name, Vec::new())),
+        (None, Err(_)) => return Err(damage.into()),
+    };
+    let time = (!record::is_continuous(id.number)).then(|| Timestamp::from_millis(id.number));
+    let name = time.map(|_| "unknown".to_owned());
+    let info = Info {
+        table,
+        items: 0,
+        bytes: 0,
+        name,
+        time,
+        gap: None,
+    };
+    if !is_wanted(id, &info) {
+        return Err(damage.into());
+    }
+    Ok(Backup {
+        id,
+        info,
+        state: State::Failed(damage.to_string()),
+    })
 }
 
 /// Whether a table in this router's directory has the archive.
@@ -169,6 +231,13 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
             .await?;
         is_running = is_written(admin, folder.id)?;
         copies = folder.copies().await?;
+    } else if copies.complete.is_empty()
+        && copies.damage.is_empty()
+        && folder.end().await?.is_none()
+    {
+        // Another cluster may be writing it.
+        let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
+        is_running = folder.is_written_since(None, since).await?;
     }
     if let Some((_, manifest)) = copies.complete.first() {
         return Ok(State::Available {
@@ -200,7 +269,13 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
     let (Some(newest), Some((_, copy))) = (&timeline.newest, timeline.copies.complete.last())
     else {
         let damage = timeline.damage.as_ref().or(timeline.copies.damage.first());
-        return Ok(damage.map(|damage| State::Failed(damage.to_string())));
+        // The table of a lost cluster must be named, although it has no copy.
+        let is_begun = timeline.newest.is_some() && folder.id.cluster != own_cluster(admin)?;
+        let lack = (is_begun && folder.end().await?.is_none())
+            .then(|| folder.lacks_copy(&timeline.copies));
+        return Ok(damage
+            .or(lack.as_ref())
+            .map(|error| State::Failed(error.to_string())));
     };
     let days = newest
         .table

@@ -38,6 +38,7 @@ pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) ->
 }
 
 /// Turns point-in-time restore on, or changes its period. A small table is restorable on return.
+/// If the store has lost the archive, another one begins.
 pub(crate) async fn turn_on(
     admin: &Admin,
     name: &TableName,
@@ -49,7 +50,9 @@ pub(crate) async fn turn_on(
         super::repository(admin)?;
         admin.check_level(Level::BACKUPS, deadline).await?;
         let table = entry.value.id;
-        if let Some(archive) = entry.value.features.backups.continuous() {
+        if let Some(archive) = entry.value.features.backups.continuous()
+            && !matches!(own_folder(admin, table, archive.id)?.info().await, Ok(None))
+        {
             record::edit(admin, table, |backups| {
                 for it in backups.archives.iter_mut().filter(|it| it.is_continuous()) {
                     it.recovery_days = Some(days);
@@ -79,33 +82,21 @@ pub(crate) async fn turn_on(
     Ok(Recovery { days, window })
 }
 
-/// Turns point-in-time restore off. The archive stays until its period is over. This works without
-/// the backup store and without the shards, so that every table can be deleted.
+/// Turns point-in-time restore off. The archive stays until its period is over.
 pub(crate) async fn turn_off(
     admin: &Admin,
     name: &TableName,
     deadline: Instant,
 ) -> Result<(), Error> {
-    loop {
-        let entry = record::available(admin, name, deadline).await?;
-        let table = &entry.value;
-        let mut backups = table.features.backups.clone();
-        let Some(archive) = backups.continuous() else {
-            return Ok(());
-        };
-        backups.archives.retain(|it| *it != archive);
-        let version = match record::next_version(admin, table).await {
-            Err(Error::Database(_)) => table.features.next_version(admin.now_millis()),
-            version => version?,
-        };
-        if record::set(admin, &entry, (version, backups), deadline).await? {
-            note_end(admin, table, Ending::TurnedOff).await;
-            return Ok(());
-        }
+    let continuous = |table: &Table| table.features.backups.continuous();
+    if let Some(entry) = record::cancel(admin, name, continuous, deadline).await? {
+        note_end(admin, &entry.value, Ending::TurnedOff).await;
     }
+    Ok(())
 }
 
-/// Records in the store why a table's continuous archive has ended, if the store answers soon.
+/// Records in the store why a table's continuous archive has ended. Otherwise a restore of the whole
+/// cluster would go back to that time. If the store is away, this goes on in the background.
 pub(super) async fn note_end(admin: &Admin, table: &Table, cause: Ending) {
     let archive = table.features.backups.continuous();
     if let Some(Ok(folder)) = archive.map(|it| own_folder(admin, table.id, it.id)) {
@@ -113,7 +104,14 @@ pub(super) async fn note_end(admin: &Admin, table: &Table, cause: Ending) {
             millis: admin.now_millis(),
             cause,
         };
-        drop(timeout(A_MOMENT, folder.write_end(end)).await);
+        let write = async move {
+            let mut backoff = Backoff::new();
+            while folder.write_end(end.clone()).await.is_err() {
+                backoff.pause().await;
+            }
+        };
+        let written = tokio::spawn(timeout(admin.options.timing.backups.day, write));
+        drop(timeout(A_MOMENT, written).await);
     }
 }
 

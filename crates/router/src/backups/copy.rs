@@ -1,6 +1,7 @@
 //! Copies a table's items to an archive, by a consistent scan of one shard after the other.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use backup::Folder;
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use model::{
     Consistency, HashRange, Key, KeyHash, Operation, Read, Response, Scan, Select, TableId, limits,
 };
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep};
 
 use super::report::Reporter;
 use super::{Backoff, Error, shards};
@@ -17,6 +19,9 @@ use crate::data_nodes::unexpected_response;
 
 /// What an item needs in memory besides its own bytes.
 const ITEM_BYTES: usize = 64;
+/// A router with so many operations under way is busy.
+const BUSY_OPERATIONS: usize = 8;
+const LONGEST_REST: Duration = Duration::from_secs(1);
 
 /// The files of a copy that lacks only its manifest.
 pub(super) struct Copied {
@@ -46,9 +51,15 @@ pub(crate) struct Piece {
 /// Writes all files of a new copy. It repeats each step until it succeeds, and reports why it waits.
 pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>) -> Copied {
     let id = rand::random();
-    let read = |reader: Reader| async move {
+    let read = |(reader, began): (Reader, Instant)| async move {
         reader.next.as_ref()?;
-        Some(retry(reporter, || reader.clone().read(admin, folder.id.table)).await)
+        // While the router is busy, the copy rests for as long as its last file took.
+        if admin.data_nodes.pool.operations() >= BUSY_OPERATIONS {
+            sleep(began.elapsed().min(LONGEST_REST)).await;
+        }
+        let began = Instant::now();
+        let (piece, reader) = retry(reporter, || reader.clone().read(admin, folder.id.table)).await;
+        Some((piece, (reader, began)))
     };
     let write = |piece: Piece| async move {
         if piece.items.is_empty() {
@@ -63,7 +74,7 @@ pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>
         drop(piece);
         Some(written)
     };
-    let mut written = stream::unfold(Reader::new(), read)
+    let mut written = stream::unfold((Reader::new(), Instant::now()), read)
         .map(write)
         .buffered(2)
         .boxed();

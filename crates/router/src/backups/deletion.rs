@@ -1,8 +1,9 @@
 //! What `DeleteTable` owes to backups. Otherwise "back up, then delete" would lose the table.
 
+use ::dynamodb::Region;
 use api::Reason;
 use backup::Ending;
-use model::Table;
+use model::{ArchiveId, ClusterId, Table};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Error, continuous, own_folder};
@@ -29,8 +30,15 @@ pub(crate) async fn prepare(
         // The controller removes a complete backup from the features a moment later.
         let is_complete = timeout_at(deadline, is_complete(admin, table, archive.id)).await;
         if !matches!(is_complete, Ok(Ok(true))) && !mutant!(TableDeletedDuringBackup) {
+            let cluster = admin.sessions.cluster().copied().unwrap_or(ClusterId(0));
+            let id = ArchiveId {
+                number: archive.id,
+                table: table.id,
+                cluster,
+            };
+            let arn = ::dynamodb::backup::arn(name, id, Region::default());
             return Err(refusal(format!(
-                "a backup of table {name} is running: wait for it, or delete the backup"
+                "a backup of table {name} is running: wait for it, or delete the backup {arn}"
             )));
         }
     }

@@ -20,7 +20,7 @@ const COMMAND_BYTES: usize = 512 << 10;
 /// What a write costs besides its key and its item, in bytes. It bounds the writes of a command.
 const WRITE_BYTES: usize = 256;
 /// How many shards get writes at a time.
-const AT_ONCE: usize = 8;
+const AT_ONCE: usize = 32;
 /// How often a command is sent before the load begins again, from its cursors.
 const ATTEMPTS: usize = 12;
 
@@ -43,7 +43,7 @@ impl<'a> Loader<'a> {
             cursors: BTreeMap::new(),
             continued: BTreeSet::new(),
         };
-        loader.send_all(0, loader.no_writes()?, 0).await?;
+        loader.ask_all(0).await?;
         Ok(loader)
     }
 
@@ -57,31 +57,35 @@ impl<'a> Loader<'a> {
             .collect())
     }
 
+    /// Asks all shards for their cursors of a source.
+    async fn ask_all(&mut self, source: u32) -> Result<(), Error> {
+        let parts = self
+            .no_writes()?
+            .into_iter()
+            .map(|(shard, writes)| (source, shard, writes, 0));
+        self.send_all(parts.collect()).await
+    }
+
+    /// Each part has a source, a shard, its writes, and the position that they reach.
     async fn send_all(
         &mut self,
-        source: u32,
-        writes: BTreeMap<u32, Vec<IndexWrite>>,
-        last: u64,
+        parts: Vec<(u32, u32, Vec<IndexWrite>, u64)>,
     ) -> Result<(), Error> {
-        let sent =
-            stream::iter(writes).map(|(shard, writes)| self.send(source, shard, writes, last));
+        let sent = stream::iter(parts)
+            .map(|(source, shard, writes, last)| self.send(source, shard, writes, last));
         let cursors: Vec<_> = sent.buffer_unordered(AT_ONCE).try_collect().await?;
-        self.cursors.extend(
-            cursors
-                .into_iter()
-                .map(|(shard, cursor)| ((source, shard), cursor)),
-        );
+        self.cursors.extend(cursors);
         Ok(())
     }
 
-    /// Sends writes to one shard, one command after the other. Returns the shard and its cursor.
+    /// Sends writes to one shard, one command after the other. Returns an entry of `cursors`.
     async fn send(
         &self,
         source: u32,
         shard: u32,
         mut rest: Vec<IndexWrite>,
         last: u64,
-    ) -> Result<(u32, u64), Error> {
+    ) -> Result<((u32, u32), u64), Error> {
         loop {
             let mut bytes = 0;
             let is_full = |write: &IndexWrite| {
@@ -107,7 +111,7 @@ impl<'a> Loader<'a> {
                 .await?;
             rest.retain(|write| write.position > cursor);
             if rest.is_empty() && cursor >= last {
-                return Ok((shard, cursor));
+                return Ok(((source, shard), cursor));
             }
         }
     }
@@ -133,26 +137,37 @@ impl Target for Loader<'_> {
 
     async fn loaded(&mut self, source: u32) -> Result<u64, Error> {
         self.continued.insert(source);
-        self.send_all(source, self.no_writes()?, 0).await?;
+        self.ask_all(source).await?;
         let cursors = self.cursors.range((source, 0)..=(source, u32::MAX));
         Ok(cursors.map(|(_, cursor)| *cursor).min().unwrap_or_default())
     }
 
     async fn load(&mut self, source: u32, writes: Vec<IndexWrite>, last: u64) -> Result<(), Error> {
-        let entry = shards::current(self.admin, self.table)?;
-        let mut by_shard = if self.continued.contains(&source) {
-            self.no_writes()?
-        } else {
-            BTreeMap::new()
-        };
-        for write in writes {
-            if let Some((id, _)) = entry.value.shard_of(write.key.hash())
-                && self.cursors.get(&(source, id.number)) < Some(&write.position)
-            {
-                by_shard.entry(id.number).or_default().push(write);
+        self.load_all(vec![(source, writes, last)]).await
+    }
+
+    async fn load_all(&mut self, batches: Vec<(u32, Vec<IndexWrite>, u64)>) -> Result<(), Error> {
+        let (entry, mut parts) = (shards::current(self.admin, self.table)?, Vec::new());
+        for (source, writes, last) in batches {
+            let mut by_shard = if self.continued.contains(&source) {
+                self.no_writes()?
+            } else {
+                BTreeMap::new()
+            };
+            for write in writes {
+                if let Some((id, _)) = entry.value.shard_of(write.key.hash())
+                    && self.cursors.get(&(source, id.number)) < Some(&write.position)
+                {
+                    by_shard.entry(id.number).or_default().push(write);
+                }
             }
+            parts.extend(
+                by_shard
+                    .into_iter()
+                    .map(|(shard, writes)| (source, shard, writes, last)),
+            );
         }
-        self.send_all(source, by_shard, last).await
+        self.send_all(parts).await
     }
 }
 

@@ -8,6 +8,7 @@
 //!    of any confirmed write.
 //! 3. It closes them at *T*, so that all later writes are above it. Then it records *T*.
 
+use ::dynamodb::backup::key;
 use backup::{Definition, Info};
 use futures::future::{join_all, try_join_all};
 use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableName, Timestamp};
@@ -99,11 +100,13 @@ async fn fix_time(
     if !mutant!(AnswerBeforeClose) {
         close_all(admin, archives, time, deadline).await?;
     }
+    let sizes = describe::sizes(admin, archives.iter().map(|(table, _)| table).collect()).await;
+    let size = |table: &Table| sizes.get(&table.id).copied().unwrap_or_default();
     let mut backups = Vec::new();
     for some in archives.chunks(AT_ONCE) {
         let written = try_join_all(
             some.iter()
-                .map(|(table, id)| write_info(admin, table, *id, name, time)),
+                .map(|(table, id)| write_info(admin, (table, size(table)), *id, name, time)),
         );
         let late = |_| Error::Delayed("the backup store does not answer in time".to_owned());
         backups.extend(timeout_at(deadline, written).await.map_err(late)??);
@@ -113,12 +116,11 @@ async fn fix_time(
 
 async fn write_info(
     admin: &Admin,
-    table: &Table,
+    (table, (items, bytes)): (&Table, (u64, u64)),
     id: u64,
     name: &str,
     time: Timestamp,
 ) -> Result<Backup, Error> {
-    let (items, bytes) = describe::size(admin, table).await;
     let folder = own_folder(admin, table.id, id)?;
     let info = Info {
         table: Definition::of(table),
@@ -186,8 +188,46 @@ async fn close(
     })
 }
 
-/// Removes a backup, or an archive that has ended. A running backup is cancelled.
-pub(crate) async fn delete(admin: &Admin, id: ArchiveId) -> Result<(), Error> {
+/// Stops the table's backup with this [`key`], if it is running. This needs no backup store.
+pub(crate) async fn cancel(
+    admin: &Admin,
+    table: &TableName,
+    wanted: (u64, u32),
+    deadline: Instant,
+) -> Result<(), Error> {
+    let cluster = own_cluster(admin)?;
+    let running = |table: &Table| {
+        let id = |archive: &Archive| ArchiveId {
+            number: archive.id,
+            table: table.id,
+            cluster,
+        };
+        table
+            .features
+            .backups
+            .on_demand()
+            .find(|it| key(id(it)) == wanted)
+            .copied()
+    };
+    match record::cancel(admin, table, running, deadline).await {
+        Ok(_) | Err(Error::TableNotFound(_) | Error::TableInUse(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Removes a backup that is not running, or an archive that has ended.
+pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> {
+    let id = backup.id;
+    if let State::Continuous(history) = &backup.state
+        && id.cluster != own_cluster(admin)?
+        && history.end.is_none()
+        && admin.now_millis().saturating_sub(*history.window.end()) < backup::IDLE_MILLIS
+    {
+        let cluster = id.cluster;
+        return Err(Error::BackupInUse(format!(
+            "cluster {cluster} may still write this history: turn it off there, or wait ten minutes if that cluster is gone"
+        )));
+    }
     let restores = |table: &Table| {
         let loading = table
             .features
@@ -209,9 +249,6 @@ pub(crate) async fn delete(admin: &Admin, id: ArchiveId) -> Result<(), Error> {
         return Err(Error::BackupInUse(format!(
             "the backup is being restored to table {target}"
         )));
-    }
-    if id.cluster == own_cluster(admin)? {
-        record::remove_archive(admin, id.table, id.number).await?;
     }
     let folder = repository(admin)?.folder(id);
     folder.withdraw().await?;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::future::select_ok;
-use model::{Backups, Consistency, Table, TableId, TableName, TableState};
+use model::{Archive, Backups, Consistency, Table, TableId, TableName, TableState};
 use tokio::time::Instant;
 
 use super::Error;
@@ -54,10 +54,15 @@ pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Er
 pub(super) async fn next_archive(
     admin: &Admin,
     table: &Table,
-    is_continuous: bool,
+    continuous: bool,
 ) -> Result<u64, Error> {
     let version = next_version(admin, table).await?;
-    Ok(version + u64::from(version.is_multiple_of(2) != is_continuous))
+    Ok(version + u64::from(is_continuous(version) != continuous))
+}
+
+/// What [`next_archive`] has made this id for.
+pub(super) fn is_continuous(archive: u64) -> bool {
+    archive.is_multiple_of(2)
 }
 
 /// Records new archives. Returns false if the table has changed since it was read.
@@ -128,4 +133,30 @@ pub(super) async fn remove_archive(
         backups.archives.retain(|it| it.id != archive);
     })
     .await
+}
+
+/// [`remove_archive`] on a user's request. It works without the shards, so that every table can be
+/// deleted. Returns the table if it had an archive that `chooses` takes.
+pub(super) async fn cancel(
+    admin: &Admin,
+    name: &TableName,
+    chooses: impl Fn(&Table) -> Option<Archive>,
+    deadline: Instant,
+) -> Result<Option<Arc<TableEntry>>, Error> {
+    loop {
+        let entry = available(admin, name, deadline).await?;
+        let table = &entry.value;
+        let Some(archive) = chooses(table) else {
+            return Ok(None);
+        };
+        let mut backups = table.features.backups.clone();
+        backups.archives.retain(|it| *it != archive);
+        let version = match next_version(admin, table).await {
+            Err(Error::Database(_)) => table.features.next_version(admin.now_millis()),
+            version => version?,
+        };
+        if set(admin, &entry, (version, backups), deadline).await? {
+            return Ok(Some(entry));
+        }
+    }
 }

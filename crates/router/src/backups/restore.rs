@@ -43,6 +43,12 @@ pub(crate) async fn of_backup(
 ) -> Result<Point, Error> {
     let folder = repository(admin)?.folder(backup.id);
     match (&backup.state, backup.info.time) {
+        (State::Creating { .. }, _) if backup.id.cluster != own_cluster(admin)? => {
+            let lack = folder.lacks_copy(&folder.copies().await?);
+            Err(Error::BackupInUse(format!(
+                "the backup's cluster has not completed it: {lack}"
+            )))
+        }
         (State::Creating { .. }, _) => Err(Error::BackupInUse(
             "the backup is still being created".to_owned(),
         )),
@@ -89,7 +95,7 @@ pub(crate) async fn at_time(
 ) -> Result<Point, Error> {
     let entry = admin.directory.look_up(name.clone(), deadline).await?;
     let entry = entry.filter(|it| !it.value.is_hidden() && it.value.state != TableState::Deleting);
-    let refusal = match &entry {
+    let mut refusal = match &entry {
         None if admin.options.backup_store.is_none() => {
             return Err(Error::TableNotFound(name.clone()));
         }
@@ -99,21 +105,7 @@ pub(crate) async fn at_time(
             found => return found,
         },
     };
-    let mut refusal = refusal;
-    let (repository, cluster) = (repository(admin)?, own_cluster(admin)?);
-    for id in repository
-        .archives(|of, _| of == cluster)
-        .await?
-        .into_iter()
-        .rev()
-    {
-        let is_wanted = |_, info: &backup::Info| info.time.is_none() && info.table.name == *name;
-        let backup = match catalog::read(admin, &repository.folder(id), &is_wanted).await {
-            Ok(Some(backup)) => backup,
-            Err(Error::Archive(error)) if error.is_damage() => continue,
-            Ok(None) => continue,
-            Err(error) => return Err(error),
-        };
+    for backup in catalog::histories(admin, name).await? {
         match of_backup(admin, &backup, at).await {
             Err(error @ Error::InvalidTime(_)) if matches!(refusal, Error::TableNotFound(_)) => {
                 refusal = error;

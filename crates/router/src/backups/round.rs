@@ -83,7 +83,8 @@ impl<'a> Writer<'a> {
         let (admin, id) = (self.admin, self.folder.id);
         let Some(info) = self.folder.info().await? else {
             return Err(Error::Delayed(format!(
-                "the backup store has no file {id}/archive.json: give all routers the same --backup-store"
+                "the backup store has no file {id}/archive.json: give all routers the same --backup-store. \
+                 If the file is lost, run `minidynamo backup enable` again"
             )));
         };
         let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
@@ -98,7 +99,7 @@ impl<'a> Writer<'a> {
             .bounds
             .iter()
             .any(|(source, it)| self.stored.get(source) < Some(&it.last));
-        let _permit = if has_news {
+        let mut permit = if has_news {
             admin.backups.rounds.acquire().await.ok()
         } else {
             None
@@ -124,7 +125,10 @@ impl<'a> Writer<'a> {
                     bytes += pending.bytes;
                     let sources: Vec<_> = pending.after.keys().copied().collect();
                     self.store(std::mem::take(&mut pending), None).await?;
+                    // A long backlog must not keep other archives waiting.
+                    drop(permit);
                     self.settle(sources).await;
+                    permit = admin.backups.rounds.acquire().await.ok();
                 }
             }
         }
@@ -134,6 +138,7 @@ impl<'a> Writer<'a> {
         if !pending.after.is_empty() || (resolved.is_some() && info.time.is_none()) {
             self.store(pending, resolved).await?;
         }
+        drop(permit);
         let unsettled = answers
             .bounds
             .iter()

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::Reason;
 use futures::{StreamExt as _, stream};
 use model::{Bounds, Closed, Command, Operation, Response, TableId, Timestamp, Upkeep};
 use tokio::time::Instant;
 
 use super::Error;
 use crate::admin::Admin;
+use crate::admin::shards::gone;
 use crate::data_nodes::unexpected_response;
 use crate::directory::TableEntry;
 
@@ -35,7 +35,7 @@ pub(crate) fn soon() -> Instant {
 /// The table as the directory has it now. Replicas move, so long work must not keep a record.
 pub(super) fn current(admin: &Admin, table: TableId) -> Result<Arc<TableEntry>, Error> {
     let entry = admin.directory.snapshot().by_id(table).cloned();
-    Ok(entry.ok_or_else(|| api::Error::new(Reason::TableNotFound, "the table was deleted"))?)
+    Ok(entry.ok_or_else(gone)?)
 }
 
 pub(super) async fn send(

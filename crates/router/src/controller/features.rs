@@ -88,7 +88,10 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
             let is_orphan = deletes_orphans
                 && is_unnamed(table)
                 && (mutant!(OrphanDeletedUnasked) || !may_have_lost_owner(table, known, answers));
-            let is_due = !is_whole || !table.is_configured() || doubted.contains(&table.id);
+            let loading = table.features.backups.loading.as_ref();
+            let has_failed = loading.is_some_and(|it| it.failure.is_some());
+            let is_due =
+                !is_whole || !(table.is_configured() || has_failed) || doubted.contains(&table.id);
             if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {
                     let done = if is_orphan {

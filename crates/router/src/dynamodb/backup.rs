@@ -48,9 +48,16 @@ impl Service {
                     let admin = self
                         .database
                         .admin(call, Some(&arn.table), operation.right())?;
-                    let mut backup = described(find(admin, &arn).await?);
-                    if operation == OperationName::DeleteBackup {
-                        on_demand::delete(admin, backup.id).await?;
+                    let deletes = operation == OperationName::DeleteBackup;
+                    if let Some(key) = arn.key.filter(|_| deletes) {
+                        on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
+                    }
+                    let found = find(admin, &arn).await?;
+                    if deletes {
+                        on_demand::delete(admin, &found).await?;
+                    }
+                    let mut backup = described(found);
+                    if deletes {
                         backup.status = Status::Deleted;
                     }
                     Ok(backup.describe(region))

@@ -134,11 +134,29 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
 
 /// The number of items and their size, by the replica of each shard that has applied most.
 pub(crate) async fn size(admin: &Admin, table: &Table) -> (u64, u64) {
-    let nodes = nodes_of(table);
-    let answers = admin.data_nodes.describe_all(nodes, Some(table.id));
-    let answers = answers.await;
+    let answers = admin
+        .data_nodes
+        .describe_all(nodes_of(table), Some(table.id));
+    size_in(&answers.await, table.id)
+}
+
+/// The same for several tables. It asks each node once.
+pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableId, (u64, u64)> {
+    let nodes = tables.iter().flat_map(|table| nodes_of(table)).collect();
+    let only = tables
+        .first()
+        .filter(|_| tables.len() == 1)
+        .map(|table| table.id);
+    let answers = admin.data_nodes.describe_all(nodes, only).await;
+    tables
+        .iter()
+        .map(|table| (table.id, size_in(&answers, table.id)))
+        .collect()
+}
+
+fn size_in(answers: &Answers, table: TableId) -> (u64, u64) {
     let mut shards: BTreeMap<u32, &ReplicaStatus> = BTreeMap::new();
-    for ((_, shard), replica) in by_replica(&answers, table.id) {
+    for ((_, shard), replica) in by_replica(answers, table) {
         let newest = shards.entry(shard).or_insert(replica);
         if replica.applied_index > newest.applied_index {
             *newest = replica;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ::backup::{Error, Folder, Info, Repository, Store};
-use environment::Offload;
+use environment::{Clock as _, Offload, SystemClock};
 use model::ArchiveId;
 use serde::Serialize;
 
@@ -49,7 +49,7 @@ struct Report {
 #[serde(rename_all = "lowercase")]
 enum Verdict {
     Sound,
-    /// Its first copy is still being written, or was never finished.
+    /// Its first copy is still being written, or the archive has ended without one.
     Incomplete,
     Damaged,
 }
@@ -119,7 +119,15 @@ impl Args {
 async fn check(folder: &Folder, info: Option<Info>) -> Result<Report, Error> {
     // Read first, because the copy may become complete during the check.
     let copies = folder.copies().await?;
-    let has_no_copy = copies.complete.is_empty() && copies.damage.is_empty();
+    let mut has_no_copy = copies.complete.is_empty() && copies.damage.is_empty();
+    // A copy that nobody writes, in an archive that has not ended, has lost its manifest.
+    if has_no_copy && !copies.incomplete.is_empty() && matches!(folder.end().await, Ok(None)) {
+        let since = SystemClock::default()
+            .now()
+            .wall_millis
+            .saturating_sub(::backup::IDLE_MILLIS);
+        has_no_copy = folder.is_written_since(None, since).await?;
+    }
     let bar = wait::bar("files");
     let verified = ::backup::verify(folder, |verified| {
         bar.set_length(verified.files);

@@ -60,6 +60,10 @@ impl Things {
             files: MemoryStore::new(now_millis),
             refused: Mutex::default(),
         });
+        (Self::on_store(&store, tune).await, store)
+    }
+
+    async fn on_store(store: &Arc<Refusing>, tune: fn(&mut Tuning)) -> Self {
         let cluster = Cluster::tuned(3, tune).await;
         let mut options = cluster.options();
         options.backup_store = Some(store.clone());
@@ -78,7 +82,7 @@ impl Things {
         });
         things.create(TABLE, "gl", &indexes).await;
         things.put("g=1 l=1 p=a s=a").await;
-        (things, store)
+        things
     }
 
     /// Returns the request that names the backup.
@@ -380,4 +384,57 @@ async fn a_table_that_zookeeper_has_lost_keeps_its_archive() {
         (system.len(), &system[0]["EndReason"]),
         (1, &json!("TURNED_OFF"))
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_cluster_spares_a_live_history_and_lists_a_damaged_one_which_can_begin_again() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    things.next_moment().await;
+    let other = Things::on_store(&store, |_| {}).await;
+    let history = async || {
+        other
+            .listed(json!({"BackupType": "SYSTEM"}))
+            .await
+            .remove(0)
+    };
+    let live = history().await;
+    other
+        .refuses(
+            "DeleteBackup",
+            json!({"BackupArn": live["BackupArn"]}),
+            "may still write",
+        )
+        .await;
+
+    let path = format!("{}/archive.json", live["ArchivePath"].as_str().unwrap());
+    store.delete(std::slice::from_ref(&path)).await.unwrap();
+    let damaged = history().await;
+    assert_eq!(damaged["TableName"], TABLE);
+    assert!(damaged["FailureMessage"].as_str().unwrap().contains(&path));
+    things.set_recovery(true).await;
+    things.next_moment().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_cancelled_although_the_store_has_lost_it() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    store.refuse(Some("copies"));
+    let backup = things.begin_backup().await;
+    let files = store.list("", "").await.unwrap();
+    store
+        .delete(&files.into_iter().map(|it| it.path).collect::<Vec<_>>())
+        .await
+        .unwrap();
+    things
+        .refuses(
+            "DeleteTable",
+            json!({}),
+            backup["BackupArn"].as_str().unwrap(),
+        )
+        .await;
+    things
+        .refuses("DeleteBackup", backup, "Backup not found")
+        .await;
+    things.call("DeleteTable", json!({})).await;
 }
