@@ -173,7 +173,7 @@ catalogue! {
         mistake: "A follower quiesces before it learns of the last commit, and the leader never tells it.",
         violates: "who rests is level",
         needs: "lost messages after the last write, and nothing to do afterwards",
-        caught_by: Ci("idle", "quiesced-are-level"),
+        caught_by: Soak("idle"),
         seen_in: "TiKV, CockroachDB",
     }
     LostAppendNotResent "lost-append-not-resent" {
@@ -195,7 +195,7 @@ catalogue! {
         mistake: "A leader serves a consistent read without asking whether it still is the leader.",
         violates: "linearizability",
         needs: "leaders that are cut off or paused, and clients that still reach them",
-        caught_by: Ci("stale-leaders", "versions"),
+        caught_by: Soak("stale-leaders"),
         seen_in: "etcd, jraft",
     }
     ReadBeforeOwnTerm "read-before-own-term" {
@@ -217,7 +217,7 @@ catalogue! {
         mistake: "A leader's lease begins when a follower's answer arrives, not when the heartbeat that is answered was sent.",
         violates: "linearizability",
         needs: "leases; leaders that are paused or hear late, and find old answers when the followers' promises are over",
-        caught_by: Ci("leases", "versions"),
+        caught_by: Soak("leases"),
     }
     LeaseAfterTransfer "lease-after-transfer" {
         mistake: "A leader keeps its lease although it has told another one to stand, for whom followers vote in spite of their promises.",
@@ -320,7 +320,7 @@ catalogue! {
         mistake: "The controller adds a replica to a group before ZooKeeper names its node.",
         violates: "ZooKeeper names every node that may vote",
         needs: "a lost node",
-        caught_by: Ci("moves", "rows-cover-voters"),
+        caught_by: Soak("moves"),
     }
     VersionRefreshed "version-refreshed" {
         mistake: "A change of the members applies to the latest configuration, not to the one for which it was planned.",
@@ -646,7 +646,7 @@ catalogue! {
         mistake: "A router remembers its writes for reads of single items only.",
         violates: "a client finds its own writes in pages from its router",
         needs: "eventual queries right after writes, and replicas that are behind",
-        caught_by: Ci("one-node", "own-writes"),
+        caught_by: Soak("one-node"),
     }
     IndexReadDoesNotWait "index-read-does-not-wait" {
         mistake: "A router that should wait for a global index reads it without waiting for the table's changes.",
@@ -658,7 +658,7 @@ catalogue! {
         mistake: "A router does not remember the writes of a transaction that another router has committed before.",
         violates: "a client reads its own writes through its router",
         needs: "transactions that are sent again to another router, and eventual reads right after it",
-        caught_by: Ci("one-node", "own-writes"),
+        caught_by: Soak("one-node"),
         seen_in: "seen here",
     }
     TokenDependsOnOrder "token-depends-on-order" {
@@ -713,7 +713,7 @@ catalogue! {
         mistake: "A page that is full has no key to continue from.",
         violates: "a scan returns each item once",
         needs: "scans of several pages",
-        caught_by: Ci("items", "linearizability"),
+        caught_by: Soak("items"),
     }
     AbsentWithoutLsn "absent-without-lsn" {
         mistake: "An absent key always has the same sequence number, whatever it was meanwhile.",
@@ -763,7 +763,7 @@ catalogue! {
         mistake: "A node that restarts after a storage failure waits for ZooKeeper before it serves.",
         violates: "a put succeeds within five seconds while a majority is healthy",
         needs: "errors of the state stores of two nodes during an outage of ZooKeeper",
-        caught_by: Ci("no-zookeeper", "writes-throughout"),
+        caught_by: Soak("no-zookeeper"),
     }
     ReadBlocksHeartbeats "read-blocks-heartbeats" {
         mistake: "A thread that carries heartbeats reads items from disk.",
@@ -933,7 +933,7 @@ catalogue! {
         mistake: "A shard that can't be sealed for some time passes for one that serves no client.",
         violates: "a table is unreachable from every router once its deletion was confirmed",
         needs: "a router and a majority of a shard's nodes that are cut off from the coordination store and from the controller",
-        caught_by: Ci("churn", "tables-as-confirmed"),
+        caught_by: Soak("churn"),
     }
     SealSkipped "seal-skipped" {
         mistake: "A table's replicas are destroyed without a seal in the logs of its shards.",
