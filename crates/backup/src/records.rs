@@ -42,6 +42,8 @@ pub struct Info {
     /// A backup on demand has the writes up to this timestamp. `None`: the archive is continuous.
     #[serde(with = "text::optional")]
     pub time: Option<Timestamp>,
+    /// The numbers of the table's shards at the start. Any other shard has missed changes.
+    pub sources: Vec<u32>,
     /// The archive continues one that broke.
     pub gap: Option<Gap>,
 }

@@ -58,6 +58,7 @@ impl Archive {
             bytes: 0,
             name: None,
             time,
+            sources: vec![0],
             gap: None,
         };
         folder.write_info(&info).await.unwrap();

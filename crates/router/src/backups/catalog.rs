@@ -193,6 +193,7 @@ async fn nameless(
         bytes: 0,
         name,
         time,
+        sources: Vec::new(),
         gap: None,
     };
     if !is_wanted(id, &info) {

@@ -157,6 +157,7 @@ async fn begin(
         bytes,
         name: None,
         time: None,
+        sources: table.shards.iter().map(|shard| shard.number).collect(),
         gap,
     };
     folder.write_info(&info).await?;

@@ -128,6 +128,7 @@ async fn write_info(
         bytes,
         name: Some(name.to_owned()),
         time: Some(time),
+        sources: table.shards.iter().map(|shard| shard.number).collect(),
         gap: None,
     };
     folder.write_info(&info).await?;

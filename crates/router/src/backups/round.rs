@@ -11,7 +11,7 @@
 use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
 use futures::{StreamExt as _, stream};
 use model::{
-    Archive, Bounds, Cause, Change, Command, Operation, Read, Response, Timestamp, Upkeep,
+    Archive, Bounds, Breakage, Cause, Change, Command, Operation, Read, Response, Timestamp, Upkeep,
 };
 
 use super::Error;
@@ -89,6 +89,11 @@ impl<'a> Writer<'a> {
         };
         let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
         let answers = shards::close(admin, id.table, id.number, time).await?;
+        // A shard that was recovered from a replica without the archive takes it for a new one.
+        let is_new = |shard| !info.sources.contains(shard);
+        if answers.bounds.keys().any(is_new) && !mutant!(ArchiveSurvivesRecovery) {
+            return Err(Error::Broken(Breakage::Recovered.to_string()));
+        }
         if self.number.is_none() || self.lacks_settled(&answers).is_some() {
             self.find_stored(&answers).await?;
         }
