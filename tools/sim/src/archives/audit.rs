@@ -190,7 +190,10 @@ impl Auditor {
 
     async fn has_cause_to_end(&self, folder: &Folder) -> Result<(), Violation> {
         let (id, end) = (folder.id, folder.end().await.map_err(unreadable)?);
-        let is_broken = self.journal.lock().broken.contains(&(id.table, id.number));
+        let info = folder.info().await.map_err(unreadable)?;
+        let journal = self.journal.lock();
+        let is_broken = journal.broken.contains(&(id.table, id.number))
+            || info.is_some_and(|info| journal.has_other_shard(id.table, &info.sources));
         match end.map(|end| end.cause) {
             Some(Ending::Broken(reason)) if !is_broken => {
                 Err((RESTORABLE, format!("{id} has ended: {reason}")))

@@ -142,6 +142,12 @@ impl Invariant for SharedJournal {
 }
 
 impl Journal {
+    /// Whether a table has a shard besides these, which only a recovery makes.
+    pub(super) fn has_other_shard(&self, table: TableId, numbers: &[u32]) -> bool {
+        let mut shards = self.shards.keys();
+        shards.any(|shard| shard.table == table && !numbers.contains(&shard.number))
+    }
+
     /// The writes of an archive's table. Those of each key are in their order.
     pub(super) fn writes(&self, id: ArchiveId) -> impl Iterator<Item = (&Write, Place)> {
         let shards = self.shards_of(id.table);
