@@ -1,7 +1,7 @@
 //! `restore TABLE… [--at TIME]`, `restore --backup NAME` and `restore --all --from-cluster ID`
 //!
-//! The command [chooses](choice) a source for each table and one time for all. It checks all
-//! targets, and only then asks the cluster to [load] them.
+//! The command chooses a source for each table and one time for all. It checks all
+//! targets, and only then asks the cluster to load them.
 
 mod choice;
 mod load;
