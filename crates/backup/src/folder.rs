@@ -23,7 +23,7 @@ const MANIFEST: &str = "manifest.json";
 /// A restore from this copy has met a damaged file.
 const SUSPECT: &str = "suspect";
 
-/// See the [module](self).
+/// Reads and writes the files of one archive.
 #[derive(Debug, Clone)]
 pub struct Folder {
     pub(crate) repository: Repository,

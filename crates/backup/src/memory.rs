@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::{Entry, Store, StoreError};
 
-/// See the [module](self).
+/// A [`Store`] whose files end with the process.
 pub struct MemoryStore {
     files: Mutex<BTreeMap<String, (Bytes, u64)>>,
     now_millis: Box<dyn Fn() -> u64 + Send + Sync>,

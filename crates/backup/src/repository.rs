@@ -18,7 +18,7 @@ pub(crate) const PAGE: usize = 50_000;
 /// How many files one request removes.
 const DELETED_AT_ONCE: usize = 1000;
 
-/// See the [module](self). Clones share the store.
+/// Finds the archives in a store. Clones share the store.
 #[derive(Debug, Clone)]
 pub struct Repository {
     store: Arc<dyn Store>,

@@ -31,7 +31,7 @@ pub enum Pause {
     End,
 }
 
-/// See the [module](self).
+/// Splits the pieces of a file into lines.
 pub struct Lines {
     text: Text,
     /// The beginning of the current line. It has one byte too many if the line is too long.
