@@ -524,6 +524,13 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         while store.keyspace.tree.l0_run_count() >= 4 {
             assert!(Instant::now() < deadline, "no compaction");
+            // fjall begins merges only after a flush, and those of the last one may not suffice.
+            if store.database.active_compactions() == 0 {
+                let mut batch = Batch::new();
+                batch.put(key(0), "value");
+                store.write(batch).unwrap();
+                store.keyspace.rotate_memtable_and_wait().unwrap();
+            }
             std::thread::sleep(BULK_POLL);
         }
         let bytes_read = || -> u64 {
