@@ -239,6 +239,17 @@ async fn many_attempts_under_one_number_do_not_hide_the_latest_time() {
 }
 
 #[tokio::test]
+async fn files_that_repeat_an_old_time_hide_no_newer_one() {
+    let archive = Archive::counting().await;
+    archive.changes(4, 4, &[], 50).await;
+    for number in 4..20 {
+        archive.changes(number, 4, &[], 45).await;
+    }
+    let timeline = Timeline::read(&archive.folder).await.unwrap();
+    assert_eq!(timeline.window(0), Some(10..=50));
+}
+
+#[tokio::test]
 async fn a_backup_on_demand_undoes_what_followed_its_time() {
     let archive = Archive::new(Some(10)).await;
     let names = [

@@ -9,6 +9,8 @@ use crate::{Copies, Error, Folder, Header};
 /// Two writers may number their files differently. So the newest resolved time is searched in the
 /// files with this many numbers. Failed attempts may have left many files under one number.
 const LAST_NUMBERS: u64 = 4;
+/// Files that only repeat a resolved time don't count among them, up to this many numbers.
+const MOST_REPEATS: u64 = 64;
 
 /// What a continuous archive holds.
 #[derive(Debug, Clone)]
@@ -36,13 +38,17 @@ impl Timeline {
             files = folder.change_files(0).await?;
         }
         let last = files.last().map_or(0, |(name, _)| name.number);
+        let mut counted = last;
         for (name, _) in files.iter().rev() {
-            if last.saturating_sub(name.number) >= LAST_NUMBERS && timeline.newest.is_some() {
+            if counted.saturating_sub(name.number) >= LAST_NUMBERS && timeline.newest.is_some() {
                 break;
             }
             match folder.read_header(name).await {
                 Ok(header) if header.resolved > timeline.resolved() => {
                     timeline.newest = Some(header);
+                }
+                Ok(header) if header.resolved == timeline.resolved() => {
+                    counted = name.number.max(last.saturating_sub(MOST_REPEATS));
                 }
                 Err(error) if !error.is_damage() => return Err(error),
                 Err(error) if timeline.newest.is_none() => timeline.damage = Some(error),

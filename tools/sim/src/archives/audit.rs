@@ -191,9 +191,11 @@ impl Auditor {
     async fn has_cause_to_end(&self, folder: &Folder) -> Result<(), Violation> {
         let (id, end) = (folder.id, folder.end().await.map_err(unreadable)?);
         let info = folder.info().await.map_err(unreadable)?;
-        let journal = self.journal.lock();
-        let is_broken = journal.broken.contains(&(id.table, id.number))
-            || info.is_some_and(|info| journal.has_other_shard(id.table, &info.sources));
+        let mut journal = self.journal.lock();
+        if info.is_some_and(|info| journal.has_other_shard(id.table, &info.sources)) {
+            journal.broken.insert((id.table, id.number));
+        }
+        let is_broken = journal.broken.contains(&(id.table, id.number));
         match end.map(|end| end.cause) {
             Some(Ending::Broken(reason)) if !is_broken => {
                 Err((RESTORABLE, format!("{id} has ended: {reason}")))

@@ -34,7 +34,7 @@ pub struct SharedJournal(Arc<Mutex<Journal>>);
 pub(super) struct Journal {
     time: TrueTime,
     shards: BTreeMap<ShardId, Shard>,
-    /// The archives, by table and number, of which a shard has said that they are broken.
+    /// The archives, by table and number, that a shard or a recovery has broken.
     pub(super) broken: BTreeSet<(TableId, u64)>,
     pub(super) names: BTreeMap<TableId, String>,
     /// The continuous archives in ZooKeeper, by table and number.
