@@ -4,92 +4,26 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use api::v1::DynamodbRequest;
-use async_trait::async_trait;
-use backup::{Entry, MemoryStore, Store, StoreError};
-use bytes::Bytes;
+use backup::MemoryStore;
 use coordination::registry;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 
 use crate::support::cluster::{Client, Cluster};
+use crate::support::refusing::Refusing;
 use crate::support::{error, eventually, now_millis};
 
 const ITEMS: usize = 100;
-
-/// A bucket that fails when it has answered a number of reads and writes.
-#[derive(Debug)]
-struct Bucket {
-    files: MemoryStore,
-    allowed: AtomicUsize,
-    refused: AtomicUsize,
-}
-
-impl Bucket {
-    fn admit(&self) -> Result<(), StoreError> {
-        let less = |left: usize| left.checked_sub(1);
-        if self
-            .allowed
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, less)
-            .is_ok()
-        {
-            return Ok(());
-        }
-        self.refused.fetch_add(1, Ordering::SeqCst);
-        Err(StoreError("it is away".to_owned()))
-    }
-
-    fn allow(&self, requests: usize) {
-        self.refused.store(0, Ordering::SeqCst);
-        self.allowed.store(requests, Ordering::SeqCst);
-    }
-
-    async fn until_refused(&self) {
-        eventually("a job waits for the bucket", async || {
-            self.refused.load(Ordering::SeqCst) > 0
-        })
-        .await;
-    }
-
-    async fn write(&self, path: &str, content: impl Into<Bytes>) {
-        self.files.put(path, content.into()).await.unwrap();
-    }
-}
-
-#[async_trait]
-impl Store for Bucket {
-    async fn put(&self, path: &str, content: Bytes) -> Result<(), StoreError> {
-        self.admit()?;
-        self.files.put(path, content).await
-    }
-
-    async fn get(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {
-        self.admit()?;
-        self.files.get(path, range).await
-    }
-
-    async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, StoreError> {
-        self.files.list(folder, after).await
-    }
-
-    async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        self.files.folders(folder).await
-    }
-
-    async fn delete(&self, paths: &[String]) -> Result<(), StoreError> {
-        self.files.delete(paths).await
-    }
-}
 
 struct Site {
     cluster: Cluster,
     options: router::Options,
     router: Client,
-    bucket: Arc<Bucket>,
+    bucket: Arc<Refusing>,
 }
 
 fn item(number: usize) -> Value {
@@ -139,11 +73,7 @@ fn inner(response: &Value) -> Value {
 impl Site {
     async fn start() -> Self {
         let cluster = Cluster::start(3).await;
-        let bucket = Arc::new(Bucket {
-            files: MemoryStore::new(now_millis),
-            allowed: usize::MAX.into(),
-            refused: 0.into(),
-        });
+        let bucket = Refusing::new();
         let mut options = cluster.options();
         let mut dynamodb = router::DynamoDb::new("127.0.0.1:0".parse().unwrap());
         dynamodb.default_shards = Some(2);

@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod flaky;
+pub mod refusing;
 pub mod relay;
 
 use std::time::Duration;

@@ -1,65 +1,19 @@
 //! Backups and restores, with a backup store in memory.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use backup::{Entry, MemoryStore, Store, StoreError};
-use bytes::Bytes;
+use backup::Store as _;
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, MultiOp, registry};
-use parking_lot::Mutex;
 
 use super::*;
 use crate::support::now_millis;
-
-/// A store that can refuse to write some files.
-#[derive(Debug)]
-struct Refusing {
-    files: MemoryStore,
-    /// A part of the paths that it refuses.
-    refused: Mutex<Option<&'static str>>,
-}
-
-#[async_trait]
-impl Store for Refusing {
-    async fn put(&self, path: &str, content: Bytes) -> Result<(), StoreError> {
-        if self.refused.lock().is_some_and(|part| path.contains(part)) {
-            return Err(StoreError("it is full".to_owned()));
-        }
-        self.files.put(path, content).await
-    }
-
-    async fn get(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {
-        self.files.get(path, range).await
-    }
-
-    async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, StoreError> {
-        self.files.list(folder, after).await
-    }
-
-    async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        self.files.folders(folder).await
-    }
-
-    async fn delete(&self, paths: &[String]) -> Result<(), StoreError> {
-        self.files.delete(paths).await
-    }
-}
-
-impl Refusing {
-    fn refuse(&self, part: Option<&'static str>) {
-        *self.refused.lock() = part;
-    }
-}
+use crate::support::refusing::Refusing;
 
 impl Things {
     /// The table has a local and a global index, and the item `g=1 l=1 p=a s=a`.
     async fn with_store(tune: fn(&mut Tuning)) -> (Self, Arc<Refusing>) {
-        let store = Arc::new(Refusing {
-            files: MemoryStore::new(now_millis),
-            refused: Mutex::default(),
-        });
+        let store = Refusing::new();
         (Self::on_store(&store, tune).await, store)
     }
 
