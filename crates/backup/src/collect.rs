@@ -9,7 +9,7 @@ use crate::verify::read_back;
 use crate::{Error, Folder, Info, Timeline};
 
 /// The longest recovery period, and the default (DynamoDB's).
-pub const MAX_RECOVERY_DAYS: u32 = 35;
+pub const MAX_RECOVERY_DAYS: u32 = dynamodb::backup::MAX_DAYS;
 
 /// How long an archive's files are kept.
 #[derive(Debug, Clone, Copy)]

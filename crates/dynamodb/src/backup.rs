@@ -14,10 +14,11 @@ use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::{Error, Exception, Region, member, stream, table, table_name, tags};
 
+pub(crate) use description::pick;
 pub use description::{Backup, Status};
 
 /// The longest recovery period, and the default.
-const MAX_DAYS: u32 = 35;
+pub const MAX_DAYS: u32 = 35;
 /// The most tables that one `CreateBackup` takes.
 const MAX_TABLES: usize = 2500;
 /// The most backups on a page.
@@ -39,13 +40,15 @@ pub fn key(id: ArchiveId) -> (u64, u32) {
     (id.number, (id.table.0 >> 32) as u32)
 }
 
+/// A [`key`] as the end of an ARN.
+fn key_text((number, short): (u64, u32)) -> String {
+    format!("{number:014}-{short:08x}")
+}
+
 /// The ARN of an archive of this table.
 pub fn arn(table: &TableName, id: ArchiveId, region: Region<'_>) -> String {
-    let (number, short) = key(id);
-    format!(
-        "{}/backup/{number:014}-{short:08x}",
-        table::arn_in(table, region)
-    )
+    let table = table::arn_in(table, region);
+    format!("{table}/backup/{}", key_text(key(id)))
 }
 
 impl BackupArn {
@@ -70,7 +73,7 @@ impl BackupArn {
             .ok_or_else(invalid_arn)?;
         let key = id.split_once('-').and_then(|(number, short)| {
             let key = (number.parse().ok()?, u32::from_str_radix(short, 16).ok()?);
-            (format!("{:014}-{:08x}", key.0, key.1) == id).then_some(key)
+            (key_text(key) == id).then_some(key)
         });
         let table = table_name::checked(table).map_err(|_| invalid_arn())?;
         Ok(Some(Self {

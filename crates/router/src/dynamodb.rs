@@ -158,14 +158,18 @@ impl Service {
             | OperationName::RestoreTableFromBackup
             | OperationName::RestoreTableToPointInTime
             | OperationName::UpdateContinuousBackups => {
-                Box::pin(self.back_up(operation, request, context)).await
+                let response = self.back_up(operation, request, context);
+                Box::pin(backup::in_time(call.deadline, response)).await
             }
             OperationName::DescribeExport
             | OperationName::DescribeImport
             | OperationName::ExportTableToPointInTime
             | OperationName::ImportTable
             | OperationName::ListExports
-            | OperationName::ListImports => Box::pin(self.job(operation, request, context)).await,
+            | OperationName::ListImports => {
+                let response = self.job(operation, request, context);
+                Box::pin(backup::in_time(call.deadline, response)).await
+            }
             OperationName::DescribeContributorInsights
             | OperationName::DescribeKinesisStreamingDestination
             | OperationName::DescribeTableReplicaAutoScaling

@@ -205,7 +205,7 @@ fn units(described: &Value) -> Value {
 }
 
 /// An object with those of the members that exist.
-fn pick(object: &Value, members: &[&str]) -> Value {
+pub(crate) fn pick(object: &Value, members: &[&str]) -> Value {
     let members = members
         .iter()
         .filter_map(|name| Some((*name, object.get(name)?.clone())));

@@ -5,7 +5,7 @@ use model::job::{Job, JobId, Outcome};
 use serde_json::{Value, json};
 
 use super::Kind;
-use crate::backup::seconds;
+use crate::backup::{pick, seconds};
 use crate::json::Json;
 use crate::table::{arn_in, uuid};
 use crate::{Error, Region, member, table_name};
@@ -148,11 +148,7 @@ impl List {
                 && self.before.is_none_or(|before| job.id < before)
         });
         let page: Vec<_> = jobs.by_ref().take(self.limit).collect();
-        let summary = |job: &&Job| {
-            let all = description(job, region);
-            let member = |name: &&str| Some(((*name).to_owned(), all.get(name)?.clone()));
-            members.iter().filter_map(member).collect::<Value>()
-        };
+        let summary = |job: &&Job| pick(&description(job, region), members);
         let mut response = json!({ list: page.iter().map(summary).collect::<Value>() });
         if let Some((last, _)) = page.last().zip(jobs.next()) {
             let JobId { millis, random } = last.id;

@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use ::backup::{MemoryStore, Store};
 use client::Client;
@@ -418,8 +418,7 @@ fn default_backup_store(directory: Option<&Path>) -> Arc<dyn Store> {
     if let Some(directory) = directory {
         return objects::directory_on_demand(directory.join("backups"));
     }
-    let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-    Arc::new(MemoryStore::new(now))
+    Arc::new(MemoryStore::new(crate::moment::now))
 }
 
 async fn embedded(directory: PathBuf) -> Result<Arc<dyn Connect>, Failure> {

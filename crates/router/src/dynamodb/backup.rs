@@ -10,7 +10,7 @@ use ::dynamodb::{Error, Exception, OperationName, Region, constant};
 use api::Reason;
 use backup::{Ending, Info};
 use model::{ArchiveId, TableName};
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -19,60 +19,44 @@ use crate::backups::catalog::{self, State};
 use crate::backups::{self, continuous, on_demand, restore};
 use crate::database::call::Call;
 
+/// The response, or an error at the deadline.
+pub(super) async fn in_time(
+    deadline: Instant,
+    response: impl Future<Output = Result<String, Failure>>,
+) -> Result<Vec<u8>, Failure> {
+    let late = |_| {
+        backups::Error::Delayed(
+            "the backup store or the cluster does not answer in time".to_owned(),
+        )
+    };
+    let response = timeout_at(deadline, response).await.map_err(late)??;
+    Ok(response.into_bytes())
+}
+
 impl Service {
     pub(super) async fn back_up(
         &self,
         operation: OperationName,
         request: &Json<'_>,
         context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<String, Failure> {
         let (call, region) = (context.call, context.region);
-        let body = async {
-            match operation {
-                OperationName::CreateBackup => self.create_backup(request, region, call).await,
-                OperationName::ListBackups => self.list_backups(request, region, call).await,
-                OperationName::DescribeContinuousBackups => {
-                    self.describe_recovery(request, call).await
-                }
-                OperationName::UpdateContinuousBackups => self.update_recovery(request, call).await,
-                OperationName::RestoreTableFromBackup => {
-                    self.restore(&Restore::from_backup(request)?, region, call)
-                        .await
-                }
-                OperationName::RestoreTableToPointInTime => {
-                    self.restore(&Restore::to_point_in_time(request)?, region, call)
-                        .await
-                }
-                _ => {
-                    let arn = BackupArn::parse(request)?;
-                    let admin = self
-                        .database
-                        .admin(call, Some(&arn.table), operation.right())?;
-                    let deletes = operation == OperationName::DeleteBackup;
-                    if let Some(key) = arn.key.filter(|_| deletes) {
-                        on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
-                    }
-                    let found = find(admin, &arn).await?;
-                    if deletes {
-                        on_demand::delete(admin, &found).await?;
-                    }
-                    let mut backup = described(found);
-                    if deletes {
-                        backup.status = Status::Deleted;
-                    }
-                    Ok(backup.describe(region))
-                }
+        match operation {
+            OperationName::CreateBackup => self.create_backup(request, region, call).await,
+            OperationName::DeleteBackup => self.delete_backup(request, region, call).await,
+            OperationName::ListBackups => self.list_backups(request, region, call).await,
+            OperationName::DescribeContinuousBackups => self.describe_recovery(request, call).await,
+            OperationName::UpdateContinuousBackups => self.update_recovery(request, call).await,
+            OperationName::RestoreTableFromBackup => {
+                self.restore(&Restore::from_backup(request)?, region, call)
+                    .await
             }
-        };
-        let late = |_| {
-            backups::Error::Delayed(
-                "the backup store or the cluster does not answer in time".to_owned(),
-            )
-        };
-        Ok(timeout_at(call.deadline, body)
-            .await
-            .map_err(late)??
-            .into_bytes())
+            OperationName::RestoreTableToPointInTime => {
+                self.restore(&Restore::to_point_in_time(request)?, region, call)
+                    .await
+            }
+            _ => self.describe_backup(request, region, call).await,
+        }
     }
 
     /// The right to administer all these tables.
@@ -103,6 +87,35 @@ impl Service {
             &created.into_iter().map(described).collect::<Vec<_>>(),
             region,
         ))
+    }
+
+    async fn describe_backup(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let arn = BackupArn::parse(request)?;
+        let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
+        Ok(described(find(admin, &arn).await?).describe(region))
+    }
+
+    async fn delete_backup(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let arn = BackupArn::parse(request)?;
+        let admin = self.database.admin(call, Some(&arn.table), Right::Admin)?;
+        if let Some(key) = arn.key {
+            on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
+        }
+        let found = find(admin, &arn).await?;
+        on_demand::delete(admin, &found).await?;
+        let mut backup = described(found);
+        backup.status = Status::Deleted;
+        Ok(backup.describe(region))
     }
 
     /// An access key for some tables does not see the backups of others.

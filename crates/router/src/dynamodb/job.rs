@@ -24,39 +24,26 @@ impl Service {
         operation: OperationName,
         request: &Json<'_>,
         context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<String, Failure> {
         let (call, region) = (context.call, context.region);
-        let body = async {
-            let job = match operation {
-                OperationName::ExportTableToPointInTime => {
-                    self.begin_job(&NewJob::export(request)?, call).await?
-                }
-                OperationName::ImportTable => {
-                    self.begin_job(&NewJob::import(request)?, call).await?
-                }
-                OperationName::DescribeExport => self.find_job(Kind::Export, request, call).await?,
-                OperationName::DescribeImport => self.find_job(Kind::Import, request, call).await?,
-                OperationName::ListExports => {
-                    return self.list_jobs(Kind::Export, request, region, call).await;
-                }
-                _ => return self.list_jobs(Kind::Import, request, region, call).await,
-            };
-            let folder = s3::folder(&job.prefix, &job.id.to_string());
-            Ok(protocol::describe(
-                &job,
-                &format!("{folder}/{}", s3::SUMMARY),
-                region,
-            ))
+        let job = match operation {
+            OperationName::ExportTableToPointInTime => {
+                self.begin_job(&NewJob::export(request)?, call).await?
+            }
+            OperationName::ImportTable => self.begin_job(&NewJob::import(request)?, call).await?,
+            OperationName::DescribeExport => self.find_job(Kind::Export, request, call).await?,
+            OperationName::DescribeImport => self.find_job(Kind::Import, request, call).await?,
+            OperationName::ListExports => {
+                return self.list_jobs(Kind::Export, request, region, call).await;
+            }
+            _ => return self.list_jobs(Kind::Import, request, region, call).await,
         };
-        let late = |_| {
-            backups::Error::Delayed(
-                "the backup store or the cluster does not answer in time".to_owned(),
-            )
-        };
-        Ok(timeout_at(call.deadline, body)
-            .await
-            .map_err(late)??
-            .into_bytes())
+        let folder = s3::folder(&job.prefix, &job.id.to_string());
+        Ok(protocol::describe(
+            &job,
+            &format!("{folder}/{}", s3::SUMMARY),
+            region,
+        ))
     }
 
     async fn begin_job(&self, new: &NewJob, call: Call<'_>) -> Result<Job, Failure> {

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use ::backup::{Error, Folder, Info, Repository, Store};
-use environment::{Clock as _, Offload, SystemClock};
+use environment::Offload;
 use model::ArchiveId;
 use serde::Serialize;
 
 use super::wait;
 use crate::commands::Context;
 use crate::failure::Failure;
+use crate::moment;
 use crate::output::{self, units};
 
 /// How long a request to the store may take, unless `--timeout` is longer.
@@ -120,12 +121,9 @@ async fn check(folder: &Folder, info: Option<Info>) -> Result<Report, Error> {
     // Read first, because the copy may become complete during the check.
     let copies = folder.copies().await?;
     let mut has_no_copy = copies.complete.is_empty() && copies.damage.is_empty();
-    // A copy that nobody writes, in an archive that has not ended, has lost its manifest.
+    // In an archive that has not ended, a copy that gets no more files has lost its manifest.
     if has_no_copy && !copies.incomplete.is_empty() && matches!(folder.end().await, Ok(None)) {
-        let since = SystemClock::default()
-            .now()
-            .wall_millis
-            .saturating_sub(::backup::IDLE_MILLIS);
+        let since = moment::now().saturating_sub(::backup::IDLE_MILLIS);
         has_no_copy = folder.is_written_since(None, since).await?;
     }
     let bar = wait::bar("files");
