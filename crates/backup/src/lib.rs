@@ -62,7 +62,7 @@ pub use store::{Entry, Store, StoreError};
 pub use timeline::Timeline;
 pub use verify::{Verified, verify};
 
-/// An archive that got no file for this many milliseconds counts as one that nobody writes.
+/// An archive that got no file for this many milliseconds counts as one without a writer.
 pub const IDLE_MILLIS: u64 = 600_000;
 
 /// Why an archive can't be read or written.

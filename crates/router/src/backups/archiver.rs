@@ -53,7 +53,7 @@ async fn attempt(
 ) -> Result<(), Error> {
     let is_old = began.elapsed() > admin.options.timing.backups.abandon_after;
     let folder = match own_folder(admin, table, archive.id) {
-        // Nobody would finish this backup, and it would keep its table from being deleted.
+        // No router would finish this backup, and it would keep its table from being deleted.
         Err(Error::NoStore) if is_old && !archive.is_continuous() => {
             return record::remove_archive(admin, table, archive.id).await;
         }

@@ -1,4 +1,4 @@
-//! Tells operators how far the archives reach, and what holds them up.
+//! Tells operators how far the archives reach, and what delays them.
 //!
 //! Only the controller knows that. It publishes a record in ZooKeeper, which every router reads for
 //! `status` and its metrics. A cluster without archives has no such traffic.
