@@ -30,7 +30,9 @@ use std::sync::Arc;
 pub use clock::{Clock, Now, SystemClock};
 pub use http1::{AnswerHttp1, Http2Only};
 pub use memory::{CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
-pub use network::{Connection, Incoming, Listen, Network, Socket, Stream, Tcp, UntilStopped};
+pub use network::{
+    Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped,
+};
 pub use offload::{Offload, Panicked};
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};
 pub use vital::Vital;

@@ -29,6 +29,20 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
 
     /// Listens on an address. Port 0 selects any free port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>>;
+
+    /// How its connections are protected.
+    fn protection(&self) -> Protection {
+        Protection::default()
+    }
+}
+
+/// What `status` says about the security of a process.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Protection {
+    /// Whether its ports use TLS.
+    pub tls: bool,
+    /// What an operator must mend, such as a certificate that expires soon.
+    pub warnings: Vec<String>,
 }
 
 /// The byte stream of one connection, in both directions.
@@ -61,6 +75,19 @@ impl Socket {
             stream: Box::new(stream),
             connection: Arc::clone(&accepted.connection),
             accepted: Some((accepted, Lingering::default())),
+        }
+    }
+
+    /// The same connection with a layer such as TLS. The rules for accepted connections then count
+    /// the layer's plaintext, so a handshake is no request.
+    #[must_use]
+    pub fn layered<S: Stream>(
+        self,
+        add: impl FnOnce(Box<dyn Stream>, Arc<Connection>) -> S,
+    ) -> Self {
+        Self {
+            stream: Box::new(add(self.stream, Arc::clone(&self.connection))),
+            ..self
         }
     }
 
@@ -166,6 +193,12 @@ impl Incoming {
         self.0.local_addr()
     }
 
+    /// Accepts the connections of both. The address is that of the first.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self::new(Both([self, other]))
+    }
+
     /// Stops accepting when `stop` resolves, but first accepts all pending connections. Otherwise
     /// these peers, which may have sent requests already, would see a connection reset. `gone` is
     /// dropped after the listener was closed. A peer that is notified then and reconnects is
@@ -194,6 +227,22 @@ impl futures::Stream for Incoming {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.0.poll_accept(cx).map(Some)
+    }
+}
+
+struct Both([Incoming; 2]);
+
+impl Listen for Both {
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.0[0].local_addr()
+    }
+
+    /// The second goes first, so that a flood at the public address does not starve it.
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>> {
+        match self.0[1].0.poll_accept(cx) {
+            Poll::Pending => self.0[0].0.poll_accept(cx),
+            ready @ Poll::Ready(_) => ready,
+        }
     }
 }
 

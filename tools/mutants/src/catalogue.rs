@@ -1290,6 +1290,74 @@ catalogue! {
         caught_by: Soak("backup-races"),
     }
 
+    // Security.
+    AnyCertificateIsMember "any-certificate-is-member" {
+        mistake: "A data node admits every certificate of the CA, whatever its name.",
+        violates: "only members reach data nodes",
+        needs: "a certificate of the CA for another name",
+        caught_by: Test("tls"),
+    }
+    FallbackWithoutFlag "fallback-without-flag" {
+        mistake: "A caller uses plaintext after a failed handshake, also without --insecure-listen.",
+        violates: "only members reach data nodes, and members reach only members",
+        needs: "a stranger at the address of a data node",
+        caught_by: Test("tls"),
+    }
+    CaNotReloaded "ca-not-reloaded" {
+        mistake: "A renewal reads the certificate again, but not the CA.",
+        violates: "a cluster serves through a renewal",
+        needs: "a new CA",
+        caught_by: Test("tls"),
+    }
+    HalfWrittenFilesUsed "half-written-files-used" {
+        mistake: "A renewal uses a certificate before its CA has arrived.",
+        violates: "a cluster serves through a renewal",
+        needs: "a slow copy of the folder",
+        caught_by: Test("tls"),
+    }
+    StreamCheckedOnce "stream-checked-once" {
+        mistake: "The access key of a stream is checked only when the stream opens.",
+        violates: "revoked keys stay out",
+        needs: "a key that is revoked while its stream is open",
+        caught_by: Test("router"),
+    }
+    KeysNotReloaded "keys-not-reloaded" {
+        mistake: "A router reads a changed file of access keys, and keeps the old keys.",
+        violates: "revoked keys stay out",
+        needs: "a key that is revoked",
+        caught_by: Test("router"),
+    }
+    MissingKeysOpen "missing-keys-open" {
+        mistake: "A router that can't read its file of access keys lets every client in.",
+        violates: "rights hold",
+        needs: "a file that is missing for a while",
+        caught_by: Test("router"),
+    }
+    IndexUnchecked "index-unchecked" {
+        mistake: "A read of an index does not check the right for its table.",
+        violates: "rights hold",
+        needs: "a key for other tables",
+        caught_by: Test("router"),
+    }
+    RestoreSourceUnchecked "restore-source-unchecked" {
+        mistake: "A restore checks the right for its target only.",
+        violates: "rights hold",
+        needs: "a key for other tables",
+        caught_by: Test("router"),
+    }
+    DebtIgnored "debt-ignored" {
+        mistake: "A key's debt is forgotten when its units are refilled.",
+        violates: "limits hold",
+        needs: "an operation that costs more than a second's units",
+        caught_by: Test("router"),
+    }
+    DecisionThrottled "decision-throttled" {
+        mistake: "A transaction's key is checked for debt again after the transaction is decided.",
+        violates: "limits hold; what was reported as not applied is not seen",
+        needs: "a transaction that puts its key in debt",
+        caught_by: Test("router"),
+    }
+
     // The client.
     ClientDenies "client-denies" {
         mistake: "The client says of a write whose answer was lost that it was not applied.",

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -46,6 +47,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// One connection, shared by its socket and its requests.
 #[derive(Default)]
 pub struct Connection {
+    peer: Option<SocketAddr>,
+    is_encrypted: AtomicBool,
     closed: AtomicBool,
     /// Wakes the task that reads from the connection.
     waker: AtomicWaker,
@@ -69,6 +72,27 @@ impl fmt::Debug for Connection {
 }
 
 impl Connection {
+    /// The address of the other end of an accepted TCP connection.
+    pub fn peer(&self) -> Option<SocketAddr> {
+        self.peer
+    }
+
+    /// Notes that the TLS handshake is complete.
+    pub fn set_encrypted(&self) {
+        self.is_encrypted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether it uses TLS.
+    pub fn is_encrypted(&self) -> bool {
+        self.is_encrypted.load(Ordering::Relaxed)
+    }
+
+    /// Whether other machines can't read it: it uses TLS, or comes from loopback.
+    pub fn is_private(&self) -> bool {
+        let is_local = |peer: SocketAddr| peer.ip().to_canonical().is_loopback();
+        self.is_encrypted() || self.peer.is_some_and(is_local)
+    }
+
     /// Makes the socket return an error, so that the server drops the connection.
     fn close(&self) {
         self.closed.store(true, Ordering::Release);
@@ -155,9 +179,12 @@ impl Connections {
     }
 
     /// Registers a new connection. Closes another one if there are too many.
-    pub(super) fn take(self: &Arc<Self>) -> Accepted {
+    pub(super) fn take(self: &Arc<Self>, peer: SocketAddr) -> Accepted {
         let id = self.taken.fetch_add(1, Ordering::Relaxed);
-        let connection = Arc::new(Connection::default());
+        let connection = Arc::new(Connection {
+            peer: Some(peer),
+            ..Connection::default()
+        });
         connection.last_used.store(id, Ordering::Relaxed);
         self.alive.fetch_add(1, Ordering::Relaxed);
         let most = self.most();

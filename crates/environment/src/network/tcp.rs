@@ -139,8 +139,8 @@ impl Listen for Listener {
                 // Small answers must not wait either. This fails if the peer has already
                 // disconnected.
                 Ok((stream, _)) if stream.set_nodelay(true).is_err() => {}
-                Ok((stream, _)) => {
-                    let socket = Socket::accepted(stream, self.connections.take());
+                Ok((stream, peer)) => {
+                    let socket = Socket::accepted(stream, self.connections.take(peer));
                     return Poll::Ready(Ok(socket));
                 }
                 Err(error) if is_of_the_peer(&error) => {}
