@@ -95,7 +95,7 @@ reasons! {
     /// The data node does not hold the shard. Routers ask another one.
     ShardNotHosted = "SHARD_NOT_HOSTED", Unavailable, 5,
         "Send it again.";
-    /// More requests are in progress than there is room for.
+    /// More requests are in progress than there is room for, or the access key is over its limit.
     Overloaded = "OVERLOADED", ResourceExhausted, 5,
         "Send it again later, and fewer at a time.";
     /// The disk of the shard's leader is almost full. Reads and deletes go on.
@@ -110,12 +110,12 @@ reasons! {
     /// A transaction is writing the item.
     TransactionConflict = "TRANSACTION_CONFLICT", Aborted, 5,
         "Send it again after a short random pause.";
-    /// The caller did not say who it is. Not in use yet.
+    /// The request has no valid access key, or does not use TLS.
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated, 1,
-        "–";
-    /// The caller may not do this. Not in use yet.
+        "Use `https://`, and a key that the router has.";
+    /// The access key lacks the right for this operation or table.
     PermissionDenied = "PERMISSION_DENIED", PermissionDenied, 1,
-        "–";
+        "Use a key that has it.";
     /// Stored data is damaged. The replica that has it has stopped, the others serve.
     Corruption = "CORRUPTION", DataLoss, 1,
         "Look at `minidynamo status` and the log of the data node that it names.";

@@ -1,7 +1,6 @@
-//! Addresses of routers: `http://host:port` or `host:port`.
+//! Addresses of routers: `http://host:port`, `https://host:port` or `host:port`.
 
 use std::fmt;
-use std::str::FromStr;
 
 use hyper::Uri;
 
@@ -14,24 +13,24 @@ pub(crate) struct Address {
     pub(crate) origin: Uri,
     /// `host:port`, for the socket. An IPv6 host is in brackets.
     pub(crate) authority: String,
+    pub(crate) is_tls: bool,
 }
 
-impl FromStr for Address {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<Self, Error> {
+impl Address {
+    /// `prefers_tls` decides for an address without a scheme.
+    pub(crate) fn parse(text: &str, prefers_tls: bool) -> Result<Self, Error> {
         let invalid = |why: &str| Error::InvalidAddress {
             address: text.to_owned(),
             why: why.to_owned(),
         };
-        let rest = match text.split_once("://") {
-            None => text,
-            Some(("http", rest)) => rest,
-            Some(("https", _)) => return Err(invalid("TLS is not supported yet, use http://")),
-            Some(_) => return Err(invalid("only http:// is supported")),
+        let (scheme, rest) = match text.split_once("://") {
+            None if prefers_tls => ("https", text),
+            None => ("http", text),
+            Some(parts @ ("http" | "https", _)) => parts,
+            Some(_) => return Err(invalid("only http:// and https:// are supported")),
         };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
-        let origin: Uri = format!("http://{authority}/")
+        let origin: Uri = format!("{scheme}://{authority}/")
             .parse()
             .map_err(|_| invalid("expected host:port"))?;
         if origin.path() != "/" || origin.query().is_some() || authority.contains('@') {
@@ -41,6 +40,7 @@ impl FromStr for Address {
             (Some(host), Some(port)) if !host.is_empty() && port != 0 => Ok(Self {
                 authority: authority.to_owned(),
                 origin,
+                is_tls: scheme == "https",
             }),
             _ => Err(invalid("expected host:port")),
         }
@@ -49,7 +49,8 @@ impl FromStr for Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "http://{}", self.authority)
+        let scheme = if self.is_tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}", self.authority)
     }
 }
 
@@ -64,10 +65,21 @@ mod tests {
             "http://127.0.0.1:7400",
             "http://127.0.0.1:7400/",
         ] {
-            let address: Address = text.parse().unwrap();
+            let address = Address::parse(text, false).unwrap();
             assert_eq!(address.to_string(), "http://127.0.0.1:7400");
         }
-        let address: Address = "[::1]:7400".parse().unwrap();
+        for (text, prefers_tls, is_tls) in [
+            ("a:1", true, true),
+            ("https://a:1", false, true),
+            ("http://a:1", true, false),
+        ] {
+            assert_eq!(
+                Address::parse(text, prefers_tls).unwrap().is_tls,
+                is_tls,
+                "{text}"
+            );
+        }
+        let address = Address::parse("[::1]:7400", false).unwrap();
         assert_eq!(address.authority, "[::1]:7400");
     }
 
@@ -78,12 +90,11 @@ mod tests {
             ("localhost", "expected host:port"),
             ("localhost:0", "expected host:port"),
             ("localhost:99999", "expected host:port"),
-            ("https://localhost:7400", "TLS is not supported yet"),
             ("ftp://localhost:7400", "only http://"),
             ("localhost:7400/x", "nothing after it"),
             ("a b:7400", "expected host:port"),
         ] {
-            let error = text.parse::<Address>().unwrap_err().to_string();
+            let error = Address::parse(text, false).unwrap_err().to_string();
             assert!(error.contains(why), "{text}: {error}");
         }
     }

@@ -86,6 +86,7 @@ impl Client {
             });
             let page = answer.await?;
             all.tables.extend(page.tables);
+            (all.cluster_id, all.data_nodes) = (page.cluster_id, page.data_nodes);
             if !page.outdated.is_empty() {
                 all.outdated = page.outdated;
             }
@@ -95,6 +96,26 @@ impl Client {
             }
             after = page.next;
         }
+    }
+
+    /// Returns the cluster's id and the number of its data nodes. Unlike [`status`](Self::status), it
+    /// needs only the right `read`.
+    pub async fn cluster(&self) -> Result<(String, usize), Error> {
+        let answer = self.admin(Kind::Read, |attempt| {
+            // No name follows this one.
+            let request = attempt.request(v1::ListTablesRequest {
+                after: "~".to_owned(),
+                limit: 1,
+            });
+            async move { attempt.tables().list_tables(request).await }
+        });
+        let page = answer.await?;
+        if !page.cluster_id.is_empty() && page.data_nodes > 0 {
+            return Ok((page.cluster_id, page.data_nodes as usize));
+        }
+        // An older router, or one that is starting.
+        let status = self.status().await?;
+        Ok((status.cluster_id, status.nodes.len()))
     }
 
     /// Returns the routers, the data nodes, and the shards that currently can't serve all requests.

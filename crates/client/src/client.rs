@@ -11,10 +11,11 @@ use bytes::Bytes;
 use environment::{Clock, Environment};
 use model::{Condition, RequestId, limits};
 
-use crate::Error;
+use crate::address::Address;
 use crate::retry::{Attempt, call};
 use crate::retry_policy::Kind;
 use crate::routers::Routers;
+use crate::{Error, Security};
 
 /// The consistency of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -98,8 +99,8 @@ struct Shared {
 }
 
 impl Client {
-    /// Creates a client with the default [`Options`]. Addresses have the form `http://host:port` or
-    /// `host:port`. The client uses the first one as long as that router is available. It connects
+    /// Creates a client with the default [`Options`]. Addresses have the form `http://host:port`,
+    /// `https://host:port` or `host:port`. The client uses the first one as long as that router is available. It connects
     /// when the first request is sent.
     pub fn connect<A: AsRef<str>>(addresses: impl IntoIterator<Item = A>) -> Result<Self, Error> {
         Self::with_options(addresses, &Options::default())
@@ -110,9 +111,18 @@ impl Client {
         addresses: impl IntoIterator<Item = A>,
         options: &Options,
     ) -> Result<Self, Error> {
+        Self::with_security(addresses, options, &Security::default())
+    }
+
+    /// Creates a client for a cluster with TLS or access keys.
+    pub fn with_security<A: AsRef<str>>(
+        addresses: impl IntoIterator<Item = A>,
+        options: &Options,
+        security: &Security,
+    ) -> Result<Self, Error> {
         let addresses = addresses
             .into_iter()
-            .map(|address| address.as_ref().trim().parse())
+            .map(|address| Address::parse(address.as_ref().trim(), security.trust.is_some()))
             .collect::<Result<Vec<_>, _>>()?;
         if addresses.is_empty() {
             return Err(Error::InvalidAddress {
@@ -127,6 +137,7 @@ impl Client {
                     options.connections,
                     options.streams,
                     &options.environment.network,
+                    security,
                 ),
                 clock: Arc::clone(&options.environment.clock),
                 id: rand::random(),

@@ -14,12 +14,15 @@ use std::time::Duration;
 use environment::Network;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
+use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use model::address::is_loopback;
 use model::limits::MAX_MESSAGE_BYTES;
 use tonic::body::Body;
 
 use crate::address::Address;
 use crate::greeting::Greeted;
+use crate::{Key, Security, Trust};
 
 /// The timeout for connecting to an address. The router's first data may take as long as the
 /// request's deadline.
@@ -44,16 +47,38 @@ pub(crate) struct SendError {
 
 /// Sends requests over the connection.
 #[derive(Debug, Clone)]
-pub(crate) struct Requests(SendRequest<Body>);
+pub(crate) struct Requests {
+    sender: SendRequest<Body>,
+    authorization: Option<HeaderValue>,
+}
 
 /// Opens a connection. After an error, no part of any request was sent.
-pub(crate) async fn open(network: &dyn Network, address: &Address) -> Result<Requests, String> {
-    let stream = tokio::time::timeout(CONNECT_TIMEOUT, network.connect(&address.authority))
+pub(crate) async fn open(
+    network: &dyn Network,
+    address: &Address,
+    security: &Security,
+) -> Result<Requests, String> {
+    let mut stream = tokio::time::timeout(CONNECT_TIMEOUT, network.connect(&address.authority))
         .await
         .map_err(|_| format!("no connection within {CONNECT_TIMEOUT:?}"))?
         .map_err(|error| error.to_string())?;
+    if address.is_tls {
+        let trust = security
+            .trust
+            .clone()
+            .unwrap_or_else(Trust::system)
+            .for_http2();
+        let secured = trust.secure(stream, address.origin.host().unwrap_or_default());
+        stream = secured.await.map_err(|error| error.to_string())?;
+    }
+    let is_private = address.is_tls || is_loopback(&address.authority);
+    let authorization = security
+        .key
+        .as_ref()
+        .filter(|_| is_private)
+        .and_then(Key::header);
     let (stream, greeting) = Greeted::new(stream);
-    let (requests, connection) = http2::Builder::new(TokioExecutor::new())
+    let (sender, connection) = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
@@ -69,7 +94,10 @@ pub(crate) async fn open(network: &dyn Network, address: &Address) -> Result<Req
         let _ = connection.await;
     });
     match greeting.await {
-        Ok(true) => Ok(Requests(requests)),
+        Ok(true) => Ok(Requests {
+            sender,
+            authorization,
+        }),
         Ok(false) => Err("the server there does not speak gRPC, so it is not a router".to_owned()),
         Err(_) => Err("the connection closed before the router answered".to_owned()),
     }
@@ -78,7 +106,7 @@ pub(crate) async fn open(network: &dyn Network, address: &Address) -> Result<Req
 impl Requests {
     /// Whether the connection accepts no more requests.
     pub(crate) fn is_closed(&self) -> bool {
-        self.0.is_closed()
+        self.sender.is_closed()
     }
 }
 
@@ -93,8 +121,11 @@ impl tower::Service<hyper::Request<Body>> for Requests {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: hyper::Request<Body>) -> Self::Future {
-        let answer = self.0.try_send_request(request);
+    fn call(&mut self, mut request: hyper::Request<Body>) -> Self::Future {
+        if let Some(key) = &self.authorization {
+            request.headers_mut().insert(AUTHORIZATION, key.clone());
+        }
+        let answer = self.sender.try_send_request(request);
         Box::pin(async move {
             answer.await.map_err(|error| SendError {
                 maybe_begun: error.message().is_none() && !is_refusal(error.error()),

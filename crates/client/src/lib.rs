@@ -25,6 +25,8 @@
 //! # }
 //! ```
 //!
+//! A cluster with TLS and access keys needs [`Security`].
+//!
 //! # Transport
 //!
 //! A single operation is sent as a gRPC call. Concurrent operations on one connection share a
@@ -77,6 +79,7 @@ mod retry;
 mod retry_policy;
 mod routers;
 mod scan;
+mod security;
 mod stream;
 mod transaction;
 
@@ -85,6 +88,8 @@ pub use client::{Client, Consistency, Item, Options};
 pub use error::{CancellationReason, Error};
 pub use model::Condition;
 pub use scan::{Page, Scan};
+pub use security::{Key, Security};
+pub use tls::Trust;
 pub use transaction::TransactItem;
 
 /// Compiles the example programs in the documentation.

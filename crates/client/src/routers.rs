@@ -7,6 +7,7 @@ use api::v1::key_value_client::KeyValueClient;
 use environment::Network;
 use rpc::multiplexer::Multiplexer;
 
+use crate::Security;
 use crate::address::Address;
 use crate::connection::{Requests, open};
 use crate::stream::{Operate, Stream};
@@ -25,6 +26,7 @@ pub(crate) struct Routers {
 pub(crate) struct Router {
     pub(crate) address: Arc<Address>,
     network: Arc<dyn Network>,
+    security: Security,
     /// The connections, used in turn.
     slots: Vec<Slot>,
     turn: AtomicUsize,
@@ -71,10 +73,12 @@ impl Routers {
         connections: usize,
         streams: bool,
         network: &Arc<dyn Network>,
+        security: &Security,
     ) -> Self {
         let router = |address| Router {
             address: Arc::new(address),
             network: Arc::clone(network),
+            security: security.clone(),
             slots: (0..connections.max(1)).map(|_| Slot::default()).collect(),
             turn: AtomicUsize::new(0),
             streams,
@@ -131,7 +135,7 @@ impl Router {
             return Ok(connection);
         }
         let connection = Connection {
-            requests: open(&*self.network, &self.address).await?,
+            requests: open(&*self.network, &self.address, &self.security).await?,
             stream: self.streams.then(Arc::default),
         };
         *slot.lock() = Some(connection.clone());

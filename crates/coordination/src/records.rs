@@ -162,6 +162,27 @@ pub struct RouterRecord {
     /// What its version knows.
     #[serde(default)]
     pub level: Level,
+    /// How it is protected.
+    #[serde(default, skip_serializing_if = "RouterSecurity::is_open")]
+    pub security: RouterSecurity,
+}
+
+/// What `status` says about the security of a router. The router updates it while it runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouterSecurity {
+    /// Whether its ports use TLS.
+    pub tls: bool,
+    /// The checksum of its file of access keys, if it has one.
+    pub keys: Option<u32>,
+    /// What an operator must mend.
+    pub warnings: Vec<String>,
+}
+
+impl RouterSecurity {
+    fn is_open(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// At `/names/<name>`: the id of the table with this name.
@@ -341,6 +362,7 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),
                     dynamodb: None,
@@ -350,6 +372,7 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),
                     dynamodb: Some("h:3".into()),

@@ -64,7 +64,7 @@ pub use reading::{
 };
 pub use removal::{confirm_destroyed, remove_table, sweep_tombstones};
 pub use restoration::{Restoration, restore_table};
-pub use routers::register_router;
+pub use routers::{register_router, update_router};
 pub use state::{set_table_placement, set_table_settings, set_table_state};
 
 use crate::records::RecordError;

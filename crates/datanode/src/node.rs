@@ -385,6 +385,7 @@ impl Opened {
             disk: watcher.disk.subscribe(),
             unknown_messages: metrics.unknown_messages.clone(),
             clock: clock.clone(),
+            network: network.clone(),
             offload,
             admission: admission.clone(),
             readers,

@@ -17,7 +17,7 @@ use api::internal::{
     ResultBatch, SnapshotAnswer, SnapshotFrame, StoredRequest, StoredResponse, VerifyRequest,
     VerifyResponse,
 };
-use environment::{Clock, Offload};
+use environment::{Clock, Network, Offload};
 use futures::{Stream, StreamExt};
 use model::{NodeId, TableId};
 use storage::state::StateStore;
@@ -41,6 +41,7 @@ pub struct Service {
     pub(crate) place: Place,
     pub(crate) senders: Senders,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) network: Arc<dyn Network>,
     pub(crate) offload: Offload,
     pub(crate) admission: Admission,
     pub(crate) readers: ReplicaReaders,

@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::num::NonZeroU32;
 
 use serde::{Deserialize, Deserializer, de};
+use subtle::ConstantTimeEq as _;
 
 use crate::{Error, Exception};
 
@@ -12,10 +14,13 @@ mod tests;
 
 /// The access keys in a file.
 #[derive(Debug)]
-pub struct AccessKeys(HashMap<String, AccessKey>);
+pub struct AccessKeys {
+    keys: Vec<AccessKey>,
+    positions: HashMap<String, usize>,
+}
 
-/// An access key's id, secret and rights.
-#[derive(Deserialize)]
+/// An access key's id, secret, rights and limits.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessKey {
     #[serde(deserialize_with = "id")]
@@ -25,6 +30,8 @@ pub struct AccessKey {
     rights: Right,
     /// Names of tables, in which `*` stands for any text. `None` allows every table.
     tables: Option<Vec<String>>,
+    read_units: Option<NonZeroU32>,
+    write_units: Option<NonZeroU32>,
 }
 
 /// What an operation needs. Each right includes those before it.
@@ -37,6 +44,24 @@ pub enum Right {
     Write,
     /// Create, change and delete tables, and their tags.
     Admin,
+    /// Manage the cluster: its status, nodes and replicas, exports and imports, and the backups of
+    /// other clusters. It holds for all tables.
+    Operator,
+}
+
+impl Right {
+    /// All rights, the least first.
+    pub const ALL: [Self; 4] = [Self::Read, Self::Write, Self::Admin, Self::Operator];
+
+    /// Its name in the file of access keys.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Admin => "admin",
+            Self::Operator => "operator",
+        }
+    }
 }
 
 /// The file of access keys has a mistake. The text says where, and never contains a secret.
@@ -58,25 +83,58 @@ impl AccessKeys {
             let line = before.unwrap_or_default().matches('\n').count() + 1;
             InvalidAccessKeys(format!("line {line}: {}", error.message()))
         })?;
-        let mut keys = HashMap::new();
-        for key in file.key {
-            if let Some(key) = keys.insert(key.id.clone(), key) {
-                let id = key.id;
+        let mut positions = HashMap::new();
+        for (position, key) in file.key.iter().enumerate() {
+            if key.rights == Right::Operator && key.tables.is_some() {
+                return Err(InvalidAccessKeys(format!(
+                    "the key `{}` has the right `operator`, which holds for all tables: leave out \
+                     its tables, or choose `admin`",
+                    key.id
+                )));
+            }
+            if positions.insert(key.id.clone(), position).is_some() {
+                let id = &key.id;
                 return Err(InvalidAccessKeys(format!(
                     "two keys have the id `{id}`: remove or rename one of them"
                 )));
             }
         }
-        Ok(Self(keys))
+        let keys = file.key;
+        Ok(Self { keys, positions })
     }
 
     /// The access key with this id.
     pub fn get(&self, id: &str) -> Option<&AccessKey> {
-        self.0.get(id)
+        self.keys.get(*self.positions.get(id)?)
+    }
+
+    /// All keys, in the order of the file.
+    pub fn iter(&self) -> impl Iterator<Item = &AccessKey> {
+        self.keys.iter()
     }
 }
 
 impl AccessKey {
+    /// Its name.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// The highest right that it has.
+    pub fn rights(&self) -> Right {
+        self.rights
+    }
+
+    /// The patterns of its tables. `None`: all tables.
+    pub fn tables(&self) -> Option<&[String]> {
+        self.tables.as_deref()
+    }
+
+    /// The capacity units that it may read, and write, in a second. `None`: any number.
+    pub fn limits(&self) -> [Option<NonZeroU32>; 2] {
+        [self.read_units, self.write_units]
+    }
+
     /// Whether the key has this right, for this table if the operation is about one.
     pub fn allows(&self, right: Right, table: Option<&str>) -> bool {
         let patterns = self.tables.as_ref();
@@ -95,7 +153,8 @@ impl AccessKey {
         Error::new(Exception::AccessDenied, message)
     }
 
-    pub(crate) fn secret(&self) -> &str {
+    /// It must not appear in logs or errors.
+    pub fn secret(&self) -> &str {
         &self.secret
     }
 }
@@ -106,6 +165,11 @@ impl fmt::Debug for AccessKey {
             .field("id", &self.id)
             .finish_non_exhaustive()
     }
+}
+
+/// Compares two secrets. The time does not show where they differ.
+pub fn is_same_secret(one: &str, other: &str) -> bool {
+    one.as_bytes().ct_eq(other.as_bytes()).into()
 }
 
 /// Whether a pattern fits a name. Takes linear time: the first occurrence of each part between two

@@ -162,8 +162,6 @@ impl OperationName {
             | Self::CreateTable
             | Self::DeleteBackup
             | Self::DeleteTable
-            | Self::ExportTableToPointInTime
-            | Self::ImportTable
             | Self::RestoreTableFromBackup
             | Self::RestoreTableToPointInTime
             | Self::UpdateContinuousBackups
@@ -171,6 +169,7 @@ impl OperationName {
             | Self::UntagResource
             | Self::UpdateTable
             | Self::UpdateTimeToLive => Right::Admin,
+            Self::ExportTableToPointInTime | Self::ImportTable => Right::Operator,
         }
     }
 }

@@ -168,6 +168,16 @@ impl Verifier {
     }
 }
 
+/// The id of the access key that the header `Authorization` names. Nothing is verified.
+pub fn named_key(headers: &HeaderMap) -> Option<&str> {
+    let (_, credential) = headers
+        .get("authorization")?
+        .to_str()
+        .ok()?
+        .split_once("Credential=")?;
+    credential.split('/').next()
+}
+
 /// `lifetime` is for how many seconds after `date` the signature is valid.
 fn check_time(date: &str, lifetime: u64, now: u64) -> Result<(), Error> {
     if date.replace(|c: char| c.is_ascii_digit(), "0") != "00000000T000000Z" {

@@ -47,6 +47,15 @@ fn is_name(host: &str) -> bool {
     !digits && host.len() <= 253 && !host.starts_with(['-', '.']) && host.chars().all(allowed)
 }
 
+/// Whether only its own machine reaches an address of the form `host:port`.
+pub fn is_loopback(advertised: &str) -> bool {
+    let host = advertised
+        .rsplit_once(':')
+        .map_or(advertised, |(host, _)| host);
+    let ip = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    host == "localhost" || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

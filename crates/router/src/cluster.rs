@@ -4,4 +4,5 @@
 pub(crate) mod drain_node;
 pub(crate) mod forget_node;
 pub(crate) mod list_nodes;
+mod security;
 pub(crate) mod status;

@@ -33,6 +33,7 @@ use tokio::time::Instant;
 
 use self::call::Call;
 use self::items::RequestIds;
+use crate::access::insecure::Insecure;
 use crate::admin::Admin;
 use crate::backups::report;
 use crate::cluster::status::{self, Status};
@@ -60,6 +61,7 @@ pub(crate) struct Database {
     pub(crate) memory: Arc<Memory>,
     pub(crate) health: watch::Sender<Health>,
     pub(crate) requests: Requests,
+    pub(crate) insecure: Insecure,
     /// Why the router does not speak DynamoDB's protocol, although it should.
     no_dynamodb: Option<String>,
     request_ids: RequestIds,
@@ -96,6 +98,7 @@ impl Database {
             memory,
             health: watch::Sender::new(Health::starting()),
             requests: Requests::default(),
+            insecure: Insecure::default(),
             no_dynamodb,
             request_ids: RequestIds::new(clock),
             options,
@@ -162,9 +165,16 @@ impl Database {
     }
 
     pub(crate) async fn status(&self, call: Call<'_>) -> Result<Status, Error> {
-        let admin = self.admin(call, None, Right::Read)?;
+        let admin = self.admin(call, None, Right::Operator)?;
         let counters = &self.transactions.counters;
-        status::status(admin, counters, self.notices(), call.deadline).await
+        status::status(
+            admin,
+            counters,
+            self.notices(),
+            self.security(),
+            call.deadline,
+        )
+        .await
     }
 }
 

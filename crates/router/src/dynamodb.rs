@@ -28,15 +28,18 @@ mod transaction;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::dynamodb::access::{AccessKey, AccessKeys, Right};
+use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
-use ::dynamodb::signature::{SignedRequest, Verifier};
+use ::dynamodb::signature::{self, SignedRequest};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant, off};
-use api::Reason;
+use environment::Connection;
 use items::KeySchema;
 use model::{TableName, Write};
 use tokio::time::Instant;
 
+use crate::access::audit::Outcome;
+use crate::access::keyring::Grant;
+use crate::access::visit::{Operation, Visit};
 use crate::database::Database;
 use crate::database::call::{Call, Caller};
 use crate::database::gate::OpenTable;
@@ -46,8 +49,6 @@ use retries::Retries;
 /// See the [module](self).
 pub(crate) struct Service {
     database: Arc<Database>,
-    /// `None`: every access key is accepted.
-    verifier: Option<Verifier>,
     retries: Retries,
 }
 
@@ -56,6 +57,7 @@ pub(crate) struct Context<'a> {
     call: Call<'a>,
     /// The headers and the unpacked body. `None`: the request came through gRPC.
     http: Option<(&'a http::HeaderMap, &'a [u8])>,
+    is_encrypted: bool,
     /// The region that the request was signed for.
     region: Region<'a>,
 }
@@ -69,6 +71,7 @@ impl<'a> Context<'a> {
                 ..call
             },
             http: None,
+            is_encrypted: false,
             region: Region::default(),
         }
     }
@@ -78,10 +81,9 @@ impl<'a> Context<'a> {
 type Tables = BTreeMap<TableName, OpenTable>;
 
 impl Service {
-    pub(crate) fn new(database: Arc<Database>, access_keys: Option<Arc<AccessKeys>>) -> Self {
+    pub(crate) fn new(database: Arc<Database>) -> Self {
         Self {
             database,
-            verifier: access_keys.map(Verifier::new),
             retries: Retries::default(),
         }
     }
@@ -90,36 +92,49 @@ impl Service {
     /// unpacked, which the signature covers.
     async fn execute(
         &self,
+        peer: &Connection,
         head: &http::request::Parts,
         sent: &[u8],
         body: &[u8],
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let request = Json::parse(body)?;
-        let target = head.headers.get("x-amz-target");
-        let target = target.and_then(|target| target.to_str().ok());
-        let operation = OperationName::from_target(target.unwrap_or_default())?;
-        let key = self.signer(head, sent)?;
+        let operation = operation_of(head)?;
+        let grant = self.signer(peer, head, sent)?;
+        let options = &self.database.options;
+        let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation));
         let context = Context {
             call: Call {
-                caller: key.map_or(Caller::Trusted, |key| Caller::Key(key, operation)),
+                caller: Caller::Client(&visit),
                 deadline,
                 waits_for_leader: true,
             },
             http: Some((&head.headers, body)),
+            is_encrypted: peer.is_encrypted(),
             region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
         };
         let result = self.run(operation, &request, &context).await;
-        result.map_err(|Failure { error, .. }| {
-            if error.exception == Exception::AccessDenied {
-                return error;
-            }
-            // An invalid request does not reach the gate, but a missing right comes first.
-            let permitted = self.database.permit(context.call, None, operation.right());
-            permitted
-                .err()
-                .map_or(error, |denied| Failure::from(denied).error)
-        })
+        let result = result.map_err(|failure| self.denial_first(operation, context.call, failure));
+        visit.end(match &result {
+            Ok(_) => Outcome::Ok,
+            Err(it) if it.error.exception == Exception::InternalServer => Outcome::Unknown,
+            Err(_) => Outcome::Failed,
+        });
+        result.map_err(|failure| failure.error)
+    }
+
+    /// An invalid request does not reach the gate, but a missing right comes first.
+    pub(crate) fn denial_first(
+        &self,
+        operation: OperationName,
+        call: Call<'_>,
+        failure: Failure,
+    ) -> Failure {
+        if failure.error.exception == Exception::AccessDenied {
+            return failure;
+        }
+        let permitted = self.database.permit(call, None, operation.right());
+        permitted.err().map_or(failure, Failure::from)
     }
 
     /// Executes an operation and returns the body of the response.
@@ -186,7 +201,12 @@ impl Service {
             OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
             OperationName::DescribeEndpoints => {
                 let address = context.http.map(|(headers, _)| constant::address(headers));
-                Ok(constant::describe_endpoints(address.as_deref().unwrap_or("localhost")).into())
+                let address = address.as_deref().unwrap_or("localhost");
+                // Without a scheme, SDKs use HTTPS.
+                let bare = address
+                    .strip_prefix("http://")
+                    .filter(|_| context.is_encrypted);
+                Ok(constant::describe_endpoints(bare.unwrap_or(address)).into())
             }
             OperationName::CreateTable
             | OperationName::DeleteTable
@@ -204,10 +224,11 @@ impl Service {
     /// The access key that has signed a request with this body. `None`: every key is accepted.
     fn signer(
         &self,
+        peer: &Connection,
         head: &http::request::Parts,
         body: &[u8],
-    ) -> Result<Option<&AccessKey>, Error> {
-        let Some(verifier) = &self.verifier else {
+    ) -> Result<Option<Arc<Grant>>, Error> {
+        let Some(keyring) = &self.database.options.access.keyring else {
             return Ok(None);
         };
         let signed = SignedRequest {
@@ -217,11 +238,19 @@ impl Service {
             headers: &head.headers,
             body,
         };
-        let key = verifier.verify(&signed, self.database.now_millis() / 1000);
-        if key.is_err() {
-            server::count_refusal(self, Reason::Unauthenticated);
-        }
-        key.map(Some)
+        let grant = keyring.signer(&signed, self.database.now_millis() / 1000);
+        grant.map(Some).inspect_err(|_| self.turn_away(peer, head))
+    }
+
+    fn turn_away(&self, peer: &Connection, head: &http::request::Parts) {
+        let operation = operation_of(head).map_or("", OperationName::name);
+        let id = signature::named_key(&head.headers);
+        self.database.turn_away(peer.peer(), operation, id);
+    }
+
+    /// Whether clients need an access key.
+    fn has_keys(&self) -> bool {
+        self.database.options.access.keyring.is_some()
     }
 
     /// Opens a table for an operation on its items.
@@ -256,6 +285,12 @@ impl Service {
         }
         Ok(tables)
     }
+}
+
+fn operation_of(head: &http::request::Parts) -> Result<OperationName, Error> {
+    let target = head.headers.get("x-amz-target");
+    let target = target.and_then(|target| target.to_str().ok());
+    OperationName::from_target(target.unwrap_or_default())
 }
 
 fn schema_of<'t>(tables: &'t Tables, name: &TableName) -> Option<&'t KeySchema> {

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | [`grpc`] | translates the gRPC calls; no other module uses their messages |
 //! | [`dynamodb`] | the same for DynamoDB's protocol |
+//! | [`access`] | holds the access keys and their limits, and writes the audit log |
 //! | [`database`] | the core: checks rights, and executes the operations on our own types |
 //! | [`directory`] | keeps a copy of the tables, members and live nodes up to date |
 //! | [`data_nodes`] | chooses the replica for an operation and determines the operation's outcome |
@@ -45,6 +46,7 @@
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;
 
+mod access;
 mod admin;
 mod backups;
 #[doc(hidden)]
@@ -71,6 +73,9 @@ mod tables;
 mod transaction;
 
 pub use ::dynamodb::access::AccessKeys;
+pub use access::audit::AuditLog;
+pub use access::keyring::Keyring;
+pub use access::{Access, Demands};
 pub use backups::report::TableBackups;
 pub use dynamodb::sources::{Sources, WebPage};
 pub use health::Health;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ::dynamodb::access::AccessKeys;
 use environment::Environment;
 
+use crate::access::Access;
 use crate::dynamodb::sources::Sources;
 use crate::own_writes;
 
@@ -22,7 +23,8 @@ pub struct DynamoDb {
     pub listen: SocketAddr,
     /// If the address is in use, the router continues without this protocol.
     pub optional: bool,
-    /// `None`: every access key is accepted.
+    /// Keys that never change. If neither they nor [`Access::keyring`] are set, every access key is
+    /// accepted.
     pub access_keys: Option<Arc<AccessKeys>>,
     /// The shards of a new table that has no tag for them. `None`: by the size of the cluster.
     pub default_shards: Option<u32>,
@@ -64,8 +66,12 @@ pub struct Options {
     /// `host:port` under which clients and other processes reach this router. Default: the address
     /// that it listens on.
     pub advertise: Option<String>,
+    /// Another address for gRPC, if it is free.
+    pub also_listen: Option<SocketAddr>,
     /// DynamoDB's protocol. `None`: the router does not speak it.
     pub dynamodb: Option<DynamoDb>,
+    /// Access keys and the audit log. TLS is a part of the [network](Self::environment).
+    pub access: Access,
     /// Allow tables with one replica. Only for `dev --nodes 1`.
     pub allow_single_replica: bool,
     /// A read of a global index waits, up to a second, for the writes that this router has
@@ -94,7 +100,9 @@ impl Options {
             coordination,
             listen,
             advertise: None,
+            also_listen: None,
             dynamodb: None,
+            access: Access::default(),
             allow_single_replica: false,
             fresh_index_reads: false,
             recent_writes: own_writes::PLACES,
@@ -151,6 +159,8 @@ pub struct Timing {
     pub balance_every: Duration,
     /// Pause between attempts to connect to the coordination store: initial and maximum.
     pub coordination_backoff: (Duration, Duration),
+    /// How often the router tells the others what has changed in its security, for `status`.
+    pub announce_every: Duration,
     pub transactions: TransactionTiming,
     pub backups: BackupTiming,
     /// How long requests in flight may take at shutdown.
@@ -260,6 +270,7 @@ impl Default for Timing {
             replace_stopped_after: Duration::from_mins(1),
             balance_every: Duration::from_mins(1),
             coordination_backoff: (millis(100), millis(2000)),
+            announce_every: millis(2000),
             transactions: TransactionTiming::default(),
             backups: BackupTiming::default(),
             shutdown_grace: millis(10_000),

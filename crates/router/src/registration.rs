@@ -18,6 +18,7 @@
 //! the tables of two clusters would be worse than stale data. The router accepts the new id if the
 //! store lists a table that the router knows, or if the router knows no tables.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,9 +38,14 @@ use crate::session::Session;
 use crate::transaction::takeover;
 
 /// Runs until `stop` is cancelled, then ends the session.
-pub(crate) async fn run(database: Arc<Database>, record: RouterRecord, stop: CancellationToken) {
+pub(crate) async fn run(
+    database: Arc<Database>,
+    mut record: RouterRecord,
+    stop: CancellationToken,
+) {
     let mut cluster = None;
     while !stop.is_cancelled() {
+        record.security = database.security();
         let begin = begin(&database, &record, &mut cluster);
         let Some(session) = stop.run_until_cancelled(begin).await else {
             return;
@@ -47,7 +53,9 @@ pub(crate) async fn run(database: Arc<Database>, record: RouterRecord, stop: Can
         let session = Arc::new(session);
         info!(router = %session.router, cluster = %session.cluster, "registered in ZooKeeper");
         database.sessions.begin(&session);
-        let end = stop.run_until_cancelled(serve(&database, &session)).await;
+        let end = stop
+            .run_until_cancelled(serve(&database, &session, &record))
+            .await;
         database.sessions.end();
         session.store.close().await;
         if let Some(end) = end {
@@ -177,7 +185,7 @@ async fn is_ours(database: &Database, store: &dyn Coordination) -> Result<bool, 
 }
 
 /// Runs all tasks of a session. Returns the reason why it ended.
-async fn serve(database: &Arc<Database>, session: &Arc<Session>) -> String {
+async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &RouterRecord) -> String {
     let sync = DirectorySync {
         directory: &database.directory,
         nodes: &database.data_nodes.pool,
@@ -193,6 +201,21 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>) -> String {
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>
             "the watch on other routers has ended".to_owned(),
+        never = announce(database, session, record.clone()) => match never {},
+    }
+}
+
+/// Keeps the security in the router's record up to date.
+async fn announce(database: &Database, session: &Session, mut record: RouterRecord) -> Infallible {
+    let mut is_written = true;
+    loop {
+        tokio::time::sleep(database.options.timing.announce_every).await;
+        let security = database.security();
+        if security != record.security || !is_written {
+            record.security = security;
+            let written = registry::update_router(&*session.store, session.router, &record);
+            is_written = written.await.is_ok();
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use coordination::records::RouterRecord;
+use coordination::records::{RouterRecord, RouterSecurity};
 use environment::{Incoming, Network, Vital};
 use futures::future::{BoxFuture, join_all, try_join_all};
 use model::RouterId;
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 use tracing::{info, warn};
 
+use crate::access::keyring::Keyring;
 use crate::database::Database;
 use crate::dynamodb;
 use crate::grpc::Services;
@@ -52,7 +53,14 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<RouterService, Start
     Box::pin(listen(options))
 }
 
-async fn listen(options: Options) -> Result<RouterService, StartError> {
+async fn listen(mut options: Options) -> Result<RouterService, StartError> {
+    if options.access.keyring.is_none() {
+        let fixed = options
+            .dynamodb
+            .as_ref()
+            .and_then(|it| it.access_keys.clone());
+        options.access.keyring = fixed.map(|keys| Arc::new(Keyring::of(keys, 0)));
+    }
     let listen = options.listen;
     check_advertised(&options)?;
     let failed = |source| StartError::Listen {
@@ -60,8 +68,16 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
         source,
     };
     let network = &options.environment.network;
-    let incoming = network.listen(listen).await.map_err(failed)?;
+    let mut incoming = network.listen(listen).await.map_err(failed)?;
     let address = incoming.local_addr().map_err(failed)?;
+    if let Some(also) = options.also_listen {
+        match network.listen(also).await {
+            Ok(second) => incoming = incoming.and(second),
+            Err(error) => {
+                warn!("can't listen on {also} too ({error}): commands need --router {address}");
+            }
+        }
+    }
     let advertised = options
         .advertise
         .clone()
@@ -84,7 +100,7 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
     let serving = server::serve(
         &Services {
             database: Arc::clone(&database),
-            dynamodb: Arc::new(dynamodb::Service::new(Arc::clone(&database), None)),
+            dynamodb: Arc::new(dynamodb::Service::new(Arc::clone(&database))),
             closing: CancellationToken::new(),
         },
         incoming,
@@ -106,8 +122,7 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
     let dynamodb = dynamodb
         .filter(|_| dynamodb_address.is_some())
         .map(|options| {
-            let service =
-                dynamodb::Service::new(Arc::clone(&database), options.access_keys.clone());
+            let service = dynamodb::Service::new(Arc::clone(&database));
             let (service, open, stop) = (
                 Arc::new(service),
                 open_dynamodb.clone(),
@@ -134,6 +149,7 @@ async fn listen(options: Options) -> Result<RouterService, StartError> {
     let health = tokio::spawn(health);
     let record = RouterRecord {
         level: model::Level::CURRENT,
+        security: RouterSecurity::default(),
         address: advertised.clone(),
         dynamodb: dynamodb_address.map(|dynamodb| reachable(dynamodb, &advertised)),
     };

@@ -10,7 +10,7 @@ use zookeeper_client as zk;
 
 use crate::addresses::answering_first;
 use crate::diagnosis::{Diagnosis, diagnose};
-use crate::tls::{Loaded, Tls};
+use crate::tls::Loaded;
 use crate::{ConnectOptions, RETRY_PAUSE, errors};
 
 /// A TLS connection that takes longer than this is diagnosed, and again after the same time.
@@ -40,7 +40,11 @@ pub(super) async fn connect(options: &ConnectOptions) -> Result<Connected, Error
         options,
         hosts,
         chroot,
-        tls: options.tls.as_ref().map(Tls::load).transpose()?,
+        tls: options
+            .tls
+            .as_ref()
+            .map(|tls| tls.load(options.tls_texts.as_ref()))
+            .transpose()?,
         last: Mutex::new("no server has answered".to_owned()),
     };
     let deadline = Instant::now() + options.connect_timeout;
@@ -180,8 +184,8 @@ impl Attempts<'_> {
                 Diagnosis::Refused(reason) => {
                     return Error::Refused {
                         reason: format!(
-                            "no TLS with ZooKeeper, check --zookeeper-tls-ca, --zookeeper-tls-cert and \
-                             --zookeeper-tls-key: {reason}"
+                            "no TLS with ZooKeeper, check --certs, or --zookeeper-tls-ca, --zookeeper-tls-cert \
+                             and --zookeeper-tls-key: {reason}"
                         ),
                     };
                 }

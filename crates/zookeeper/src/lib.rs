@@ -41,7 +41,7 @@ use zookeeper_client as zk;
 
 pub use crate::credentials::Credentials;
 pub use crate::options::ConnectOptions;
-pub use crate::tls::Tls;
+pub use crate::tls::{Tls, TlsTexts};
 pub use crate::traffic::{Traffic, TrafficCounts};
 
 mod addresses;

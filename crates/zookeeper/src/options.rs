@@ -8,7 +8,7 @@ use coordination::{Connect, Coordination, Error, path};
 use zookeeper_client as zk;
 
 use crate::tls::check_host;
-use crate::{Credentials, Tls, Traffic, ZooKeeper};
+use crate::{Credentials, Tls, TlsTexts, Traffic, ZooKeeper};
 
 /// The default port, with or without TLS.
 const DEFAULT_PORT: u16 = 2181;
@@ -23,6 +23,8 @@ pub struct ConnectOptions {
     pub credentials: Option<Credentials>,
     /// If set, all connections use TLS, otherwise plain TCP.
     pub tls: Option<Tls>,
+    /// If set, has the contents of the files of `tls`.
+    pub tls_texts: Option<TlsTexts>,
     /// How long the session lives without contact (6 s). The server may adjust it to its own
     /// limits.
     pub session_timeout: Duration,
@@ -41,6 +43,7 @@ impl ConnectOptions {
             hosts: hosts.into(),
             credentials: None,
             tls: None,
+            tls_texts: None,
             session_timeout: Duration::from_secs(6),
             request_timeout: Duration::from_secs(4),
             connect_timeout: Duration::from_secs(10),

@@ -34,6 +34,17 @@ pub struct Tls {
     pub key: PathBuf,
 }
 
+/// Returns the texts of `ca`, `cert` and `key`, in place of reading the files. So a process can keep
+/// the last files that were complete.
+#[derive(Clone)]
+pub struct TlsTexts(pub Arc<dyn Fn() -> [String; 3] + Send + Sync>);
+
+impl std::fmt::Debug for TlsTexts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("TlsTexts")
+    }
+}
+
 /// The validated contents of the files.
 pub(super) struct Loaded {
     /// The configuration for the client.
@@ -46,13 +57,16 @@ impl Tls {
     /// Checks whether the files are usable. Fails with [`Error::InvalidOptions`], which names the
     /// invalid file. Does not check whether the server accepts them.
     pub fn check(&self) -> Result<(), Error> {
-        self.load().map(drop)
+        self.load(None).map(drop)
     }
 
-    pub(super) fn load(&self) -> Result<Loaded, Error> {
+    pub(super) fn load(&self, texts: Option<&TlsTexts>) -> Result<Loaded, Error> {
         // The provider is global to the process. An error means that it is installed already.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let (ca, cert, key) = (text(&self.ca)?, text(&self.cert)?, text(&self.key)?);
+        let [ca, cert, key] = match texts {
+            Some(TlsTexts(texts)) => texts(),
+            None => [text(&self.ca)?, text(&self.cert)?, text(&self.key)?],
+        };
         let config = self.config(&ca, &cert, &key)?;
         let options = zk::TlsOptions::new().with_pem_ca(&ca);
         let options = options.map_err(|error| unusable(&self.ca, &error))?;

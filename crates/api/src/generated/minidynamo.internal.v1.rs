@@ -394,6 +394,12 @@ pub struct DescribeResponse {
     /// ZooKeeper's.
     #[prost(message, repeated, tag = "21")]
     pub settings: ::prost::alloc::vec::Vec<KeptSettings>,
+    /// Whether the node's port uses TLS.
+    #[prost(bool, tag = "22")]
+    pub tls: bool,
+    /// What an operator must mend in its security, such as a certificate that expires soon.
+    #[prost(string, repeated, tag = "23")]
+    pub security_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The newest settings that a node has seen of a table.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -419,6 +419,11 @@ pub struct ListTablesResponse {
     /// reason. Empty if the list is up to date.
     #[prost(string, tag = "3")]
     pub outdated: ::prost::alloc::string::String,
+    /// The cluster's id and the number of its data nodes, for clients that may not ask for its status.
+    #[prost(string, tag = "4")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "5")]
+    pub data_nodes: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TableSummary {
@@ -578,7 +583,7 @@ pub struct StatusResponse {
     /// reason. Empty if it is up to date.
     #[prost(string, tag = "15")]
     pub outdated: ::prost::alloc::string::String,
-    /// What the answering router does not do, and why.
+    /// What operators should know apart from problems, such as repairs and gaps in the security.
     #[prost(string, repeated, tag = "16")]
     pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The tables that have point-in-time restore or a running backup, or are being loaded, by name.

@@ -6,7 +6,7 @@ use super::Error;
 use super::attempts::Attempts;
 use crate::records::{Record as _, RouterRecord};
 use crate::tree::Node;
-use crate::{Coordination, CreateMode};
+use crate::{ANY_VERSION, Coordination, CreateMode};
 
 /// Registers a router until its session ends. The router chooses a new random id for each session,
 /// so an existing znode can only come from an earlier attempt of the same call.
@@ -28,4 +28,17 @@ pub async fn register_router(
             return Ok(());
         }
     }
+}
+
+/// Replaces the record of a registered router. Only that router writes it.
+pub async fn update_router(
+    store: &dyn Coordination,
+    id: RouterId,
+    record: &RouterRecord,
+) -> Result<(), crate::Error> {
+    let path = Node::Router(id).path();
+    store
+        .set(&path, record.encode(), ANY_VERSION)
+        .await
+        .map(drop)
 }

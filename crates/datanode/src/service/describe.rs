@@ -48,7 +48,10 @@ impl Service {
             0 => Vec::new(),
             millis => self.describe_undecided(led, millis.into()).await,
         };
+        let protection = self.network.protection();
         DescribeResponse {
+            tls: protection.tls,
+            security_warnings: protection.warnings,
             undecided,
             prepared_transactions,
             node: self.node.0,

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use api::internal::{ReplicaState, ReplicaStatus};
 use api::{Error, Reason};
-use coordination::records::{EntryState, MemberRecord, RouterRecord};
+use coordination::records::{EntryState, MemberRecord, RouterRecord, RouterSecurity};
 use coordination::registry;
 use coordination::tree::Node;
 use model::{ClusterId, NodeId, RouterId, Table, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::list_nodes::NodeReport;
+use super::security;
 use crate::admin::Admin;
 use crate::backups::report::{self, TableBackups};
 use crate::data_nodes::describe::Answers;
@@ -45,14 +46,15 @@ pub(crate) struct Status {
     pub(crate) outdated: String,
 }
 
-/// `counters` and `notices` are those of this router.
+/// `counters`, `notices` and `security` are those of this router.
 pub(crate) async fn status(
     admin: &Admin,
     counters: &Counters,
     mut notices: Vec<String>,
+    security: RouterSecurity,
     deadline: Instant,
 ) -> Result<Status, Error> {
-    let (cluster, outdated) = match processes(admin, deadline).await {
+    let (mut cluster, outdated) = match processes(admin, deadline).await {
         Ok(cluster) => (cluster, String::new()),
         Err(error) => {
             let (snapshot, reason) = admin.directory.remembered(error)?;
@@ -72,6 +74,18 @@ pub(crate) async fn status(
     tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     let shards = judge(&tables, &answers);
     let placed = Cluster::new(&snapshot, &answers);
+    if let Some(own) = admin
+        .sessions
+        .router()
+        .and_then(|id| cluster.routers.get_mut(&id))
+    {
+        own.security = security;
+    }
+    notices.extend(security::notices(
+        &cluster.routers,
+        &cluster.members,
+        &answers,
+    ));
     notices.extend(held_back(&tables, &cluster));
     notices.extend(upgrade(&cluster));
     notices.extend(repairs(&placed));

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use ::dynamodb::OperationName;
-use ::dynamodb::access::{AccessKey, Right};
+use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use tokio::time::{Instant, sleep};
+
+use crate::access::limits::Use;
+use crate::access::visit::Visit;
 
 /// How long an operation is repeated while its shard can't serve it. An election takes about a
 /// second.
@@ -16,17 +18,27 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 /// Who has sent a request. A front end finds that out, and the [gate](super::gate) decides.
 #[derive(Clone, Copy)]
 pub(crate) enum Caller<'a> {
-    /// May do everything: the controller, or a client of a listener without access keys.
+    /// The router itself, which may do everything at any rate.
     Trusted,
-    /// The access key that has signed the request, and the operation that a refusal names.
-    Key(&'a AccessKey, OperationName),
+    Client(&'a Visit),
 }
 
-impl Caller<'_> {
-    pub(crate) fn allows(self, right: Right, table: Option<&str>) -> bool {
+impl<'a> Caller<'a> {
+    pub(crate) fn visit(self) -> Option<&'a Visit> {
         match self {
-            Self::Trusted => true,
-            Self::Key(key, _) => key.allows(right, table),
+            Self::Trusted => None,
+            Self::Client(visit) => Some(visit),
+        }
+    }
+
+    pub(crate) fn allows(self, right: Right, table: Option<&str>) -> bool {
+        self.visit().is_none_or(|visit| visit.allows(right, table))
+    }
+
+    /// Charges the key for an operation, if it has a limit.
+    pub(super) fn charge(self, of: Use, units: impl FnOnce() -> f64) {
+        if let Some(bucket) = self.visit().and_then(|visit| visit.bucket(of)) {
+            bucket.charge(units());
         }
     }
 }

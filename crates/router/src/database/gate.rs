@@ -13,9 +13,12 @@ use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use items::KeySchema;
 use model::TableName;
+use model::limits::MAX_LIST_PAGE;
 
 use super::Database;
-use super::call::{Call, Caller};
+use super::call::Call;
+use crate::access::limits::Use;
+use crate::access::visit::Visit;
 use crate::admin::Admin;
 use crate::directory::{TableEntry, not_found};
 use crate::metrics::Kind;
@@ -92,15 +95,21 @@ impl Database {
         table: Option<&str>,
         right: Right,
     ) -> Result<(), Error> {
-        match call.caller {
-            Caller::Key(key, operation) if !key.allows(right, table) => {
-                let reason = Reason::PermissionDenied;
-                self.requests.begin(Kind::Refused).end(Some(reason));
-                let denied = key.denied(operation.name(), table);
-                Err(Error::new(reason, denied.message))
-            }
-            Caller::Key(..) | Caller::Trusted => Ok(()),
-        }
+        self.check(call, |visit| visit.demand(right, table))
+    }
+
+    /// Fails while the caller's key is in debt. Only the beginning of an operation checks this.
+    pub(super) fn check_rate(&self, call: Call<'_>, of: Use) -> Result<(), Error> {
+        self.check(call, |visit| visit.check_rate(of))
+    }
+
+    fn check(
+        &self,
+        call: Call<'_>,
+        rule: impl FnOnce(&Visit) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let checked = call.caller.visit().map_or(Ok(()), rule);
+        checked.inspect_err(|error| self.requests.begin(Kind::Refused).end(Some(error.reason)))
     }
 
     /// Opens an available table, for operations on its items.
@@ -181,11 +190,23 @@ impl Database {
         limit: usize,
     ) -> Result<TablePage, Error> {
         let admin = self.admin(call, None, Right::Read)?;
+        let limit = limit.min(MAX_LIST_PAGE);
+        let is_visible = |name: &TableName| call.caller.allows(Right::Read, Some(name.as_str()));
         let mut page = list::list(admin, after, limit, call.deadline).await?;
-        page.tables.retain(|entry| {
-            let name = entry.value.name.as_str();
-            call.caller.allows(Right::Read, Some(name))
-        });
+        page.tables.retain(|entry| is_visible(&entry.value.name));
+        // The name that ends the page must not be that of another client's table.
+        while let Some(hidden) = page.next.take_if(|name| !is_visible(name)) {
+            if let Some(last) = page.tables.last() {
+                page.next = Some(last.value.name.clone());
+            } else {
+                page = list::list(admin, hidden.as_str(), MAX_LIST_PAGE, call.deadline).await?;
+                page.tables.retain(|entry| is_visible(&entry.value.name));
+                if let Some(last) = limit.checked_sub(1).filter(|_| page.tables.len() > limit) {
+                    page.tables.truncate(limit);
+                    page.next = Some(page.tables[last].value.name.clone());
+                }
+            }
+        }
         Ok(page)
     }
 }

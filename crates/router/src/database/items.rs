@@ -14,6 +14,8 @@ use tokio::time::Instant;
 use super::call::Call;
 use super::gate::TableRef;
 use super::{Database, before};
+use crate::access::limits::{Use, read_units, write_units};
+use crate::access::visit::Visit;
 use crate::data_nodes::unexpected_response;
 use crate::metrics::{Kind, failure, write_failure};
 use crate::transaction;
@@ -29,13 +31,17 @@ impl Database {
         key: &Key,
         consistency: Consistency,
     ) -> Result<Option<VersionedValue>, Error> {
+        self.check_rate(call, Use::Read)?;
         let attempt = || async {
             let request = self.requests.begin(Kind::Get);
             let item = self.get_item(table, key, consistency, call.deadline).await;
             request.end(failure(&item));
             item
         };
-        call.retry_until_leader(attempt).await
+        let item = call.retry_until_leader(attempt).await?;
+        call.caller
+            .charge(Use::Read, || read_units(size(item.as_ref()), consistency));
+        Ok(item)
     }
 
     async fn get_item(
@@ -106,6 +112,7 @@ impl Database {
         request: Option<RequestId>,
     ) -> Result<Response, Error> {
         table.check_writable()?;
+        self.check_rate(call, Use::Write)?;
         let attempt = || async {
             let counted = self.requests.begin(Kind::of(&write.action));
             let response = self
@@ -114,7 +121,12 @@ impl Database {
             counted.end(write_failure(&response));
             response
         };
-        call.retry_until_leader(attempt).await
+        // Before the result, so that a client does not escape by cancelling its writes.
+        call.caller.charge(Use::Write, || write_units(write, None));
+        let response = call.retry_until_leader(attempt).await?;
+        let rest = || write_units(write, Some(&response)) - write_units(write, None);
+        call.caller.charge(Use::Write, rest);
+        Ok(response)
     }
 
     async fn write_item(
@@ -150,12 +162,18 @@ impl Database {
         for (table, _) in writes {
             table.check_writable()?;
         }
+        self.check_rate(call, Use::Write)?;
+        let units = writes
+            .iter()
+            .map(|(_, write)| 2.0 * write_units(write, None));
+        call.caller.charge(Use::Write, || units.sum());
+        let client = call.caller.visit().and_then(Visit::key_id);
         let attempt = || async {
             let request = self.requests.begin(Kind::TransactWrite);
             let versions = transaction::write::write(
                 &self.transactions,
                 writes.to_vec(),
-                token,
+                (client.unwrap_or_default(), token),
                 call.deadline,
             )
             .await;
@@ -169,7 +187,11 @@ impl Database {
                 versions => Ok(versions),
             }
         };
-        call.retry_until_leader(attempt).await?
+        let versions = call.retry_until_leader(attempt).await?;
+        if mutant!(DecisionThrottled) {
+            self.check_rate(call, Use::Write)?;
+        }
+        versions
     }
 
     /// Reads several items at a single point in time.
@@ -178,14 +200,24 @@ impl Database {
         call: Call<'_>,
         keys: &[(TableRef<'_>, Key)],
     ) -> Result<Vec<Option<VersionedValue>>, Error> {
+        self.check_rate(call, Use::Read)?;
         let attempt = || async {
             let request = self.requests.begin(Kind::TransactGet);
             let items = transaction::read::read(&self.transactions, keys, call.deadline).await;
             request.end(failure(&items));
             items
         };
-        call.retry_until_leader(attempt).await
+        let items = call.retry_until_leader(attempt).await?;
+        let units = items
+            .iter()
+            .map(|item| read_units(size(item.as_ref()), Consistency::Strong));
+        call.caller.charge(Use::Read, || 2.0 * units.sum::<f64>());
+        Ok(items)
     }
+}
+
+fn size(item: Option<&VersionedValue>) -> usize {
+    item.map_or(0, |item| item.value.len())
 }
 
 /// Generates request ids for writes whose callers gave none.

@@ -1,6 +1,7 @@
 //! Reads pages of tables, indexes and streams.
 
 use api::Error;
+use bytes::Bytes;
 use model::{
     ChangePage, Consistency, IndexSource, KeyHash, Operation, Page, Read, Response, Scan, Table,
     TableId,
@@ -11,6 +12,7 @@ use super::call::Call;
 use super::gate::{OpenTable, TableRef};
 use super::route::Place;
 use super::{Database, before};
+use crate::access::limits::{Use, read_units};
 use crate::admin::shards::gone;
 use crate::data_nodes::unexpected_response;
 use crate::fresh_index;
@@ -47,7 +49,7 @@ impl Database {
             request.end(failure(&page));
             page
         };
-        call.retry_until_leader(attempt).await
+        self.paid_page(call, consistency, attempt).await
     }
 
     /// The same for an index of `owner`. `table` has its entries.
@@ -61,7 +63,21 @@ impl Database {
     ) -> Result<Page, Error> {
         let (owner, deadline) = (&owner.value, call.deadline);
         let attempt = || self.index_page(owner, table, source, scan.clone(), consistency, deadline);
-        call.retry_until_leader(attempt).await
+        self.paid_page(call, consistency, attempt).await
+    }
+
+    /// The caller pays for all that was read, also for what a filter has left out.
+    async fn paid_page<F: Future<Output = Result<Page, Error>>>(
+        &self,
+        call: Call<'_>,
+        consistency: Consistency,
+        attempt: impl Fn() -> F,
+    ) -> Result<Page, Error> {
+        self.check_rate(call, Use::Read)?;
+        let page = call.retry_until_leader(attempt).await?;
+        call.caller
+            .charge(Use::Read, || read_units(page.bytes as usize, consistency));
+        Ok(page)
     }
 
     async fn index_page(
@@ -228,7 +244,15 @@ impl Database {
         range: (Option<u64>, u32),
     ) -> Result<ChangePage, Error> {
         let attempt = || self.change_page((&table.value, shard), stream, range, call.deadline);
-        call.retry_until_leader(attempt).await
+        self.check_rate(call, Use::Read)?;
+        let page = call.retry_until_leader(attempt).await?;
+        let images = page
+            .changes
+            .iter()
+            .flat_map(|(_, it)| it.old.iter().chain(&it.new));
+        let units = || read_units(images.map(Bytes::len).sum(), Consistency::Eventual);
+        call.caller.charge(Use::Read, units);
+        Ok(page)
     }
 
     async fn change_page(

@@ -97,7 +97,7 @@ impl Service {
     ) -> Result<String, Failure> {
         let arn = BackupArn::parse(request)?;
         let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
-        Ok(described(find(admin, &arn).await?).describe(region))
+        Ok(described(self.find_backup(call, admin, &arn).await?).describe(region))
     }
 
     async fn delete_backup(
@@ -111,14 +111,15 @@ impl Service {
         if let Some(key) = arn.key {
             on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
         }
-        let found = find(admin, &arn).await?;
+        let found = self.find_backup(call, admin, &arn).await?;
         on_demand::delete(admin, &found).await?;
         let mut backup = described(found);
         backup.status = Status::Deleted;
         Ok(backup.describe(region))
     }
 
-    /// An access key for some tables does not see the backups of others.
+    /// An access key for some tables does not see the backups of others. Only an operator sees those
+    /// of other clusters.
     async fn list_backups(
         &self,
         request: &Json<'_>,
@@ -131,8 +132,13 @@ impl Service {
             .admin(call, list.table.as_ref(), Right::Read)?;
         let is_wanted = |id: ArchiveId, info: &Info| {
             let table = &info.table.name;
+            let right = if is_own(admin, id) {
+                Right::Read
+            } else {
+                Right::Operator
+            };
             list.wants(table, info.time.is_some(), millis(id, info))
-                && call.caller.allows(Right::Read, Some(table.as_str()))
+                && call.caller.allows(right, Some(table.as_str()))
         };
         let found = match catalog::list(admin, list.after, list.limit + 1, &is_wanted).await {
             Err(backups::Error::NoStore) => Vec::new(),
@@ -175,10 +181,16 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let target = &restore.target;
-        let admin = self.admin_of(call, [restore.source_table(), target])?;
+        let source = Some(restore.source_table()).filter(|_| !mutant!(RestoreSourceUnchecked));
+        let admin = self.admin_of(call, source.into_iter().chain([target]))?;
         let point = match &restore.source {
             RestoreSource::Backup(arn) => {
-                restore::of_backup(admin, &find(admin, arn).await?, restore.at).await?
+                restore::of_backup(
+                    admin,
+                    &self.find_backup(call, admin, arn).await?,
+                    restore.at,
+                )
+                .await?
             }
             RestoreSource::Table(name) => {
                 restore::at_time(admin, name, restore.at, call.deadline).await?
@@ -207,14 +219,29 @@ impl Service {
             region,
         ))
     }
+
+    async fn find_backup(
+        &self,
+        call: Call<'_>,
+        admin: &Admin,
+        arn: &BackupArn,
+    ) -> Result<catalog::Backup, Failure> {
+        let found = match arn.key {
+            Some(key) => catalog::find(admin, &arn.table, key).await?,
+            None => None,
+        };
+        let found = found.ok_or_else(|| arn.not_found())?;
+        // A table of the same name in another cluster may belong to somebody else.
+        if !is_own(admin, found.id) {
+            self.database
+                .permit(call, Some(arn.table.as_str()), Right::Operator)?;
+        }
+        Ok(found)
+    }
 }
 
-async fn find(admin: &Admin, arn: &BackupArn) -> Result<catalog::Backup, Failure> {
-    let found = match arn.key {
-        Some(key) => catalog::find(admin, &arn.table, key).await?,
-        None => None,
-    };
-    Ok(found.ok_or_else(|| arn.not_found())?)
+fn is_own(admin: &Admin, id: ArchiveId) -> bool {
+    admin.sessions.cluster() == Some(&id.cluster)
 }
 
 fn recovery(recovery: Option<continuous::Recovery>) -> String {

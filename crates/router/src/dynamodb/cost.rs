@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::Service;
 use super::batch::some_at_a_time;
-use crate::database::call::Call;
+use crate::database::call::{Call, Caller};
 use crate::database::gate::OpenTable;
 
 /// How long a write may wait for these reads. What can't be read counts as absent.
@@ -30,7 +30,8 @@ impl Service {
         let call = Call {
             deadline: call.deadline.min(Instant::now() + PATIENCE),
             waits_for_leader: false,
-            ..call
+            // The tables are open, and the client's key pays only for its writes.
+            caller: Caller::Trusted,
         };
         let reads = writes.iter();
         let reads =

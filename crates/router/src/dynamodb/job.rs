@@ -47,7 +47,9 @@ impl Service {
     }
 
     async fn begin_job(&self, new: &NewJob, call: Call<'_>) -> Result<Job, Failure> {
-        let admin = self.database.admin(call, Some(&new.table), Right::Admin)?;
+        let admin = self
+            .database
+            .admin(call, Some(&new.table), Right::Operator)?;
         admin.check_level(Level::BACKUPS, call.deadline).await?;
         // The table comes first: if an earlier attempt has created it, the jobs show that attempt.
         let exists = self.find(call, &new.table, Right::Admin).await?.is_some();

@@ -23,6 +23,12 @@ impl Service {
             OperationName::Query => ReadPage::query(request),
             _ => ReadPage::scan(request),
         }?;
+        let is_unchecked = mutant!(IndexUnchecked) && request.get("IndexName").is_some();
+        let call = if is_unchecked {
+            Call::trusted(call.deadline)
+        } else {
+            call
+        };
         let mut table = self.table(call, &read.table, Right::Read).await?;
         let plan = match read.read(&table.value) {
             // This router may not have heard of the index yet, or that it is complete.

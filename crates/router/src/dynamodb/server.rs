@@ -9,7 +9,8 @@
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
 //! depend on readiness.
 //!
-//! Without access keys it serves only some [sources](super::sources).
+//! Without access keys it serves only some [sources](super::sources). With TLS, only operations need
+//! it, so that health checks work in plaintext.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -38,6 +39,7 @@ use tonic::transport::server::Connected as _;
 
 use super::Service;
 use super::compression::Compression;
+use crate::access::USE_TLS;
 use crate::metrics::Kind;
 use crate::options::DynamoDb;
 
@@ -124,7 +126,7 @@ async fn respond(
     peer: &Arc<Connection>,
     request: Request<Body>,
 ) -> HttpResponse {
-    if service.verifier.is_none()
+    if !service.has_keys()
         && let Err(refusal) = options.sources.check(request.headers(), request.uri())
     {
         let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
@@ -149,7 +151,7 @@ async fn respond(
         }
     };
     if let Some(origin) = origin {
-        let allowed = if service.verifier.is_some() {
+        let allowed = if service.has_keys() {
             HeaderValue::from_static("*")
         } else {
             origin
@@ -200,7 +202,7 @@ fn refused(status: StatusCode, error: &Error) -> HttpResponse {
 }
 
 /// Counts a request that did not reach the database, which counts all others.
-pub(super) fn count_refusal(service: &Service, reason: Reason) {
+fn count_refusal(service: &Service, reason: Reason) {
     let requests = &service.database.requests;
     requests.begin(Kind::Refused).end(Some(reason));
 }
@@ -234,6 +236,11 @@ fn preflight() -> HttpResponse {
 /// Executes an operation.
 async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> HttpResponse {
     let (parts, body) = request.into_parts();
+    if !service.database.admits(peer) {
+        service.turn_away(peer, &parts);
+        let error = Error::new(Exception::AccessDenied, USE_TLS);
+        return closing(refused(StatusCode::FORBIDDEN, &error));
+    }
     if !has_json(&parts.headers) {
         return with_request_id(plain(
             StatusCode::NOT_FOUND,
@@ -241,7 +248,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         ));
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
-    let result = match receive(service, &parts, body, &held).await {
+    let result = match receive(service, peer, &parts, body, &held).await {
         Ok((sent, unpacked)) => {
             let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
             let tree = Json::memory(body);
@@ -252,7 +259,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
                 Err(Error::validation(TOO_MANY_VALUES))
             } else if held.grow(tree) {
                 let deadline = Instant::now() + TIMEOUT;
-                service.execute(&parts, &sent, body, deadline).await
+                service.execute(peer, &parts, &sent, body, deadline).await
             } else {
                 Err(overloaded(service, NO_MEMORY))
             }
@@ -321,6 +328,7 @@ pub(super) enum Unread {
 /// Returns a body as it was sent, and also unpacked if it is compressed.
 async fn receive(
     service: &Service,
+    peer: &Connection,
     parts: &http::request::Parts,
     body: Body,
     held: &Held,
@@ -330,7 +338,9 @@ async fn receive(
         return Ok((sent, None));
     };
     // Unpacking can take long, so a client without a secret must not cause it.
-    service.signer(parts, &sent).map_err(Unread::Unsigned)?;
+    service
+        .signer(peer, parts, &sent)
+        .map_err(Unread::Unsigned)?;
     // The items are not in these bytes, but in the unpacked ones.
     held.shrink(sent.len());
     let unpacked = compression.unpack(&sent, held)?;

@@ -7,48 +7,56 @@ use model::limits::MAX_MESSAGE_BYTES;
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
-use crate::database::call::Call;
+use super::{Services, sender};
+use crate::access::audit::Outcome;
+use crate::access::visit::{Operation, Visit};
+use crate::database::call::{Call, Caller};
 
-/// A call through gRPC. It has no access keys, so every client may do everything.
-pub(super) fn until(deadline: Instant) -> Call<'static> {
-    Call::trusted(deadline)
+/// An operation whose sender is known.
+pub(super) struct Accepted {
+    pub(super) visit: Visit,
+    pub(super) deadline: Instant,
 }
 
-/// Executes a data operation.
-pub(crate) async fn data<R, T, F>(
-    request: Request<R>,
-    handler: impl FnOnce(R, Call<'static>) -> F,
-) -> Result<Response<T>, Status>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let time = deadline::of_data(request.metadata())?;
-    serve(request, time, handler).await
+impl Accepted {
+    /// The client repeats failed operations itself, so the call does not wait for a leader.
+    pub(super) fn call(&self) -> Call<'_> {
+        Call {
+            caller: Caller::Client(&self.visit),
+            deadline: self.deadline,
+            waits_for_leader: false,
+        }
+    }
+
+    pub(super) fn respond<T>(&self, result: Result<T, Error>) -> Result<Response<T>, Status> {
+        self.visit.end(match &result {
+            Ok(_) => Outcome::Ok,
+            Err(error) if error.reason.certainly_not_applied() => Outcome::Failed,
+            Err(_) => Outcome::Unknown,
+        });
+        Ok(Response::new(result?))
+    }
 }
 
-/// Executes an administrative operation.
-pub(crate) async fn admin<R, T, F>(
-    request: Request<R>,
-    handler: impl FnOnce(R, Call<'static>) -> F,
-) -> Result<Response<T>, Status>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let time = deadline::of_admin(request.metadata())?;
-    serve(request, time, handler).await
-}
+impl Services {
+    /// Accepts a data operation.
+    pub(super) fn data<R>(&self, request: Request<R>) -> Result<(R, Accepted), Status> {
+        let time = deadline::of_data(request.metadata())?;
+        self.accept(request, time)
+    }
 
-async fn serve<R, T, F>(
-    request: Request<R>,
-    time: Duration,
-    handler: impl FnOnce(R, Call<'static>) -> F,
-) -> Result<Response<T>, Status>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let deadline = Instant::now() + time;
-    let answer = handler(request.into_inner(), until(deadline)).await?;
-    Ok(Response::new(answer))
+    /// Accepts an administrative operation.
+    pub(super) fn admin<R>(&self, request: Request<R>) -> Result<(R, Accepted), Status> {
+        let time = deadline::of_admin(request.metadata())?;
+        self.accept(request, time)
+    }
+
+    fn accept<R>(&self, request: Request<R>, time: Duration) -> Result<(R, Accepted), Status> {
+        let sender = sender::of(&request)?;
+        let visit = sender.visit(&self.database, Operation::Call(sender.route.clone()))?;
+        let deadline = Instant::now() + time;
+        Ok((request.into_inner(), Accepted { visit, deadline }))
+    }
 }
 
 /// The error when the router's memory for requests and responses is used up.

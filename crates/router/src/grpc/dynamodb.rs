@@ -8,21 +8,25 @@ use ::dynamodb::{Exception, OperationName};
 use api::v1::{DynamodbRequest, DynamodbResponse};
 use api::{Error, Reason};
 
+use super::call::Accepted;
+use crate::access::visit::Operation;
 use crate::backups::deletion::HELD_BY_BACKUP;
-use crate::database::call::Call;
 use crate::dynamodb::error::Failure;
 use crate::dynamodb::{Context, Service};
 
-pub(crate) async fn dynamodb(
+pub(super) async fn dynamodb(
     service: &Arc<Service>,
     request: DynamodbRequest,
-    call: Call<'_>,
+    accepted: &mut Accepted,
 ) -> Result<DynamodbResponse, Error> {
     let operation = OperationName::from_name(&request.operation);
     let operation = operation.map_err(|error| named(error, Right::Read))?;
     let json = Json::parse(&request.body).map_err(|error| named(error, operation.right()))?;
+    accepted.visit.operation = Operation::Dynamodb(operation);
+    let call = accepted.call();
     let context = Context::tunnelled(call);
     let body = service.run(operation, &json, &context).await;
+    let body = body.map_err(|failure| service.denial_first(operation, call, failure));
     let body = body.map_err(|failure| ours(failure, operation.right()))?;
     Ok(DynamodbResponse { body: body.into() })
 }
@@ -52,6 +56,7 @@ fn named(error: ::dynamodb::Error, right: Right) -> Error {
         Exception::TransactionCanceled(_) => Reason::TransactionCancelled,
         Exception::IdempotentParameterMismatch => Reason::IdempotencyMismatch,
         Exception::Throttling => Reason::Overloaded,
+        Exception::AccessDenied => Reason::PermissionDenied,
         Exception::InternalServer if right == Right::Read => Reason::NoQuorum,
         Exception::InternalServer | Exception::TransactionInProgress => {
             return Error::outcome_unknown(error.message);

@@ -25,6 +25,12 @@ pub(crate) async fn list_tables(
             .collect(),
         next: page.next.map(String::from).unwrap_or_default(),
         outdated: page.outdated,
+        cluster_id: database
+            .sessions
+            .cluster()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
+        data_nodes: database.directory.snapshot().members.len() as u32,
     })
 }
 

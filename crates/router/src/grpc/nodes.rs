@@ -18,7 +18,7 @@ pub(crate) async fn list_nodes(
     _request: ListNodesRequest,
     call: Call<'_>,
 ) -> Result<ListNodesResponse, Error> {
-    let admin = database.admin(call, None, Right::Read)?;
+    let admin = database.admin(call, None, Right::Operator)?;
     let nodes = cluster::list_nodes::list_nodes(admin, call.deadline).await?;
     let nodes = nodes.iter().map(|node| NodeDescription {
         status: Some(node_status(&node.report)),
@@ -62,7 +62,7 @@ pub(crate) async fn drain_node(
     call: Call<'_>,
 ) -> Result<DrainNodeResponse, Error> {
     let node = ids::node("node", &request.node)?;
-    let admin = database.admin(call, None, Right::Admin)?;
+    let admin = database.admin(call, None, Right::Operator)?;
     let replicas =
         cluster::drain_node::drain_node(admin, node, request.undo, call.deadline).await?;
     Ok(DrainNodeResponse { replicas })
@@ -74,7 +74,7 @@ pub(crate) async fn forget_node(
     call: Call<'_>,
 ) -> Result<ForgetNodeResponse, Error> {
     let node = ids::node("node", &request.node)?;
-    let admin = database.admin(call, None, Right::Admin)?;
+    let admin = database.admin(call, None, Right::Operator)?;
     let forgotten = cluster::forget_node::forget_node(admin, node, call.deadline).await?;
     Ok(ForgetNodeResponse {
         lost_replicas: forgotten.lost_replicas,

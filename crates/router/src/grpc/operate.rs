@@ -29,8 +29,10 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
-use super::call::no_memory;
+use super::call::{Accepted, no_memory};
+use super::sender::Sender;
 use super::{delete, get, put, transact_get, transact_put};
+use crate::access::visit;
 use crate::database::Database;
 
 /// With this many running operations the router stops reading from the stream, including
@@ -51,6 +53,7 @@ const FRAME_BYTES: usize = MAX_MESSAGE_BYTES / 4;
 /// The response stream, see the [module](self).
 pub(crate) struct Results<S> {
     database: Arc<Database>,
+    sender: Arc<Sender>,
     /// The request stream. `None` once it has ended.
     requests: Option<S>,
     running: FuturesUnordered<Running>,
@@ -96,15 +99,17 @@ fn result(correlation: u64, answer: Result<ResultKind, Error>) -> OperationResul
 
 impl<S> Results<S> {
     /// Serves the requests until their stream ends.
-    pub(crate) fn new(
+    pub(super) fn new(
         database: Arc<Database>,
         closing: CancellationToken,
         held: Arc<Held>,
+        sender: Arc<Sender>,
         requests: S,
     ) -> Self {
         let closing = closing.cancelled_owned();
         Self {
             database,
+            sender,
             requests: Some(requests),
             running: FuturesUnordered::new(),
             running_bytes: 0,
@@ -122,7 +127,8 @@ impl<S> Results<S> {
             results.push(result(correlation, Err(no_memory())));
             return;
         }
-        let work = carry_out(Arc::clone(&self.database), operation.kind, deadline).boxed();
+        let (database, sender) = (Arc::clone(&self.database), Arc::clone(&self.sender));
+        let work = carry_out(database, sender, operation.kind, deadline).boxed();
         self.running_bytes += bytes;
         self.running.push(Running {
             correlation,
@@ -270,6 +276,7 @@ fn check_number(request: &OperateRequest) -> Result<(), Error> {
 
 async fn carry_out(
     database: Arc<Database>,
+    sender: Arc<Sender>,
     question: Option<OperationKind>,
     deadline: Instant,
 ) -> Result<ResultKind, Error> {
@@ -279,7 +286,16 @@ async fn carry_out(
             "the operation is missing, or this version does not support it",
         ));
     };
-    let call = super::call::until(deadline);
+    let name = match question {
+        OperationKind::Get(_) => "Get",
+        OperationKind::Put(_) => "Put",
+        OperationKind::Delete(_) => "Delete",
+        OperationKind::TransactPut(_) => "TransactPut",
+        OperationKind::TransactGet(_) => "TransactGet",
+    };
+    let visit = sender.visit(&database, visit::Operation::Streamed(name))?;
+    let accepted = Accepted { visit, deadline };
+    let call = accepted.call();
     Ok(match question {
         OperationKind::Get(request) => ResultKind::Get(get::get(&database, request, call).await?),
         OperationKind::Put(request) => ResultKind::Put(put::put(&database, request, call).await?),
@@ -287,7 +303,9 @@ async fn carry_out(
             ResultKind::Delete(delete::delete(&database, request, call).await?)
         }
         OperationKind::TransactPut(request) => {
-            let put = async move { transact_put::transact_put(&database, request, call).await };
+            let put = async move {
+                transact_put::transact_put(&database, request, accepted.call()).await
+            };
             let put = AbortOnDropHandle::new(tokio::spawn(put));
             ResultKind::TransactPut(put.await.map_err(Error::outcome_unknown)??)
         }

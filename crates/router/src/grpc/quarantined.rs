@@ -32,7 +32,7 @@ pub(crate) async fn list_quarantined(
     _request: ListQuarantinedRequest,
     call: Call<'_>,
 ) -> Result<ListQuarantinedResponse, Error> {
-    survey(database.admin(call, None, Right::Read)?).await
+    survey(database.admin(call, None, Right::Operator)?).await
 }
 
 pub(crate) async fn keep_quarantined(
@@ -41,7 +41,7 @@ pub(crate) async fn keep_quarantined(
     call: Call<'_>,
 ) -> Result<TableDescription, Error> {
     let id = parse_id(&request.table_id)?;
-    let admin = database.admin(call, None, Right::Admin)?;
+    let admin = database.admin(call, None, Right::Operator)?;
     let found = survey(admin).await?;
     let table = await_listed(admin, id, &found, call.deadline).await?;
     if !request.name.is_empty() && request.name != table.name.as_str() {
@@ -66,7 +66,7 @@ pub(crate) async fn drop_quarantined(
             "a table can't be dropped on one node: drain that node, and empty its directory";
         return Err(Error::invalid("node", message));
     }
-    let admin = database.admin(call, None, Right::Admin)?;
+    let admin = database.admin(call, None, Right::Operator)?;
     let found = survey(admin).await?;
     let table = await_listed(admin, id, &found, call.deadline).await?;
     let Some(quarantined) = found

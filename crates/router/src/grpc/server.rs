@@ -15,10 +15,12 @@ use tonic::transport::Server;
 use tonic::{Code, Status};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
+use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 
 use super::Services;
 use super::call::{no_memory, oversize};
+use super::sender::Authenticate;
 use crate::health::Health;
 use crate::options::StartError;
 
@@ -76,6 +78,7 @@ pub(crate) fn serve(
     let health = tonic_health::pb::health_server::HealthServer::new(
         tonic_health::server::HealthService::from_health_reporter(health),
     );
+    let database = Arc::clone(&services.database);
     let server = Server::builder()
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
         .http2_max_pending_accept_reset_streams(Some(MAX_CANCELLED_STREAMS))
@@ -85,6 +88,10 @@ pub(crate) fn serve(
         .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
         .accept_http1(true)
         .layer(AnswerHttp1(NOT_GRPC))
+        .layer(layer_fn(move |inner| Authenticate {
+            database: Arc::clone(&database),
+            inner,
+        }))
         .layer(Messages {
             memory: Arc::clone(&services.database.memory),
             limits: MESSAGES,

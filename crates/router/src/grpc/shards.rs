@@ -17,7 +17,7 @@ pub(crate) async fn move_replica(
     let table = convert::table_name("table", &request.table)?;
     let from = ids::node("from_node", &request.from_node)?;
     let to = ids::node("to_node", &request.to_node)?;
-    let admin = database.admin(call, Some(&table), Right::Admin)?;
+    let admin = database.admin(call, Some(&table), Right::Operator)?;
     shards::move_replica(admin, &table, request.shard, (from, to), call.deadline).await?;
     Ok(MoveReplicaResponse {})
 }
@@ -29,7 +29,7 @@ pub(crate) async fn recover_shard(
 ) -> Result<RecoverShardResponse, Error> {
     let table = convert::table_name("table", &request.table)?;
     let seed = ids::node("from_node", &request.from_node)?;
-    let admin = database.admin(call, Some(&table), Right::Admin)?;
+    let admin = database.admin(call, Some(&table), Right::Operator)?;
     let (shard, items) = shards::recover(admin, &table, request.shard, seed, call.deadline).await?;
     Ok(RecoverShardResponse { shard, items })
 }

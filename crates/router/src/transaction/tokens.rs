@@ -34,11 +34,16 @@ const BEFORE_DEADLINE: Duration = Duration::from_millis(20);
 /// The value of `transaction` in the error for a token whose transaction is not decided yet.
 const RUNNING: &str = "running";
 
-/// The contents of recently committed transactions, with the time, by the hash of their tokens.
+/// The contents of recently committed transactions, with the time, by [client and token](of_client).
 pub(super) type RecentTokens = Mutex<Recent<u128, (u128, u64)>>;
 
 pub(super) fn recent_tokens() -> RecentTokens {
     Mutex::new(Recent::new(REMEMBERED))
+}
+
+/// Clients with different access keys may choose the same token for different tables.
+fn of_client(client: &str, token: Token) -> u128 {
+    token.hash ^ xxh3_128(client.as_bytes())
 }
 
 /// Checks a request's token and hashes it. `None` if the request has no token.
@@ -66,8 +71,8 @@ pub(super) fn contents(writes: &[Write], participants: &[Participant]) -> u128 {
 impl Transactions {
     /// Whether this router has committed a transaction with this token. Refuses a token that came
     /// with other contents.
-    pub(super) fn was_committed(&self, token: Token) -> Result<bool, Error> {
-        let known = self.tokens.lock().get(&token.hash);
+    pub(super) fn was_committed(&self, client: &str, token: Token) -> Result<bool, Error> {
+        let known = self.tokens.lock().get(&of_client(client, token));
         match known {
             Some((_, millis)) if self.now_millis().saturating_sub(millis) > TOKEN_MILLIS => {
                 Ok(false)
@@ -102,9 +107,11 @@ impl Transactions {
     }
 
     /// Remembers the token of a committed transaction.
-    pub(super) fn has_committed(self: &Arc<Self>, token: Token) {
+    pub(super) fn has_committed(self: &Arc<Self>, client: &str, token: Token) {
         let now = self.now_millis();
-        self.tokens.lock().insert(token.hash, (token.contents, now));
+        self.tokens
+            .lock()
+            .insert(of_client(client, token), (token.contents, now));
     }
 }
 

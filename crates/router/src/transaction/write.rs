@@ -52,11 +52,11 @@ impl From<WriteFailure> for Error {
 
 /// Writes 1 to 100 items with at most 4 MiB together. Returns the versions of the items in the
 /// order of the request, and 0 for deletes and checks. The list is empty if an earlier request with
-/// the same token wrote them.
+/// the same token wrote them. `client` is the id of the access key.
 pub(crate) async fn write(
     transactions: &Arc<Transactions>,
     writes: Vec<(TableRef<'_>, Write)>,
-    token: &str,
+    (client, token): (&str, &str),
     deadline: Instant,
 ) -> Result<Vec<u64>, WriteFailure> {
     convert::batch_len("items", writes.len())?;
@@ -82,7 +82,7 @@ pub(crate) async fn write(
             contents: tokens::contents(&writes, &plan.participants),
         });
         if let Some(token) = token
-            && transactions.was_committed(token)?
+            && transactions.was_committed(client, token)?
         {
             return Ok(Vec::new());
         }
@@ -103,7 +103,7 @@ pub(crate) async fn write(
         match outcome {
             TransactionResult::Committed { mut versions } => {
                 if let Some(token) = token {
-                    transactions.has_committed(token);
+                    transactions.has_committed(client, token);
                 }
                 has_written(transactions, &writes, &participants, &mut versions);
                 counters.committed();

@@ -19,6 +19,7 @@ mod operate;
 mod operators;
 mod partiql;
 mod rights;
+mod security;
 mod support;
 mod tables;
 mod transactions;

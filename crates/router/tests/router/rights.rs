@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use dynamodb::OperationName;
 use dynamodb::access::Right;
-use environment::{Clock, Now, SystemClock};
 use ring::{digest, hmac};
 use router::{AccessKeys, DynamoDb, RouterService};
 use serde_json::{Value, json};
@@ -13,18 +12,20 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::support::cluster::Cluster;
+use crate::support::now_millis;
 
-const KEYS: &str = r#"
+pub const KEYS: &str = r#"
 key = [
     { id = "reader", secret = "secret", rights = "read" },
     { id = "writer", secret = "secret", rights = "write" },
     { id = "stranger", secret = "secret", rights = "admin", tables = ["own-*"] },
+    { id = "admin", secret = "secret", rights = "admin" },
+    { id = "operator", secret = "secret", rights = "operator" },
     { id = "outsider", secret = "secret", rights = "read", tables = ["existing"] },
 ]
 "#;
 
-/// The time of all signatures, in two forms.
-const DATE: &str = "20010909T014640Z";
+/// The time in the names of backups.
 const MILLIS: u64 = 1_000_000_000_000;
 
 /// The operations that name no table. Every key may call them.
@@ -32,7 +33,7 @@ const WITHOUT_TABLE: [&str; 3] = ["DescribeEndpoints", "DescribeLimits", "ListTa
 
 /// Valid requests of an operation for this table, and the right that they need.
 fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
-    use Right::{Admin, Read, Write};
+    use Right::{Admin, Operator, Read, Write};
     let key = json!({"key": {"B": "YQ=="}});
     let keyed = |table: &str| json!({"TableName": table, "Key": key});
     let statement = |table: &str| json!({"Statement": format!("DELETE FROM \"{table}\"")});
@@ -50,10 +51,20 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
         | "DescribeTableReplicaAutoScaling"
         | "DescribeTimeToLive"
         | "ListBackups"
-        | "ListStreams"
-        | "Scan" => {
+        | "ListStreams" => {
             let names = [table, arn.as_str()].map(|name| json!({"TableName": name}));
             return (Read, names.into());
+        }
+        "Scan" => {
+            let of_index = json!({"TableName": table, "IndexName": "by-name"});
+            return (
+                Read,
+                vec![
+                    json!({"TableName": table}),
+                    json!({"TableName": arn}),
+                    of_index,
+                ],
+            );
         }
         "GetItem" => (Read, keyed(table)),
         "Query" => (
@@ -75,14 +86,14 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
                 ["export", "import"].map(|it| format!("{arn}/{it}/01000000000000-00000000"));
             (Read, json!({"ExportArn": export, "ImportArn": import}))
         }
-        "ExportTableToPointInTime" => (Admin, json!({"TableArn": arn, "S3Bucket": "bucket"})),
+        "ExportTableToPointInTime" => (Operator, json!({"TableArn": arn, "S3Bucket": "bucket"})),
         "ImportTable" => {
             let request = json!({
                 "S3BucketSource": {"S3Bucket": "bucket"},
                 "InputFormat": "DYNAMODB_JSON",
                 "TableCreationParameters": samples("CreateTable", table).1[0],
             });
-            (Admin, request)
+            (Operator, request)
         }
         "ExecuteStatement" => (Write, statement(table)),
         "BatchExecuteStatement" => (Write, json!({"Statements": [statement(table)]})),
@@ -98,7 +109,7 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             (Read, request)
         }
         "GetRecords" => {
-            let iterator = format!("{stream}|0|oldest|{MILLIS:020}");
+            let iterator = format!("{stream}|0|oldest|{:020}", now_millis());
             (Read, json!({"ShardIterator": iterator}))
         }
         "PutItem" => (Write, json!({"TableName": table, "Item": key})),
@@ -164,20 +175,39 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
     (right, vec![request])
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn every_operation_refuses_a_key_without_the_right_or_the_table() {
+/// The keys that must be refused where this right is needed.
+pub fn keys_without(right: Right) -> &'static [&'static str] {
+    &["stranger", "reader", "writer", "admin"][..=right as usize]
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn tables_that_are_not_checked_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    for mutant in [Mutant::IndexUnchecked, Mutant::RestoreSourceUnchecked] {
+        assert!(
+            is_noticed(mutant, rights_hold_for_every_operation),
+            "{mutant}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn rights_hold_for_every_operation() {
     let (_cluster, router) = start().await;
     let operations = OperationName::ALL.iter().map(|it| it.name());
+    for operation in operations.clone() {
+        let response = send(&router, "nobody", operation, &json!({})).await;
+        assert!(
+            response.to_string().contains("UnrecognizedClient"),
+            "{response}"
+        );
+    }
     for operation in operations.filter(|it| !WITHOUT_TABLE.contains(it)) {
         // The refusal is the same whether or not the table exists.
         for table in ["existing", "missing"] {
             let (right, requests) = samples(operation, table);
-            let keys: &[&str] = match right {
-                Right::Read => &["stranger"],
-                Right::Write => &["stranger", "reader"],
-                Right::Admin => &["stranger", "reader", "writer"],
-            };
-            for key in keys {
+            for key in keys_without(right) {
                 for request in &requests {
                     let response = send(&router, key, operation, request).await;
                     let expected = json!({
@@ -213,7 +243,7 @@ async fn a_key_gets_what_its_rights_allow() {
     }
     send(
         &router,
-        "stranger",
+        "operator",
         "ImportTable",
         &samples("ImportTable", "own-1").1[0],
     )
@@ -235,28 +265,44 @@ async fn a_key_gets_what_its_rights_allow() {
     }
 }
 
-/// A clock whose wall time stands at [`MILLIS`].
-#[derive(Debug, Default)]
-struct Stopped(SystemClock);
-
-impl Clock for Stopped {
-    fn now(&self) -> Now {
-        Now {
-            wall_millis: MILLIS,
-            ..self.0.now()
-        }
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_operator_gets_at_the_backups_of_another_cluster() {
+    let store: Arc<dyn backup::Store> = Arc::new(backup::MemoryStore::new(now_millis));
+    let with_store = |options: &mut router::Options| options.backup_store = Some(store.clone());
+    let ((_old, old), (_new, new)) = tokio::join!(start_with(with_store), start_with(with_store));
+    let request = json!({"TableName": "existing", "BackupName": "nightly"});
+    let created = send(&old, "admin", "CreateBackup", &request).await;
+    let arn = created["BackupDetails"]["BackupArn"].as_str().unwrap();
+    let request = json!({"BackupArn": arn, "TargetTableName": "copy"});
+    for (router, key, count) in [
+        (&old, "admin", 1),
+        (&new, "admin", 0),
+        (&new, "operator", 1),
+    ] {
+        let listed = send(router, key, "ListBackups", &json!({})).await;
+        assert_eq!(listed["BackupSummaries"].as_array().unwrap().len(), count);
+        let described = send(router, key, "DescribeBackup", &request).await;
+        assert_eq!(described.to_string().contains("AccessDenied"), count == 0);
+    }
+    for operation in ["RestoreTableFromBackup", "DeleteBackup"] {
+        let response = send(&new, "admin", operation, &request).await;
+        assert!(response.to_string().contains("AccessDenied"), "{response}");
     }
 }
 
 /// A cluster with the table `existing`, and a router that has access keys.
 pub async fn start() -> (Cluster, RouterService) {
+    start_with(|_| {}).await
+}
+
+pub async fn start_with(change: impl FnOnce(&mut router::Options)) -> (Cluster, RouterService) {
     let cluster = Cluster::start(3).await;
     cluster.router().await.create("existing", 1).await.unwrap();
     let mut dynamodb = DynamoDb::new("127.0.0.1:0".parse().unwrap());
     dynamodb.access_keys = Some(Arc::new(AccessKeys::parse(KEYS).unwrap()));
     let mut options = cluster.options();
     options.dynamodb = Some(dynamodb);
-    options.environment.clock = Arc::new(Stopped::default());
+    change(&mut options);
     let router = router::start(options).await.unwrap();
     router.ready().await.unwrap();
     (cluster, router)
@@ -267,11 +313,13 @@ pub async fn send(router: &RouterService, key: &str, operation: &str, request: &
     let targets = ["DynamoDB", "DynamoDBStreams"].map(|it| format!("{it}_20120810.{operation}"));
     let is_known = |target: &&String| OperationName::from_target(target).is_ok();
     let (target, body) = (targets.iter().find(is_known).unwrap(), request.to_string());
+    let date = dynamodb::time::utc(now_millis()).replace(['-', ':'], "");
+    let date = format!("{}Z", &date[..15]);
     let request = format!(
         "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
-         X-Amz-Target: {target}\r\nX-Amz-Date: {DATE}\r\nAuthorization: {}\r\n\
+         X-Amz-Target: {target}\r\nX-Amz-Date: {date}\r\nAuthorization: {}\r\n\
          Content-Length: {}\r\n\r\n{body}",
-        authorization(key, target, &body),
+        authorization(key, &date, target, &body),
         body.len()
     );
     let address = router.dynamodb_address().unwrap();
@@ -284,17 +332,17 @@ pub async fn send(router: &RouterService, key: &str, operation: &str, request: &
 }
 
 /// The header with a signature of version 4.
-fn authorization(key: &str, target: &str, body: &str) -> String {
+fn authorization(key: &str, date: &str, target: &str, body: &str) -> String {
     let hash = |text: &str| hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref());
     let sign = |secret: Vec<u8>, text: &str| {
         let secret = hmac::Key::new(hmac::HMAC_SHA256, &secret);
         hmac::sign(&secret, text.as_bytes()).as_ref().to_vec()
     };
-    let scope = format!("{}/local/dynamodb/aws4_request", &DATE[..8]);
+    let scope = format!("{}/local/dynamodb/aws4_request", &date[..8]);
     let names = "host;x-amz-target";
     let headers = format!("host:localhost\nx-amz-target:{target}\n");
     let canonical = format!("POST\n/\n\n{headers}\n{names}\n{}", hash(body));
-    let signed = format!("AWS4-HMAC-SHA256\n{DATE}\n{scope}\n{}", hash(&canonical));
+    let signed = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hash(&canonical));
     let secret = scope.split('/').fold(b"AWS4secret".to_vec(), sign);
     let signature = hex(&sign(secret, &signed));
     format!(

@@ -75,6 +75,7 @@ async fn furnish(session: SharedCoordination) -> Election {
     };
     registry::register_member(&*session, &member).await.unwrap();
     let router = RouterRecord {
+        security: coordination::records::RouterSecurity::default(),
         level: model::Level::CURRENT,
         address: "127.0.0.1:2".into(),
         dynamodb: None,

@@ -1,0 +1,120 @@
+//! Limits the rate of an access key, with a token bucket for reads and one for writes.
+//!
+//! Only the result shows what an operation costs. So the router charges afterwards, and refuses
+//! operations while the key is in debt. Each router enforces the whole limit: a share of it would
+//! starve clients that use only one router.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use model::{Action, Consistency, Response, Write};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// The sizes of DynamoDB's capacity units.
+const READ_UNIT_BYTES: usize = 4096;
+const WRITE_UNIT_BYTES: usize = 1024;
+
+/// Which of a key's two limits applies.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Use {
+    Read,
+    Write,
+}
+
+/// The units of a read of so many bytes. Those of a transaction count twice.
+pub(crate) fn read_units(bytes: usize, consistency: Consistency) -> f64 {
+    let units = bytes.div_ceil(READ_UNIT_BYTES).max(1) as f64;
+    if consistency == Consistency::Strong {
+        units
+    } else {
+        units / 2.0
+    }
+}
+
+/// The units of a write. The router knows the size of an updated or deleted item only if the
+/// response has it.
+pub(crate) fn write_units(write: &Write, response: Option<&Response>) -> f64 {
+    let sent = match &write.action {
+        Action::Put(item) => item.len(),
+        Action::Update(update) => model::codec::encode_to(update, Vec::new()).len(),
+        Action::Delete | Action::Keep => 0,
+    };
+    let stored = match response {
+        Some(Response::Written(written)) => written.bytes as usize,
+        _ => 0,
+    };
+    sent.max(stored).div_ceil(WRITE_UNIT_BYTES).max(1) as f64
+}
+
+/// It holds the units of at most one second.
+#[derive(Debug)]
+pub(crate) struct Bucket {
+    per_second: f64,
+    /// The units, negative in debt, and when they were last refilled.
+    balance: Mutex<(f64, Instant)>,
+}
+
+impl Bucket {
+    pub(crate) fn new(per_second: NonZeroU32) -> Self {
+        let per_second = f64::from(per_second.get());
+        Self {
+            per_second,
+            balance: Mutex::new((per_second, Instant::now())),
+        }
+    }
+
+    /// How long it takes to pay the debt, if there is any.
+    pub(crate) fn debt(&self) -> Option<Duration> {
+        let units = self.charge(0.0);
+        (units < 0.0).then(|| Duration::from_secs_f64(-units / self.per_second))
+    }
+
+    /// Returns the units that are left.
+    pub(crate) fn charge(&self, cost: f64) -> f64 {
+        let (units, refilled) = &mut *self.balance.lock();
+        let now = Instant::now();
+        if mutant!(DebtIgnored) {
+            *units = units.max(0.0);
+        }
+        let earned = now.duration_since(*refilled).as_secs_f64() * self.per_second;
+        (*units, *refilled) = ((*units + earned).min(self.per_second) - cost, now);
+        *units
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_key_gets_its_rate_whatever_its_operations_cost() {
+        for cost in [0.5, 7.0, 400.0] {
+            let bucket = Bucket::new(NonZeroU32::new(100).unwrap());
+            // A pause earns no more than a second's units.
+            tokio::time::advance(Duration::from_hours(1)).await;
+            let mut used = 0.0;
+            for _ in 0..=2000 {
+                while bucket.debt().is_none() {
+                    bucket.charge(cost);
+                    used += cost;
+                }
+                tokio::time::advance(Duration::from_millis(10)).await;
+            }
+            assert!((2099.0..=2101.0 + cost).contains(&used), "{cost}: {used}");
+        }
+    }
+
+    #[test]
+    fn units_are_those_of_dynamodb() {
+        use Consistency::{Eventual, Strong};
+        let reads = [
+            (0, Eventual),
+            (4096, Strong),
+            (4097, Strong),
+            (9000, Eventual),
+        ];
+        let halves = reads.map(|(bytes, how)| (2.0 * read_units(bytes, how)) as u32);
+        assert_eq!(halves, [1, 2, 4, 3]);
+    }
+}

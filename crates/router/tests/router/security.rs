@@ -1,0 +1,483 @@
+//! A router that demands keys and TLS: the rights of gRPC's routes, revocation, limits, the audit log.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use api::{Reason, v1};
+use bytes::Bytes;
+use client::{Client, Consistency, Key, Security};
+use dynamodb::access::Right;
+use environment::{Incoming, Listen, Network, Socket, Tcp};
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, stream};
+use http_body_util::{BodyExt as _, Full};
+use hyper_util::client::legacy;
+use hyper_util::rt::TokioExecutor;
+use prost::Message;
+use router::{AuditLog, Demands, Keyring, RouterService};
+use serde_json::{Value, json};
+
+use crate::rights::{KEYS, keys_without, send, start_with};
+use crate::support::cluster::Cluster;
+
+async fn start(
+    keys: &str,
+    change: impl FnOnce(&mut router::Options),
+) -> (Cluster, RouterService, Arc<Keyring>) {
+    let keyring = Arc::new(Keyring::parse(keys).unwrap());
+    let (cluster, router) = start_with(|options| {
+        options.access.keyring = Some(Arc::clone(&keyring));
+        options.access.demands = Demands::KeysAndTls;
+        change(options);
+    })
+    .await;
+    (cluster, router, keyring)
+}
+
+fn client(router: &RouterService, id: &str) -> Client {
+    let security = Security::default().with_key(Key::new(id, "secret"));
+    let options = client::Options {
+        data_timeout: Duration::from_secs(20),
+        ..client::Options::default()
+    };
+    Client::with_security([router.address().to_string()], &options, &security).unwrap()
+}
+
+fn basic(key: &str) -> String {
+    use base64::Engine as _;
+    format!("Basic {}", base64::prelude::BASE64_STANDARD.encode(key))
+}
+
+/// Makes a call with `ID:SECRET`, and returns its code and all its bytes as text.
+async fn call(
+    router: &RouterService,
+    key: Option<&str>,
+    route: &str,
+    message: &[u8],
+) -> (String, String) {
+    let transport = legacy::Builder::new(TokioExecutor::new())
+        .http2_only(true)
+        .build_http();
+    let frame = [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat();
+    let mut request = http::Request::post(format!("http://{}{route}", router.address()))
+        .header("content-type", "application/grpc")
+        .header("grpc-timeout", "2S");
+    if let Some(key) = key {
+        request = request.header("authorization", basic(key));
+    }
+    let request = request.body(Full::new(Bytes::from(frame))).unwrap();
+    let (head, body) = transport.request(request).await.unwrap().into_parts();
+    let body = body.collect().await.unwrap();
+    let last = body.trailers().unwrap_or(&head.headers).clone();
+    let code = last["grpc-status"].to_str().unwrap().to_owned();
+    (
+        code,
+        format!("{last:?} {}", String::from_utf8_lossy(&body.to_bytes())),
+    )
+}
+
+/// The right that a route needs, and a valid request for the table `existing`.
+fn sample(route: &str) -> (Right, Vec<u8>) {
+    use Right::{Admin, Operator, Read, Write};
+    macro_rules! of {
+        ($name:ident { $($field:ident $(: $value:expr)?),* $(,)? }) => {{
+            #[allow(clippy::needless_update)]
+            let message = v1::$name { $($field: of!($field $($value)?).into(),)* ..Default::default() };
+            message
+        }};
+        ($field:ident) => { $field };
+        ($field:ident $value:expr) => { $value };
+    }
+    let (table, node) = ("existing", "0000000000000001");
+    let put = of!(PutRequest { table, key: "k" });
+    let keys = vec![of!(KeyOf { table, key: "k" })];
+    match route.rsplit('/').next().unwrap() {
+        "Get" => (Read, of!(GetRequest { table, key: "k" }).encode_to_vec()),
+        "Put" => (Write, put.encode_to_vec()),
+        "Delete" => (
+            Write,
+            of!(DeleteRequest { table, key: "k" }).encode_to_vec(),
+        ),
+        "BatchGet" => (Read, of!(BatchGetRequest { keys }).encode_to_vec()),
+        "BatchPut" => (Write, of!(BatchPutRequest { items: [put] }).encode_to_vec()),
+        "TransactGet" => (Read, of!(TransactGetRequest { keys }).encode_to_vec()),
+        "TransactPut" => (Write, transaction(table, "k", "").encode_to_vec()),
+        "Scan" => (Read, of!(ScanRequest { table }).encode_to_vec()),
+        "Dynamodb" => {
+            let body =
+                r#"{"TableName": "existing", "Tags": [], "DeletionProtectionEnabled": true}"#;
+            (
+                Admin,
+                of!(DynamodbRequest {
+                    operation: "UpdateTable",
+                    body
+                })
+                .encode_to_vec(),
+            )
+        }
+        "Operate" => {
+            let put = of!(Operation {
+                kind: v1::operation::Kind::Put(put)
+            });
+            (
+                Write,
+                of!(OperateRequest { operations: [put] }).encode_to_vec(),
+            )
+        }
+        "CreateTable" => {
+            let request = of!(CreateTableRequest {
+                name: table,
+                shards: 1_u32,
+                replicas: 3_u32
+            });
+            (Admin, request.encode_to_vec())
+        }
+        "DeleteTable" => (
+            Admin,
+            of!(DeleteTableRequest { name: "missing" }).encode_to_vec(),
+        ),
+        "DescribeTable" => (
+            Read,
+            of!(DescribeTableRequest { name: table }).encode_to_vec(),
+        ),
+        "ListTables" => (Read, Vec::new()),
+        "Status" | "ListNodes" | "ListQuarantined" => (Operator, Vec::new()),
+        "ForgetNode" | "DrainNode" | "DropQuarantined" | "KeepQuarantined" => {
+            (Operator, node.to_owned().encode_to_vec())
+        }
+        "MoveReplica" => (
+            Operator,
+            of!(MoveReplicaRequest {
+                table,
+                from_node: node,
+                to_node: node
+            })
+            .encode_to_vec(),
+        ),
+        "RecoverShard" => (
+            Operator,
+            of!(RecoverShardRequest {
+                table,
+                from_node: node
+            })
+            .encode_to_vec(),
+        ),
+        _ => panic!("{route} has no right: add it here"),
+    }
+}
+
+fn transaction(table: &str, key: &'static str, token: &str) -> v1::TransactPutRequest {
+    let item = v1::TransactPutItem {
+        table: table.to_owned(),
+        key: key.into(),
+        ..Default::default()
+    };
+    v1::TransactPutRequest {
+        items: vec![item],
+        client_request_token: token.to_owned(),
+    }
+}
+
+fn routes() -> Vec<String> {
+    let files = prost_types::FileDescriptorSet::decode(api::DESCRIPTORS)
+        .unwrap()
+        .file;
+    let mut routes = Vec::new();
+    for file in &files {
+        for service in &file.service {
+            let route = |name| format!("/{}.{}/{name}", file.package(), service.name());
+            routes.extend(service.method.iter().map(|method| route(method.name())));
+        }
+    }
+    routes
+}
+
+const UNAUTHENTICATED: &str = "16";
+const HEALTH: &str = "/grpc.health.v1.Health/Check";
+const LIST: &str = "/minidynamo.v1.Tables/ListTables";
+
+#[tokio::test]
+async fn rights_hold_for_every_route() {
+    let (_cluster, router, keyring) = start(KEYS, |_| {}).await;
+    // Neither a missing nor a damaged file changes anything.
+    assert!(keyring.reload(Err("missing".to_owned())).is_err());
+    assert!(keyring.reload(Ok(KEYS[..99].to_owned())).is_err());
+    let others = [
+        "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+        "/a/b",
+    ];
+    for route in routes().iter().map(String::as_str).chain(others) {
+        for key in [
+            None,
+            Some("operator:wrong"),
+            Some("nobody:secret"),
+            Some("own process:"),
+            Some(""),
+        ] {
+            assert_eq!(
+                call(&router, key, route, &[]).await.0,
+                UNAUTHENTICATED,
+                "{route} {key:?}"
+            );
+        }
+    }
+    assert_eq!(call(&router, None, HEALTH, &[]).await.0, "0");
+    for route in routes().iter().filter(|route| *route != LIST) {
+        let (right, message) = sample(route);
+        let enough = ["reader", "writer", "admin", "operator"][right as usize];
+        for id in keys_without(right).iter().chain([&enough]) {
+            let (code, text) = call(&router, Some(&format!("{id}:secret")), route, &message).await;
+            let is_denied = code == "7" || text.contains("PERMISSION_DENIED");
+            assert_eq!(is_denied, *id != enough, "{route} {id}: {text}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_page_of_tables_names_one_of_another_client() {
+    let (_cluster, router, _) = start(KEYS, |_| {}).await;
+    let admin = client(&router, "admin");
+    for name in ["own-1", "own-2", "own.hidden", "zebra"] {
+        admin.create_table(name, 1, 3).await.unwrap();
+    }
+    for (after, limit, named) in [
+        ("", 1, "own-1"),
+        ("", 2, "own-1"),
+        ("own-1", 2, "own-2"),
+        ("own-2", 1, ""),
+    ] {
+        let request = v1::ListTablesRequest {
+            after: after.to_owned(),
+            limit,
+        };
+        let (_, text) = call(
+            &router,
+            Some("stranger:secret"),
+            LIST,
+            &request.encode_to_vec(),
+        )
+        .await;
+        assert!(text.contains(named), "{text}");
+        assert!(
+            ["existing", "hidden", "zebra"]
+                .iter()
+                .all(|it| !text.contains(it)),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn revoked_keys_stay_out() {
+    let (_cluster, router, keyring) = start(KEYS, |_| {}).await;
+    let (requests, sent) = futures::channel::mpsc::unbounded();
+    let mut request = tonic::Request::new(sent);
+    request
+        .metadata_mut()
+        .insert("authorization", basic("writer:secret").parse().unwrap());
+    let transport = legacy::Builder::new(TokioExecutor::new())
+        .http2_only(true)
+        .build_http();
+    let origin = format!("http://{}", router.address()).parse().unwrap();
+    let mut stub = v1::key_value_client::KeyValueClient::with_origin(transport, origin);
+    let mut results = stub.operate(request).await.unwrap().into_inner();
+    let put = v1::OperateRequest::decode(&sample("Operate").1[..]).unwrap();
+    let read = json!({"TableName": "existing"});
+    for (keys, works) in [
+        (KEYS.to_owned(), true),
+        (KEYS.replace("\"writer\"", "\"other\""), false),
+        (KEYS.to_owned(), true),
+        (KEYS.replace("\"secret\"", "\"changed\""), false),
+    ] {
+        keyring.reload(Ok(keys)).unwrap();
+        requests.unbounded_send(put.clone()).unwrap();
+        let result = format!("{:?}", results.next().await.unwrap().unwrap());
+        assert_eq!(result.contains("UNAUTHENTICATED"), !works, "{result}");
+        let response = send(&router, "writer", "Scan", &read).await;
+        assert_eq!(response.get("Count").is_some(), works, "{response}");
+    }
+    // The library reports it at once, also for operations that would share a stream.
+    let writer = client(&router, "writer");
+    let gets = stream::iter(0..20).map(|_| writer.get("existing", "k", Consistency::Strong));
+    for result in gets.buffered(20).collect::<Vec<_>>().await {
+        assert_eq!(result.unwrap_err().reason(), Some(Reason::Unauthenticated));
+    }
+}
+
+#[tokio::test]
+async fn limits_hold() {
+    let limited = |id| {
+        format!(
+            "{{ id = '{id}', secret = 'secret', rights = 'write', read_units = 1, write_units = 1 }},"
+        )
+    };
+    let keys = KEYS.replace(
+        "key = [",
+        &format!("key = [{}{}", limited("one"), limited("two")),
+    );
+    let (_cluster, router, keyring) = start(&keys, |_| {}).await;
+    // Each of these costs the units of more than a minute.
+    let put = json!({"TableName": "existing", "Item": {"key": {"B": "YQ=="}, "v": {"S": "x".repeat(390_000)}}});
+    let transaction = json!({"TransactItems": [{"Put": put}]});
+    let scan = json!({"TableName": "existing", "ConsistentRead": true, "FilterExpression": "attribute_exists(absent)"});
+    for (id, operation, request) in [
+        ("one", "TransactWriteItems", &transaction),
+        ("one", "Scan", &scan),
+        ("two", "PutItem", &put),
+    ] {
+        let first = send(&router, id, operation, request).await;
+        assert_eq!(first.get("__type"), None, "{first}");
+        // A new file does not cancel a debt.
+        keyring.reload(Ok(format!("{keys}# {operation}"))).unwrap();
+        let second = send(&router, id, operation, request).await;
+        assert!(
+            second.to_string().contains("ThrottlingException"),
+            "{second}"
+        );
+    }
+    let error = client(&router, "two")
+        .put("existing", "k", "v")
+        .await
+        .unwrap_err();
+    assert_eq!(error.reason(), Some(Reason::Overloaded));
+    let others = client(&router, "writer");
+    assert_eq!(
+        others
+            .get("existing", "k", Consistency::Strong)
+            .await
+            .unwrap(),
+        None
+    );
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn mistakes_with_keys_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    assert!(is_noticed(
+        Mutant::MissingKeysOpen,
+        rights_hold_for_every_route
+    ));
+    assert!(is_noticed(Mutant::StreamCheckedOnce, revoked_keys_stay_out));
+    assert!(is_noticed(Mutant::KeysNotReloaded, revoked_keys_stay_out));
+    assert!(is_noticed(Mutant::DebtIgnored, limits_hold));
+    assert!(is_noticed(Mutant::DecisionThrottled, limits_hold));
+}
+
+#[tokio::test]
+async fn two_clients_may_choose_the_same_token() {
+    let (_cluster, router, _) = start(KEYS, |_| {}).await;
+    client(&router, "stranger")
+        .create_table("own-1", 1, 3)
+        .await
+        .unwrap();
+    for (id, table) in [("writer", "existing"), ("stranger", "own-1")] {
+        let put = client(&router, id)
+            .transact_put([(table, "k", "v")], Some("token"))
+            .await;
+        put.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn administration_and_refusals_are_audited() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let log = Arc::new(AuditLog::open(file.path()).unwrap());
+    let (_cluster, router, _) = start(KEYS, |it| it.access.audit_log = Some(log.clone())).await;
+    let existing = json!({"TableName": "existing"});
+    client(&router, "writer")
+        .put("existing", "k", "v")
+        .await
+        .unwrap();
+    client(&router, "operator").status().await.unwrap();
+    client(&router, "reader").status().await.unwrap_err();
+    for key in ["swapped-secret", "writer", "admin", "admin"] {
+        send(&router, key, "DeleteTable", &existing).await;
+    }
+    call(&router, Some("reader:wrong"), LIST, &[]).await;
+    log.close(Duration::from_secs(30));
+    let text = std::fs::read_to_string(file.path()).unwrap();
+    let fields = |line: &str| {
+        let line: Value = line.parse().unwrap();
+        assert!(line["address"].as_str().unwrap().starts_with("127.0.0.1:"));
+        ["key", "operation", "table", "outcome"]
+            .map(|it| line[it].as_str().unwrap_or("-").to_owned())
+            .join(" ")
+    };
+    let mut lines: Vec<_> = text.lines().map(fields).collect();
+    // The second deletion finds the table or not.
+    assert!(
+        lines.remove(5).starts_with("admin DeleteTable existing"),
+        "{text}"
+    );
+    let expected = [
+        "operator Status - ok",
+        "reader Status - denied",
+        "- DeleteTable - unauthenticated",
+        "writer DeleteTable existing denied",
+        "admin DeleteTable existing ok",
+        "reader ListTables - unauthenticated",
+    ];
+    assert_eq!(lines, expected);
+}
+
+/// A network whose clients seem to be on other machines.
+#[derive(Debug)]
+struct Remote;
+
+struct Anonymous(Incoming);
+
+impl Network for Remote {
+    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Socket>> {
+        Tcp.connect(address)
+    }
+
+    fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
+        Box::pin(async move { Ok(Incoming::new(Anonymous(Tcp.listen(address).await?))) })
+    }
+}
+
+impl Listen for Anonymous {
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>> {
+        self.0
+            .poll_next_unpin(cx)
+            .map(|it| it.unwrap().map(Socket::new))
+    }
+}
+
+#[tokio::test]
+async fn other_machines_need_tls_unless_the_cluster_is_turning_it_on() {
+    for (demands, is_served) in [(Demands::KeysAndTls, false), (Demands::ValidKeys, true)] {
+        let (_cluster, router, _) = start(KEYS, |options| {
+            options.environment.network = Arc::new(Remote);
+            options.access.demands = demands;
+        })
+        .await;
+        let response = send(&router, "reader", "ListTables", &json!({})).await;
+        assert_eq!(
+            response.to_string().contains("needs TLS"),
+            !is_served,
+            "{response}"
+        );
+        for key in [None, Some("reader:secret")] {
+            let (code, text) = call(&router, key, LIST, &[]).await;
+            assert_eq!(
+                (code == "0", text.contains("TLS")),
+                (is_served, !is_served),
+                "{text}"
+            );
+        }
+        assert_eq!(
+            call(&router, Some("reader:wrong"), LIST, &[]).await.0,
+            UNAUTHENTICATED
+        );
+        assert_eq!(call(&router, None, HEALTH, &[]).await.0, "0");
+    }
+}
