@@ -9,6 +9,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::client_args::ClientArgs;
 use crate::{bench, commands, config};
 
+const SERVERS: [&str; 5] = ["dev", "local", "server", "router", "datanode"];
+
 /// Shown below the list of commands.
 const EXAMPLES: &str = "\
 Examples:
@@ -58,16 +60,16 @@ impl Cli {
 
     /// Every command accepts the client options, so that they can also precede the command. The
     /// servers' help hides them.
-    fn definition() -> clap::Command {
+    pub(crate) fn definition() -> clap::Command {
         let command = without_empty_variables(Self::command());
         let options = command.get_arguments().filter(|arg| arg.is_global_set());
+        // Servers have their own `--certs`.
+        let options = options.filter(|arg| arg.get_id() != "certs");
         let hidden: Vec<_> = options.map(|arg| arg.clone().hide(true)).collect();
         let hide = |command: clap::Command, server: &str| {
             command.mut_subcommand(server, |server| server.args(hidden.clone()))
         };
-        ["dev", "local", "router", "datanode"]
-            .into_iter()
-            .fold(command, hide)
+        SERVERS.into_iter().fold(command, hide)
     }
 }
 
@@ -100,10 +102,17 @@ pub enum Command {
     /// Run a small database for tests, in place of DynamoDB Local
     #[command(args_override_self = true)]
     Local(config::local::Args),
+    /// Run one machine of a cluster: a data node and a router
+    Server(Box<config::server::Args>),
     /// Run a request router
     Router(config::router::Args),
     /// Run a data node
     Datanode(config::datanode::Args),
+    /// Create or renew the certificates of a cluster
+    #[command(subcommand)]
+    Certs(commands::certs::Command),
+    /// Create, list and revoke access keys
+    Key(commands::key::Args),
     /// Create a table and wait until it is available
     CreateTable(commands::create_table::Args),
     /// Delete a table with all its data
@@ -152,6 +161,18 @@ pub enum Command {
     RecoverShard(commands::recover_shard::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),
+    /// Print the script that completes commands in bash, zsh, fish
+    Completions {
+        /// The script is for this one
+        #[arg(hide_possible_values = true)]
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages into a folder
+    ManPages {
+        /// Created if missing
+        #[arg(value_name = "DIR")]
+        folder: std::path::PathBuf,
+    },
     /// Deprecated: status reports quarantined tables
     #[command(hide = true)]
     ListQuarantined,
@@ -178,7 +199,7 @@ mod tests {
         for command in Cli::definition().get_subcommands() {
             let name = command.get_name();
             let help = Cli::read(["minidynamo", name, "--help"]).unwrap_err();
-            let is_server = ["dev", "local", "router", "datanode"].contains(&name);
+            let is_server = SERVERS.contains(&name);
             assert_eq!(help.to_string().contains("--timeout"), !is_server, "{name}");
             let same = Cli::read(["minidynamo", "help", name]).unwrap_err();
             assert!(same.to_string().contains("Usage:"), "{name}");

@@ -1,11 +1,16 @@
 //! The options of all client commands.
 
+mod security;
+
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
 use crate::duration;
 use crate::failure::Failure;
+
+const DEFAULT_ROUTER: &str = "http://127.0.0.1:7400";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Options for commands that talk to a cluster")]
@@ -17,10 +22,30 @@ pub struct ClientArgs {
         value_name = "ADDR",
         env = "MINIDYNAMO_ROUTER",
         hide_env_values = true,
-        default_value = "http://127.0.0.1:7400",
+        default_value = DEFAULT_ROUTER,
         value_delimiter = ','
     )]
     pub router: Vec<String>,
+    /// CA certificates (PEM) for https:// routers. The access key is in the variable
+    /// MINIDYNAMO_KEY, as ID:SECRET [default: the CAs of this machine]
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        env = "MINIDYNAMO_CA_FILE",
+        hide_env_values = true
+    )]
+    pub ca_file: Option<PathBuf>,
+    /// Use the CA and the first operator key in this folder [default: /etc/minidynamo, for this
+    /// machine's server]
+    #[arg(
+        long,
+        global = true,
+        value_name = "DIR",
+        env = "MINIDYNAMO_CERTS",
+        hide_env_values = true
+    )]
+    pub certs: Option<PathBuf>,
     /// Output format, also for errors: text or json
     #[arg(
         long,
@@ -53,7 +78,8 @@ impl ClientArgs {
             streams,
             ..self.options()
         };
-        Ok(client::Client::with_options(routers, &options)?)
+        let (routers, security) = self.secured(routers)?;
+        Ok(client::Client::with_security(routers, &options, &security)?)
     }
 
     /// The client's default options with `--timeout`.

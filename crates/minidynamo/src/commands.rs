@@ -2,6 +2,7 @@
 
 mod attributes;
 pub mod backup;
+pub mod certs;
 pub mod condition;
 mod confirm;
 pub mod create_table;
@@ -13,8 +14,10 @@ pub mod export;
 pub mod forget_node;
 pub mod get;
 pub mod import;
+pub mod key;
 pub mod list_nodes;
 pub mod list_tables;
+pub(crate) mod manuals;
 pub mod migrate;
 pub mod move_replica;
 mod node;

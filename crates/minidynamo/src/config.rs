@@ -23,6 +23,8 @@ pub mod file;
 pub mod local;
 pub mod log;
 pub mod router;
+pub mod security;
+pub mod server;
 pub mod timing;
 pub mod zookeeper;
 
@@ -62,14 +64,20 @@ pub(crate) fn over<T: Serialize + DeserializeOwned>(upper: &T, lower: &T) -> Res
     merged.try_into().map_err(|error| damaged(&error))
 }
 
-/// Prints sections in the format of the configuration file.
-pub(crate) fn print(document: &impl Serialize) -> Result<(), Failure> {
-    let text = toml::to_string(document).map_err(|error| {
+/// A section in the format of the configuration file.
+pub(crate) fn section(name: &str, settings: &impl Serialize) -> Result<String, Failure> {
+    let text = toml::to_string(settings).map_err(|error| {
         Failure::new(format!(
             "the configuration can't be written as TOML: {error}"
         ))
     })?;
-    output::print(&text)
+    Ok(format!("[{name}]\n{text}"))
+}
+
+/// Leaves out an empty `[security]`, so that older versions can read the output.
+pub(crate) fn print_sections(sections: &[String]) -> Result<(), Failure> {
+    let sections = sections.iter().filter(|text| *text != "[security]\n");
+    output::print(&sections.cloned().collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns a setting without a default, or an error if it is missing.

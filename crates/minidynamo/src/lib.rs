@@ -6,7 +6,7 @@
 //! | [`commands`] | the client commands, one file per command |
 //! | [`output`] | the output of commands: text for people, JSON for scripts |
 //! | [`config`] | the configuration of the roles, from flags, environment, file and defaults |
-//! | [`roles`] | the processes of a cluster: `dev`, `local`, `router`, `datanode` |
+//! | [`roles`] | the processes of a cluster: `dev`, `local`, `server`, `router`, `datanode` |
 //! | [`mod@bench`] | the load generator |
 //! | [`client_args`], [`failure`], [`mod@duration`], [`number`], [`size`] | shared by the other parts |
 //!
@@ -20,6 +20,7 @@ pub mod commands;
 pub mod config;
 pub mod duration;
 pub mod failure;
+mod folder;
 mod moment;
 pub mod number;
 pub mod output;
@@ -37,6 +38,7 @@ use failure::Failure;
 /// Runs a command line and returns the exit code of the process. The first argument is the
 /// program's name.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+    tls::install_provider();
     let arguments: Vec<_> = arguments.into_iter().collect();
     let (json, result) = match Cli::read(&arguments) {
         Ok(cli) => (cli.client.output == OutputFormat::Json, dispatch(cli)),
@@ -58,6 +60,11 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Dev(args) => roles::dev::run(&args),
         Command::Local(args) => roles::local::run(&args),
+        Command::Server(args) => roles::server::run(&args),
+        Command::Certs(command) => commands::certs::run(&command),
+        Command::Key(args) => commands::key::run(&args, &cli.client),
+        Command::Completions { shell } => commands::manuals::completions(shell),
+        Command::ManPages { folder } => commands::manuals::man_pages(&folder),
         Command::Router(args) => roles::router::run(&args),
         Command::Datanode(args) => roles::datanode::run(&args),
         Command::Bench(args) => bench::run(&args, &cli.client),

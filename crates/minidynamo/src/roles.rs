@@ -18,5 +18,7 @@ mod metrics;
 mod ports;
 mod process;
 pub mod router;
+mod security;
+pub mod server;
 mod signals;
 mod zookeeper;

@@ -68,8 +68,8 @@ async fn create(args: &Args, context: &Context) -> Result<TableDescription, clie
     let (shards, replicas) = match (args.shards, args.replicas) {
         (Some(shards), Some(replicas)) => (shards, replicas),
         (shards, replicas) => {
-            let nodes = context.client.status().await?.nodes;
-            let default = default_shape(nodes.len(), nodes.len());
+            let (_, nodes) = context.client.cluster().await?;
+            let default = default_shape(nodes, nodes);
             (shards.unwrap_or(default.0), replicas.unwrap_or(default.1))
         }
     };

@@ -126,7 +126,7 @@ async fn sources(
     context: &Context,
 ) -> Result<Vec<Backup>, Failure> {
     let mut backups = catalog::stored(context, None).await?;
-    let own = context.client.status().await?.cluster_id;
+    let (own, _) = context.client.cluster().await?;
     if args.all || args.from_cluster.is_some() {
         let cluster = args.from_cluster.as_deref();
         choice::check_cluster(&backups, cluster, &own, args.all).map_err(Failure::usage)?;

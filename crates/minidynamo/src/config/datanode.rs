@@ -7,7 +7,7 @@ use std::time::Duration;
 use ::datanode::Tuning;
 use serde::{Deserialize, Serialize};
 
-use super::{Common, address, log, timing, zookeeper};
+use super::{Common, address, log, security, timing, zookeeper};
 use crate::duration;
 use crate::failure::Failure;
 use crate::size::Size;
@@ -24,12 +24,20 @@ pub struct Args {
     /// Section `[raft]` of the file.
     #[command(flatten)]
     pub raft: timing::Raft,
+    /// Section `[security]` of the file.
+    #[command(flatten)]
+    pub security: security::Settings,
     /// Section `[zookeeper]` of the file.
     #[command(flatten)]
     pub zookeeper: zookeeper::Settings,
     /// Section `[log]` of the file.
     #[command(flatten)]
     pub log: log::Settings,
+    /// With --certs: also use and accept plaintext, while a running cluster turns TLS on. In the
+    /// file it is under `[dynamodb]`
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true",
+        env = "MINIDYNAMO_INSECURE_LISTEN", hide_env = true)]
+    pub insecure_listen: Option<bool>,
     /// Accept a data directory that was copied here while its node was stopped, if the node has not
     /// run since. NEVER use this with a backup or a snapshot: the node would lack writes that it
     /// has confirmed, and the cluster could lose them

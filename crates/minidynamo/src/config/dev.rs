@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Common, address, backup, dynamodb, log, timing, zookeeper};
+use super::{Common, address, backup, dynamodb, log, security, timing, zookeeper};
 use crate::number;
 
 #[derive(Debug, clap::Args)]
@@ -23,6 +23,9 @@ pub struct Args {
     /// Section `[raft]` of the file.
     #[command(flatten)]
     pub raft: timing::Raft,
+    /// Section `[security]` of the file.
+    #[command(flatten)]
+    pub security: security::Settings,
     /// Section `[zookeeper]` of the file.
     #[command(flatten)]
     pub zookeeper: zookeeper::Settings,

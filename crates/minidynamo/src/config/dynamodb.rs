@@ -13,13 +13,14 @@ use serde::{Deserialize, Serialize};
 use super::address;
 use super::defaults::DYNAMODB_LISTEN;
 use crate::failure::Failure;
-use crate::number;
+use crate::{folder, number};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[group(id = "dynamodb_settings")]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
-    /// Address to listen on for DynamoDB's protocol, or `off` [default: 127.0.0.1:8000 if free]
+    /// Address to listen on for DynamoDB's protocol, or `off` [default: 127.0.0.1:8000 if free, for
+    /// `server` port 8000 of --address]
     #[arg(
         id = "dynamodb_listen",
         long = "dynamodb-listen",
@@ -29,7 +30,7 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listen: Option<Listen>,
-    /// File with the access keys for DynamoDB's protocol [default: any access key is accepted]
+    /// File with the access keys [default: keys.toml of --certs; without that, any key is accepted]
     #[arg(
         long,
         value_name = "FILE",
@@ -38,7 +39,8 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_keys: Option<PathBuf>,
-    /// Allow other machines to connect without an access key, and under any host name
+    /// Allow other machines to connect without an access key, and under any host name. With --certs:
+    /// also accept plaintext, and gRPC without a key, while a running cluster turns security on
     #[arg(
         long,
         value_name = "BOOL",
@@ -121,15 +123,24 @@ impl Settings {
     /// The options for a router that listens for gRPC on `grpc`. `None`: it does not speak
     /// DynamoDB's protocol.
     ///
-    /// gRPC knows no access keys. So with access keys, gRPC must not be reachable from other
-    /// machines, and without them, neither protocol.
+    /// Without `--certs`, gRPC needs no access key. So with access keys, gRPC must not be reachable
+    /// from other machines, and without them, neither protocol.
     pub fn options(&self, grpc: SocketAddr) -> Result<Option<DynamoDb>, Failure> {
+        self.options_for(grpc, false)
+    }
+
+    /// The same for a router that may have `--certs`, and then may listen anywhere.
+    pub(crate) fn options_for(
+        &self,
+        grpc: SocketAddr,
+        has_certs: bool,
+    ) -> Result<Option<DynamoDb>, Failure> {
         let access_keys = self.access_keys()?;
         let insecure = self.insecure_listen.unwrap_or(false);
-        if access_keys.is_some() && !grpc.ip().is_loopback() && !insecure {
+        if access_keys.is_some() && !grpc.ip().is_loopback() && !insecure && !has_certs {
             return Err(Failure::usage(format!(
-                "--access-keys protects DynamoDB's protocol, but not gRPC on {grpc}: let --listen be an \
-                 address of loopback, or allow this with --insecure-listen"
+                "--access-keys protects DynamoDB's protocol, but not gRPC on {grpc}: give --certs DIR, which \
+                 protects all ports, or allow this with --insecure-listen"
             )));
         }
         if (self.default_shards).is_some_and(|shards| !(1..=MAX_SHARDS).contains(&shards)) {
@@ -150,10 +161,10 @@ impl Settings {
                  for gRPC"
             )));
         }
-        if access_keys.is_none() && !listen.ip().is_loopback() && !insecure {
+        if access_keys.is_none() && !listen.ip().is_loopback() && !insecure && !has_certs {
             return Err(Failure::usage(format!(
                 "without access keys, every program that reaches {listen} can delete every table: give \
-                 --access-keys FILE, or allow this with --insecure-listen"
+                 --certs DIR (see `minidynamo certs create`), or allow this with --insecure-listen"
             )));
         }
         Ok(Some(DynamoDb {
@@ -173,13 +184,7 @@ impl Settings {
         let Some(path) = &self.access_keys else {
             return Ok(None);
         };
-        let shown = path.display();
-        let text = ::zookeeper::small_file::read(path).map_err(|error| {
-            Failure::usage(format!("can't read the access keys {shown}: {error}"))
-        })?;
-        let keys = AccessKeys::parse(&text);
-        keys.map(Some)
-            .map_err(|error| Failure::usage(format!("{shown}: {error}")))
+        Ok(Some(folder::keys(path)?))
     }
 }
 

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::{backup, datanode, dev, dynamodb, log, over, router, timing, zookeeper};
+use super::{
+    backup, datanode, dev, dynamodb, log, over, router, security, server, timing, zookeeper,
+};
 use crate::failure::Failure;
 
 /// A configuration file. All roles can share one file: each reads its own section and the common
@@ -12,19 +14,23 @@ use crate::failure::Failure;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct File {
+    /// For `minidynamo server`.
+    pub server: server::Settings,
+    /// For all roles.
+    pub security: security::Settings,
     /// For `minidynamo router`.
     pub router: router::Settings,
     /// For `minidynamo datanode`.
     pub datanode: datanode::Settings,
     /// For `minidynamo dev`.
     pub dev: dev::Settings,
-    /// For `router` and `dev`.
+    /// For `server`, `router` and `dev`.
     pub dynamodb: dynamodb::Settings,
-    /// For `router` and `dev`.
+    /// For `server`, `router` and `dev`.
     pub backup: backup::Settings,
     /// For all roles that use ZooKeeper.
     pub zookeeper: zookeeper::Settings,
-    /// For `datanode` and `dev`.
+    /// For `server`, `datanode` and `dev`.
     pub raft: timing::Raft,
     /// For all roles.
     pub log: log::Settings,
@@ -34,6 +40,8 @@ impl File {
     /// The default settings.
     pub fn defaults() -> Self {
         Self {
+            server: server::Settings::defaults(),
+            security: security::Settings::default(),
             router: router::Settings::defaults(),
             datanode: datanode::Settings::defaults(),
             dev: dev::Settings::defaults(),
@@ -73,6 +81,8 @@ impl File {
             Failure::usage(format!("{shown}, line {}: {}", line + 1, error.message()))
         })?;
         Ok(Self {
+            server: over(&file.server, &defaults.server)?,
+            security: file.security,
             router: over(&file.router, &defaults.router)?,
             datanode: over(&file.datanode, &defaults.datanode)?,
             dev: over(&file.dev, &defaults.dev)?,
@@ -111,6 +121,19 @@ mod tests {
     #[test]
     fn the_sample_file_names_every_setting() {
         let every = File {
+            server: server::Settings {
+                zookeeper: Some(String::new()),
+                data_dir: Some("x".into()),
+                advertise: Some(String::new()),
+                zone: Some(String::new()),
+                min_free_space: Some(Size(1)),
+                change_log_space: Some(Size(1)),
+                ..server::Settings::defaults()
+            },
+            security: security::Settings {
+                certs: Some("x".into()),
+                audit_log: Some("x".into()),
+            },
             router: router::Settings {
                 zookeeper: Some(String::new()),
                 advertise: Some(String::new()),
@@ -149,6 +172,7 @@ mod tests {
                 tls_ca: Some("x".into()),
                 tls_cert: Some("x".into()),
                 tls_key: Some("x".into()),
+                plaintext: Some(true),
             },
             ..File::defaults()
         };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use router::WebPage;
 
-use super::{backup, log};
+use super::{backup, log, security};
 use crate::number;
 
 const AFTER_HELP: &str = "\
@@ -50,6 +50,9 @@ pub struct Args {
     /// the port can delete every table
     #[arg(long)]
     pub insecure_listen: bool,
+    /// TLS and the audit log.
+    #[command(flatten)]
+    pub security: security::Settings,
     /// The places for backups and exports.
     #[command(flatten)]
     pub backup: backup::Settings,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::router::{DEFAULT_REQUEST_MEMORY, Timing};
 use serde::{Deserialize, Serialize};
 
-use super::{Common, address, backup, dynamodb, log, zookeeper};
+use super::{Common, address, backup, dynamodb, log, security, zookeeper};
 use crate::duration;
 use crate::size::Size;
 
@@ -22,6 +22,9 @@ pub struct Args {
     /// Section `[backup]` of the file.
     #[command(flatten)]
     pub backup: backup::Settings,
+    /// Section `[security]` of the file.
+    #[command(flatten)]
+    pub security: security::Settings,
     /// Section `[zookeeper]` of the file.
     #[command(flatten)]
     pub zookeeper: zookeeper::Settings,

@@ -23,7 +23,7 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_file: Option<PathBuf>,
-    /// TLS to ZooKeeper: CA certificates (PEM) for verifying its servers [default: no TLS]
+    /// TLS to ZooKeeper: CA certificates (PEM) for verifying its servers [default: those of --certs]
     #[arg(
         long = "zookeeper-tls-ca",
         value_name = "FILE",
@@ -50,6 +50,11 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_key: Option<PathBuf>,
+    /// With --certs: use no TLS to ZooKeeper
+    #[arg(long = "zookeeper-plaintext", value_name = "BOOL", num_args = 0..=1,
+        default_missing_value = "true", env = "MINIDYNAMO_ZOOKEEPER_PLAINTEXT", hide_env = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub plaintext: Option<bool>,
 }
 
 impl Settings {
@@ -72,6 +77,9 @@ impl Settings {
         let [ca, cert, key] = [&self.tls_ca, &self.tls_cert, &self.tls_key].map(Option::as_deref);
         match (ca, cert, key) {
             (None, None, None) => Ok(None),
+            _ if self.plaintext == Some(true) => Err(Failure::usage(
+                "--zookeeper-plaintext contradicts the options --zookeeper-tls-…: give one or the other",
+            )),
             (Some(ca), Some(cert), Some(key)) => {
                 let [ca, cert, key] = [ca, cert, key].map(Path::to_owned);
                 Ok(Some(Tls { ca, cert, key }))

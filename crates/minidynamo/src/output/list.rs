@@ -1,4 +1,5 @@
 use api::v1::{ListTablesResponse, TableState};
+use dynamodb::access::AccessKeys;
 
 use super::table::{self, Column, cell};
 use super::units;
@@ -22,6 +23,33 @@ pub fn tables(list: &ListTablesResponse) -> String {
         ]);
     }
     super::outdated(&list.outdated) + &table::render(&shown)
+}
+
+/// One line per access key.
+pub(crate) fn keys(keys: &AccessKeys) -> String {
+    let mut shown = table::new(&[
+        Column::Text("KEY"),
+        Column::Text("RIGHTS"),
+        Column::Text("TABLES"),
+        Column::Number("READ UNITS"),
+        Column::Number("WRITE UNITS"),
+    ]);
+    for key in keys.iter() {
+        let [read, write] = key
+            .limits()
+            .map(|limit| limit.map_or_else(|| cell("-"), cell));
+        let tables = key
+            .tables()
+            .map_or_else(|| cell("*"), |it| cell(it.join(",")));
+        shown.add_row([
+            cell(key.id()),
+            cell(key.rights().name()),
+            tables,
+            read,
+            write,
+        ]);
+    }
+    table::render(&shown)
 }
 
 pub(super) fn state(state: TableState) -> &'static str {

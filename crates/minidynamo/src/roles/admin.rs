@@ -1,5 +1,5 @@
 //! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready`
-//! and `/metrics`.
+//! and `/metrics`. They show no items and no secrets, so they need neither a key nor TLS.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use environment::{Network as _, Socket, Tcp};
+use environment::Socket;
 use futures::StreamExt as _;
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -16,9 +16,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tls::Admits;
 
 use super::health::Probes;
 use super::metrics::Metrics;
+use super::security::Security;
 use crate::failure::Failure;
 use crate::output::json;
 
@@ -30,11 +32,12 @@ const TEXT: &str = "text/plain; charset=utf-8";
 /// The version is that of Prometheus' text format.
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// What the server reports. Both are filled once the process has started its parts.
+/// What the server reports. Probes and metrics are filled once the process has started its parts.
 #[derive(Default)]
 pub(super) struct Reports {
     pub(super) probes: Probes,
     pub(super) metrics: Metrics,
+    pub(super) security: Arc<Security>,
 }
 
 /// Starts to listen. The server runs until the process ends.
@@ -48,7 +51,8 @@ pub(super) async fn start(
              free one"
         ))
     };
-    let mut incoming = Tcp.listen(listen).await.map_err(failed)?;
+    let network = reports.security.network(Admits::Clients);
+    let mut incoming = network.listen(listen).await.map_err(failed)?;
     let address = incoming.local_addr().map_err(failed)?;
     tokio::spawn(async move {
         while let Some(socket) = incoming.next().await {
@@ -89,7 +93,7 @@ async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full
         }
         "/metrics" => {
             let health = reports.probes.health();
-            let text = reports.metrics.render(&health).await;
+            let text = reports.metrics.render(&health, &reports.security).await;
             (StatusCode::OK, METRICS, text)
         }
         _ => {

@@ -1,19 +1,22 @@
 //! `minidynamo datanode`
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use datanode::DataNodeService;
+use tls::Admits;
 
 use super::directory;
 use super::health::{Health, Probe};
 use super::metrics::Sources;
 use super::process::{self, Role};
+use super::security::Security;
 use super::zookeeper::{Sessions, check_reachable};
 use crate::config::datanode::{Args, Settings};
 use crate::config::defaults::{DATANODE_ADMIN_LISTEN, DATANODE_LISTEN};
 use crate::config::file::File;
-use crate::config::{self, log, timing, zookeeper};
+use crate::config::{self, dynamodb, timing};
 use crate::failure::Failure;
 use crate::size::Size;
 
@@ -24,51 +27,65 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
+    let security = config::over(&args.security, &file.security)?;
+    let insecure_listen = args.insecure_listen.or(file.dynamodb.insecure_listen);
     if args.common.print_config {
-        return print(settings, zookeeper, raft, log);
+        let dynamodb = dynamodb::Settings {
+            insecure_listen,
+            ..dynamodb::Settings::default()
+        };
+        let mut sections = vec![
+            config::section("datanode", &settings)?,
+            config::section("security", &security)?,
+            config::section("zookeeper", &zookeeper)?,
+            config::section("raft", &raft)?,
+            config::section("log", &log)?,
+        ];
+        if insecure_listen.is_some() {
+            sections.push(config::section("dynamodb", &dynamodb)?);
+        }
+        return config::print_sections(&sections);
     }
-    let tuning = settings.tuning(&raft)?;
-    let hosts = config::required(settings.zookeeper, "datanode", "zookeeper")?;
-    let data_dir = config::required(settings.data_dir, "datanode", "data-dir")?;
+    let hosts = config::required(settings.zookeeper.clone(), "datanode", "zookeeper")?;
+    let data_dir = config::required(settings.data_dir.clone(), "datanode", "data-dir")?;
+    let security = Security::of_datanode(security.certs.as_deref(), insecure_listen == Some(true))?;
+    let security = Arc::new(security);
+    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
+    let mut options = options(settings, data_dir, &raft, &sessions, &security)?;
+    options.moved = args.moved_data_dir;
+    process::run(&log, admin_listen, &security, async {
+        let advertised = options.advertise.clone();
+        let service = start(options).await?;
+        let advertised = advertised.unwrap_or_else(|| service.address().to_string());
+        check_reachable("DATA NODE", advertised, &hosts, "--listen ADDRESS:PORT");
+        let url = security.url(service.address());
+        Ok(DataNode {
+            service,
+            sessions,
+            url,
+        })
+    })
+}
+
+pub(super) fn options(
+    settings: Settings,
+    data_dir: PathBuf,
+    raft: &timing::Raft,
+    sessions: &Arc<Sessions>,
+    security: &Arc<Security>,
+) -> Result<datanode::Options, Failure> {
+    let tuning = settings.tuning(raft)?;
     directory::check_single_node(&data_dir)?;
-    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper)?;
     let listen = settings.listen.unwrap_or(DATANODE_LISTEN);
     config::check_advertise(listen, settings.advertise.as_deref())?;
     let mut options = datanode::Options::new(sessions.clone(), data_dir, listen);
-    options.moved = args.moved_data_dir;
     options.advertise = settings.advertise;
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
     options.tuning = tuning;
-    let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
-    process::run(&log, admin_listen, async {
-        let advertised = options.advertise.clone();
-        let service = start(options).await?;
-        let advertised = advertised.unwrap_or_else(|| service.address().to_string());
-        check_reachable("DATA NODE", advertised, &hosts);
-        Ok(DataNode { service, sessions })
-    })
-}
-
-fn print(
-    datanode: Settings,
-    zookeeper: zookeeper::Settings,
-    raft: timing::Raft,
-    log: log::Settings,
-) -> Result<(), Failure> {
-    #[derive(serde::Serialize)]
-    struct Sections {
-        datanode: Settings,
-        zookeeper: zookeeper::Settings,
-        raft: timing::Raft,
-        log: log::Settings,
-    }
-    config::print(&Sections {
-        datanode,
-        zookeeper,
-        raft,
-        log,
-    })
+    options.environment.network = security.network(Admits::Members);
+    Ok(options)
 }
 
 /// Starts a data node. If disk space or file descriptors are lacking, waits for them.
@@ -104,6 +121,7 @@ pub(super) fn probe(service: &DataNodeService) -> Probe {
 struct DataNode {
     service: DataNodeService,
     sessions: Arc<Sessions>,
+    url: String,
 }
 
 impl Role for DataNode {
@@ -128,7 +146,7 @@ impl Role for DataNode {
     }
 
     fn ready_line(&self) -> String {
-        format!("ready: datanode http://{}", self.service.address())
+        format!("ready: datanode {}", self.url)
     }
 
     fn probes(&self) -> Vec<(String, Probe)> {

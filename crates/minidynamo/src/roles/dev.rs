@@ -23,6 +23,7 @@ use coordination::embedded::Embedded;
 use datanode::{DataNodeService, MemoryStorage, RealStorage, Storage};
 use futures::future::{join_all, select_all, try_join_all};
 use router::{DynamoDb, RouterService};
+use tls::Admits;
 
 use super::directory::{self, Directory};
 use super::greeting::Greeting;
@@ -30,6 +31,7 @@ use super::health::{Health, Probe};
 use super::metrics::Sources;
 use super::ports;
 use super::process::{self, Role};
+use super::security::Security;
 use super::zookeeper::Sessions;
 use super::{datanode as node_role, router as router_role};
 use crate::commands::import;
@@ -68,12 +70,22 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
+    let security = config::over(&args.security, &file.security)?;
     if args.common.print_config {
-        return print(settings, dynamodb, backup, zookeeper, raft, log);
+        return config::print_sections(&[
+            config::section("dev", &settings)?,
+            config::section("security", &security)?,
+            config::section("dynamodb", &dynamodb)?,
+            config::section("backup", &backup)?,
+            config::section("zookeeper", &zookeeper)?,
+            config::section("raft", &raft)?,
+            config::section("log", &log)?,
+        ]);
     }
+    let security = Security::new(&security, &dynamodb)?;
     let plan = Plan {
         stores: backup.open()?,
-        ..Plan::of(&settings, &dynamodb, &zookeeper, &raft)?
+        ..Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?
     };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     check_ports(&plan, admin_listen, settings.port)?;
@@ -89,34 +101,8 @@ pub(super) fn serve(
     if log.level.as_deref().is_none_or(|level| level == "warn") {
         log.level = Some(WARNINGS.to_owned());
     }
-    process::run(&log, admin_listen, Dev::start(plan))
-}
-
-fn print(
-    dev: Settings,
-    dynamodb: dynamodb::Settings,
-    backup: backup::Settings,
-    zookeeper: zookeeper::Settings,
-    raft: timing::Raft,
-    log: log::Settings,
-) -> Result<(), Failure> {
-    #[derive(serde::Serialize)]
-    struct Sections {
-        dev: Settings,
-        dynamodb: dynamodb::Settings,
-        backup: backup::Settings,
-        zookeeper: zookeeper::Settings,
-        raft: timing::Raft,
-        log: log::Settings,
-    }
-    config::print(&Sections {
-        dev,
-        dynamodb,
-        backup,
-        zookeeper,
-        raft,
-        log,
-    })
+    let security = Arc::clone(&plan.security);
+    process::run(&log, admin_listen, &security, Dev::start(plan))
 }
 
 /// If another `dev` is running or a port is in use, returns an error that says what to do.
@@ -160,6 +146,7 @@ pub(super) struct Plan {
     pub(super) zookeeper: Option<Arc<Sessions>>,
     pub(super) listen: SocketAddr,
     pub(super) dynamodb: Option<DynamoDb>,
+    pub(super) security: Arc<Security>,
     /// Without a backup store, the backups are kept with the data.
     pub(super) stores: backup::Stores,
     pub(super) fresh_index_reads: bool,
@@ -191,6 +178,7 @@ impl Plan {
         dynamodb: &dynamodb::Settings,
         zookeeper: &zookeeper::Settings,
         raft: &timing::Raft,
+        security: Security,
     ) -> Result<Self, Failure> {
         let defaults = Settings::defaults();
         let count = |given: Option<u32>, default: Option<u32>| given.or(default).unwrap_or(1);
@@ -199,7 +187,7 @@ impl Plan {
             return Err(Failure::usage(format!(
                 "--listen is for gRPC, and can't listen on all addresses ({listen}) in `minidynamo dev`. \
                  For SDKs in containers or on other machines, use --dynamodb-listen 0.0.0.0:8000 \
-                 --insecure-listen"
+                 --insecure-listen, or --certs in place of the latter"
             )));
         }
         let mut dynamodb = dynamodb.clone();
@@ -215,7 +203,7 @@ impl Plan {
             flag: "--data-dir",
         };
         let hosts = settings.zookeeper.as_deref();
-        let sessions = |hosts| Sessions::new(hosts, None, zookeeper);
+        let sessions = |hosts| Sessions::new(hosts, None, zookeeper, &security);
         let plan = Self {
             nodes: count(settings.nodes, defaults.nodes),
             routers: count(settings.routers, defaults.routers),
@@ -223,7 +211,8 @@ impl Plan {
             seed: settings.seed.clone().unwrap_or_default(),
             zookeeper: hosts.map(sessions).transpose()?,
             listen,
-            dynamodb: dynamodb.options(listen)?,
+            dynamodb: dynamodb.options_for(listen, security.certificates().is_some())?,
+            security: Arc::new(security),
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             stores: backup::Stores::default(),
             recent_writes: None,
@@ -259,7 +248,7 @@ struct Dev {
     nodes: Vec<DataNodeService>,
     /// `None` with the embedded store.
     sessions: Option<Arc<Sessions>>,
-    has_access_keys: bool,
+    security: Arc<Security>,
     seed: Vec<PathBuf>,
     is_seeded: Arc<AtomicBool>,
     /// `None` if the data is in memory.
@@ -307,6 +296,7 @@ impl Dev {
                 dynamodb.listen.set_port(0);
             }
             stores.clone().give_to(&mut options);
+            plan.security.give_to(&mut options);
             options.allow_single_replica = plan.nodes == 1;
             if plan.zookeeper.is_none() {
                 // At the first start, a router tries again until a node has created the cluster.
@@ -314,7 +304,7 @@ impl Dev {
             }
             options.fresh_index_reads = plan.fresh_index_reads;
             options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
-            routers.push(router_role::start(options).await?);
+            routers.push(router_role::start(options, "--listen").await?);
         }
         let nodes = (1..=plan.nodes).map(|number| {
             let mut options = datanode::Options::new(
@@ -326,6 +316,7 @@ impl Dev {
                 Some(_) => Arc::clone(&plan.storage),
                 None => Arc::new(MemoryStorage::default()),
             };
+            options.environment.network = plan.security.network(Admits::Members);
             options.tuning = plan.tuning.clone();
             options.log.segment_bytes = plan.segment_bytes;
             options.min_free_bytes = plan.min_free_bytes;
@@ -336,7 +327,7 @@ impl Dev {
         Ok(Self {
             nodes: try_join_all(nodes).await?,
             routers,
-            has_access_keys: plan.dynamodb.is_some_and(|it| it.access_keys.is_some()),
+            security: plan.security,
             sessions: plan.zookeeper,
             seed: plan.seed,
             is_seeded: Arc::default(),
@@ -354,8 +345,9 @@ impl Dev {
             .collect();
         let begun = Instant::now();
         for router in &self.routers {
-            let client = Client::connect([router.address().to_string()])
-                .map_err(|error| error.to_string())?;
+            let client = self
+                .client(router, &client::Options::default())
+                .map_err(|it| it.message)?;
             loop {
                 let may_elect = begun.elapsed() < ELECTIONS;
                 let known = client.status().await.is_ok_and(|status| {
@@ -375,14 +367,14 @@ impl Dev {
     }
 
     async fn import_seed(&self) -> Result<(), Failure> {
-        if !self.seed.is_empty() {
+        if let Some(router) = self.routers.first().filter(|_| !self.seed.is_empty()) {
             // A busy machine must not fail the start.
             let defaults = client::Options::default();
             let options = client::Options {
                 data_timeout: defaults.admin_timeout,
                 ..defaults
             };
-            let client = Client::with_options(self.addresses(), &options)?;
+            let client = self.client(router, &options)?;
             import::seed(&client, &self.seed).await?;
         }
         self.is_seeded.store(true, Ordering::Relaxed);
@@ -408,9 +400,9 @@ impl Dev {
         }
     }
 
-    fn addresses(&self) -> Vec<String> {
-        let urls = self.routers.iter().map(RouterService::address);
-        urls.map(|address| format!("http://{address}")).collect()
+    fn client(&self, router: &RouterService, options: &client::Options) -> Result<Client, Failure> {
+        let (address, security) = (router.address().to_string(), self.security.of_own_client()?);
+        Ok(Client::with_security([address], options, &security)?)
     }
 }
 
@@ -474,8 +466,7 @@ impl Role for Dev {
     }
 
     fn ready_line(&self) -> String {
-        let dynamodb = router_role::dynamodb_addresses(&self.routers);
-        format!("ready: router {}{dynamodb}", self.addresses().join(" "))
+        router_role::ready_line(&self.routers, &self.security)
     }
 
     fn hint(&self) -> String {
@@ -484,7 +475,7 @@ impl Role for Dev {
             directory: self.directory.as_ref(),
             router: router.address(),
             dynamodb: router.dynamodb_address(),
-            has_access_keys: self.has_access_keys,
+            security: &self.security,
         });
         greeting.map(|it| it.text()).unwrap_or_default()
     }
@@ -530,7 +521,13 @@ mod tests {
     fn plan(settings: &Settings) -> Result<Plan, Failure> {
         let zookeeper = zookeeper::Settings::defaults();
         let dynamodb = dynamodb::Settings::default();
-        Plan::of(settings, &dynamodb, &zookeeper, &timing::Raft::defaults())
+        Plan::of(
+            settings,
+            &dynamodb,
+            &zookeeper,
+            &timing::Raft::defaults(),
+            Security::default(),
+        )
     }
 
     #[test]
@@ -585,7 +582,8 @@ mod tests {
                 ..dynamodb::Settings::default()
             };
             let (zookeeper, raft) = (zookeeper::Settings::defaults(), timing::Raft::defaults());
-            let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft).unwrap();
+            let plan =
+                Plan::of(&settings, &dynamodb, &zookeeper, &raft, Security::default()).unwrap();
             let dynamodb = plan.dynamodb.unwrap();
             assert_eq!(
                 (dynamodb.listen.to_string(), dynamodb.optional),

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use super::directory::Directory;
+use super::security::Security;
 use crate::config::defaults::ROUTER_LISTEN;
 
 /// A cluster that is ready.
@@ -13,7 +14,7 @@ pub(super) struct Greeting<'a> {
     pub(super) directory: Option<&'a Directory>,
     pub(super) router: SocketAddr,
     pub(super) dynamodb: Option<SocketAddr>,
-    pub(super) has_access_keys: bool,
+    pub(super) security: &'a Security,
 }
 
 impl Greeting<'_> {
@@ -39,10 +40,16 @@ impl Greeting<'_> {
     }
 
     fn commands(&self) -> Vec<String> {
-        let router = match self.router {
+        let mut router = match self.router {
             ROUTER_LISTEN => String::new(),
-            address => format!(" --router http://{address}"),
+            address => format!(" --router {}", self.security.url(address)),
         };
+        let mut ca = String::new();
+        if let Some((folder, _)) = self.security.certificates() {
+            let folder = folder.to_string_lossy().replace('\'', r"'\''");
+            let _ = write!(router, " --certs '{folder}'");
+            ca = format!(" AWS_CA_BUNDLE='{folder}/ca.pem'");
+        }
         let Some(mut address) = self.dynamodb else {
             let commands = [
                 "create-table people",
@@ -54,18 +61,19 @@ impl Greeting<'_> {
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
-        let (id, secret) = if self.has_access_keys {
+        let (id, secret) = if self.security.has_keys() {
             ("YOUR_KEY", "YOUR_SECRET")
         } else {
             ("any", "any")
         };
+        let url = self.security.url(address);
         vec![
             format!(
                 "export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret} AWS_DEFAULT_REGION=local"
             ),
-            format!("export AWS_REGION=local AWS_ENDPOINT_URL=http://{address}"),
+            format!("export AWS_REGION=local AWS_ENDPOINT_URL={url}{ca}"),
             // Older versions of `aws` don't read the variable.
-            format!("aws dynamodb list-tables --endpoint-url http://{address}"),
+            format!("aws dynamodb list-tables --endpoint-url {url}"),
             format!("minidynamo{router} status"),
         ]
     }

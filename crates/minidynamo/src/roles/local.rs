@@ -11,8 +11,10 @@ use datanode::{SmallStorage, Tuning};
 use router::{DynamoDb, Sources};
 
 use super::dev::{self, Data, Plan};
+use super::security::Security;
 use super::{directory, ports};
 use crate::config::defaults::FREE_PORT;
+use crate::config::dynamodb;
 use crate::config::local::Args;
 use crate::failure::Failure;
 
@@ -44,6 +46,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             is_local: true,
             ..DynamoDb::new(listen)
         }),
+        // Here `--insecure-listen` only chooses the address, so `--certs` stays strict.
+        security: Arc::new(Security::new(
+            &args.security,
+            &dynamodb::Settings::default(),
+        )?),
         stores: args.backup.open()?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),

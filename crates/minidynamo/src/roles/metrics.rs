@@ -13,6 +13,7 @@ use router::RouterService;
 
 use self::exposition::Exposition;
 use super::health::Health;
+use super::security::Security;
 use super::zookeeper::Sessions;
 
 /// Reads the metrics of one part.
@@ -52,7 +53,7 @@ impl Metrics {
     }
 
     /// The answer to Prometheus.
-    pub(super) async fn render(&self, health: &Health) -> String {
+    pub(super) async fn render(&self, health: &Health, security: &Security) -> String {
         let mut text = Exposition::default();
         text.gauge(
             "minidynamo_ready",
@@ -64,6 +65,18 @@ impl Metrics {
             "1 if /health/ready names a problem, even if the process can be used.",
             u8::from(!health.reason.is_empty()),
         );
+        text.gauge(
+            "minidynamo_security_warnings",
+            "Warnings about certificates, keys and the audit log. The log and `status` have their texts.",
+            security.warnings().len(),
+        );
+        if let Some((_, certificates)) = security.certificates() {
+            text.gauge(
+                "minidynamo_certificate_expiry_timestamp_seconds",
+                "When the first certificate of --certs expires, since the Unix epoch.",
+                certificates.expiry(),
+            );
+        }
         if let Some(sources) = self.0.get() {
             if let Some(sessions) = &sources.sessions {
                 add_sessions(&mut text, sessions);

@@ -20,6 +20,7 @@ use super::log_writer::LogWriter;
 use super::logging;
 use super::metrics::Sources;
 use super::ports;
+use super::security::Security;
 use super::signals::Signals;
 use crate::config::log;
 use crate::failure::Failure;
@@ -61,6 +62,7 @@ const LAST_WAIT: Duration = Duration::from_secs(1);
 pub(super) fn run<R: Role>(
     log: &log::Settings,
     admin_listen: SocketAddr,
+    security: &Arc<Security>,
     start: impl Future<Output = Result<R, Failure>>,
 ) -> Result<(), Failure> {
     logging::start(log)?;
@@ -74,8 +76,9 @@ pub(super) fn run<R: Role>(
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("can't start: {error}")))?;
-    let result = runtime.block_on(live(admin_listen, start));
+    let result = runtime.block_on(live(admin_listen, security, start));
     runtime.shutdown_timeout(LAST_WAIT);
+    security.close(LAST_WAIT);
     if let Err(failure) = &result {
         writer.log(failure.line().as_bytes());
     }
@@ -85,12 +88,17 @@ pub(super) fn run<R: Role>(
 
 async fn live<R: Role>(
     admin_listen: SocketAddr,
+    security: &Arc<Security>,
     start: impl Future<Output = Result<R, Failure>>,
 ) -> Result<(), Failure> {
-    let mut signals = Signals::install()?;
-    let reports = Arc::new(Reports::default());
+    let mut signals = Signals::install(Arc::clone(security))?;
+    tokio::spawn(Arc::clone(security).follow());
+    let reports = Arc::new(Reports {
+        security: Arc::clone(security),
+        ..Reports::default()
+    });
     let address = admin::start(admin_listen, Arc::clone(&reports)).await?;
-    tracing::info!("admin HTTP listens on http://{address}");
+    tracing::info!("admin HTTP listens on {}", security.url(address));
     let role = tokio::select! {
         role = start => role?,
         () = signals.next() => return Ok(()),

@@ -1,5 +1,6 @@
 //! `minidynamo router`
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use router::{LEAST_REQUEST_MEMORY, RouterService};
@@ -7,11 +8,12 @@ use router::{LEAST_REQUEST_MEMORY, RouterService};
 use super::health::{Health, Probe};
 use super::metrics::Sources;
 use super::process::{self, Role};
+use super::security::Security;
 use super::zookeeper::{Sessions, check_reachable};
 use crate::config::defaults::{ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
 use crate::config::file::File;
 use crate::config::router::{Args, Settings};
-use crate::config::{self, backup, dynamodb, log, zookeeper};
+use crate::config::{self, backup, dynamodb};
 use crate::failure::Failure;
 use crate::size::Size;
 
@@ -22,19 +24,58 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let backup = config::over(&args.backup, &file.backup)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
+    let security = config::over(&args.security, &file.security)?;
     let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
-        return print(settings, dynamodb, backup, zookeeper, log);
+        return config::print_sections(&[
+            config::section("router", &settings)?,
+            config::section("security", &security)?,
+            config::section("dynamodb", &dynamodb)?,
+            config::section("backup", &backup)?,
+            config::section("zookeeper", &zookeeper)?,
+            config::section("log", &log)?,
+        ]);
     }
-    let hosts = config::required(settings.zookeeper, "router", "zookeeper")?;
-    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper)?;
+    let hosts = config::required(settings.zookeeper.clone(), "router", "zookeeper")?;
+    let security = Arc::new(Security::new(&security, &dynamodb)?);
+    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
+    let options = options(settings, &dynamodb, &backup, &sessions, &security)?;
+    process::run(&log, admin_listen, &security, async {
+        let advertised = options.advertise.clone();
+        let service = start(options, "--listen").await?;
+        // Other machines may need only DynamoDB's protocol.
+        if service
+            .dynamodb_address()
+            .is_none_or(|it| it.ip().is_loopback())
+        {
+            let advertised = advertised.unwrap_or_else(|| service.address().to_string());
+            check_reachable("ROUTER", advertised, &hosts, "--listen ADDRESS:PORT");
+        }
+        let security = Arc::clone(&security);
+        Ok(Router {
+            service,
+            sessions,
+            security,
+        })
+    })
+}
+
+pub(super) fn options(
+    settings: Settings,
+    dynamodb: &dynamodb::Settings,
+    backup: &backup::Settings,
+    sessions: &Arc<Sessions>,
+    security: &Arc<Security>,
+) -> Result<router::Options, Failure> {
     let listen = settings.listen.unwrap_or(ROUTER_LISTEN);
     config::check_advertise(listen, settings.advertise.as_deref())?;
     let mut options = router::Options::new(sessions.clone(), listen);
     options.advertise = settings.advertise;
-    options.dynamodb = dynamodb.options(listen)?;
+    options.dynamodb = dynamodb.options_for(listen, security.certificates().is_some())?;
     options.fresh_index_reads = dynamodb.fresh_index_reads.unwrap_or(false);
     backup.open()?.give_to(&mut options);
+    security.give_to(&mut options);
     if let Some(size) = settings.request_memory {
         options.request_memory = checked_memory(size)?;
     }
@@ -44,14 +85,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         timing.balance_every = timing.balance_every.min(away.saturating_mul(10));
         timing.replace_stopped_after = timing.replace_stopped_after.min(away);
     }
-    let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    process::run(&log, admin_listen, async {
-        let advertised = options.advertise.clone();
-        let service = start(options).await?;
-        let advertised = advertised.unwrap_or_else(|| service.address().to_string());
-        check_reachable("ROUTER", advertised, &hosts);
-        Ok(Router { service, sessions })
-    })
+    Ok(options)
 }
 
 /// The limit must be large enough for the largest message, because each connection gets only a part
@@ -67,57 +101,37 @@ fn checked_memory(size: Size) -> Result<usize, Failure> {
     Ok(bytes)
 }
 
-fn print(
-    router: Settings,
-    dynamodb: dynamodb::Settings,
-    backup: backup::Settings,
-    zookeeper: zookeeper::Settings,
-    log: log::Settings,
-) -> Result<(), Failure> {
-    #[derive(serde::Serialize)]
-    struct Sections {
-        router: Settings,
-        dynamodb: dynamodb::Settings,
-        backup: backup::Settings,
-        zookeeper: zookeeper::Settings,
-        log: log::Settings,
-    }
-    config::print(&Sections {
-        router,
-        dynamodb,
-        backup,
-        zookeeper,
-        log,
-    })
-}
-
 /// Starts the service. If the port is in use, the error names the flag that helps.
-pub(super) async fn start(options: router::Options) -> Result<RouterService, Failure> {
+pub(super) async fn start(
+    options: router::Options,
+    grpc_flag: &str,
+) -> Result<RouterService, Failure> {
     let dynamodb = options.dynamodb.as_ref().map(|options| options.listen);
     router::start(options).await.map_err(|error| {
         let advice = match &error {
             router::StartError::Listen { address, .. } if Some(*address) == dynamodb => {
-                "; choose another --dynamodb-listen: port 0 is any free one, `off` none"
+                "; choose another --dynamodb-listen: port 0 is any free one, `off` none".to_owned()
             }
             router::StartError::Listen { .. } => {
-                "; choose another --listen, port 0 is any free one"
+                format!("; choose another {grpc_flag}, port 0 is any free one")
             }
-            _ => "",
+            _ => String::new(),
         };
         Failure::new(format!("{error}{advice}"))
     })
 }
 
-/// The end of the `ready:` line: where the routers speak DynamoDB's protocol.
-pub(super) fn dynamodb_addresses(routers: &[RouterService]) -> String {
-    let addresses = routers.iter().filter_map(RouterService::dynamodb_address);
-    let urls: Vec<_> = addresses
-        .map(|address| format!("http://{address}"))
-        .collect();
-    if urls.is_empty() {
-        return String::new();
+/// The line that says where the routers listen.
+pub(super) fn ready_line(routers: &[RouterService], security: &Security) -> String {
+    let urls = |addresses: &mut dyn Iterator<Item = SocketAddr>| {
+        let urls: Vec<_> = addresses.map(|address| security.url(address)).collect();
+        urls.join(" ")
+    };
+    let grpc = urls(&mut routers.iter().map(RouterService::address));
+    match urls(&mut routers.iter().filter_map(RouterService::dynamodb_address)) {
+        dynamodb if dynamodb.is_empty() => format!("ready: router {grpc}"),
+        dynamodb => format!("ready: router {grpc} dynamodb {dynamodb}"),
     }
-    format!(" dynamodb {}", urls.join(" "))
 }
 
 /// Returns a function that reports the router's health.
@@ -135,9 +149,10 @@ pub(super) fn probe(service: &RouterService) -> Probe {
     })
 }
 
-struct Router {
-    service: RouterService,
-    sessions: Arc<Sessions>,
+pub(super) struct Router {
+    pub(super) service: RouterService,
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) security: Arc<Security>,
 }
 
 impl Role for Router {
@@ -156,11 +171,7 @@ impl Role for Router {
     }
 
     fn ready_line(&self) -> String {
-        format!(
-            "ready: router http://{}{}",
-            self.service.address(),
-            dynamodb_addresses(std::slice::from_ref(&self.service))
-        )
+        ready_line(std::slice::from_ref(&self.service), &self.security)
     }
 
     fn probes(&self) -> Vec<(String, Probe)> {

@@ -1,11 +1,13 @@
-//! Handles SIGTERM and SIGINT, which end a server, and SIGHUP, which is only logged.
+//! Handles SIGTERM and SIGINT, which end a server, and SIGHUP, which reloads its certificates and keys.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use super::log_writer::LogWriter;
+use super::security::Security;
 use crate::failure::Failure;
 
 /// Exit code after a second signal. Shells report the same code for a process that SIGINT has
@@ -22,7 +24,7 @@ pub(super) struct Signals {
 }
 
 impl Signals {
-    pub(super) fn install() -> Result<Self, Failure> {
+    pub(super) fn install(security: Arc<Security>) -> Result<Self, Failure> {
         let install = |kind| {
             signal(kind).map_err(|error| Failure::new(format!("can't handle signals: {error}")))
         };
@@ -30,7 +32,13 @@ impl Signals {
         let mut hangup = install(SignalKind::hangup())?;
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
-                tracing::warn!("ignoring SIGHUP: to change settings, restart the process");
+                if security.request_reload() {
+                    tracing::info!(
+                        "SIGHUP: reading certificates and keys again; other settings need a restart"
+                    );
+                } else {
+                    tracing::warn!("ignoring SIGHUP: to change settings, restart the process");
+                }
             }
         });
         Ok(Self {

@@ -9,7 +9,7 @@
 //! that serves must not stop because of a change in the ensemble.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,10 +17,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use coordination::{Connect, Error, SessionState, SharedCoordination};
+use model::address::is_loopback;
+use tls::Files;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use zookeeper::ConnectOptions;
+use zookeeper::{ConnectOptions, Tls, TlsTexts};
 
+use super::security::Security;
 use crate::config::zookeeper::Settings;
 use crate::duration;
 use crate::failure::Failure;
@@ -54,6 +57,7 @@ impl Sessions {
         hosts: &str,
         session_timeout: Option<Duration>,
         settings: &Settings,
+        security: &Security,
     ) -> Result<Arc<Self>, Failure> {
         let servers = hosts.split('/').next().unwrap_or_default();
         let named = |server: &str| !server.is_empty() && !server.starts_with(':');
@@ -76,6 +80,22 @@ impl Sessions {
         }
         options.credentials = settings.credentials()?;
         options.tls = settings.tls()?;
+        if let Some((folder, certificates)) =
+            security.certificates().filter(|_| options.tls.is_none())
+        {
+            if settings.plaintext == Some(true) {
+                security.warn_of("the connection to ZooKeeper has no TLS (--zookeeper-plaintext)");
+            } else {
+                let [ca, cert, key] =
+                    [Files::CA, Files::CERT, Files::KEY].map(|it| folder.join(it));
+                options.tls = Some(Tls { ca, cert, key });
+                let certificates = Arc::clone(certificates);
+                options.tls_texts = Some(TlsTexts(Arc::new(move || {
+                    let files = certificates.files();
+                    [files.ca, files.cert, files.key]
+                })));
+            }
+        }
         options
             .check()
             .map_err(|error| Failure::usage(error.to_string()))?;
@@ -168,7 +188,12 @@ fn with_port(server: &str) -> String {
 /// Warns if this process advertises an address that only works on this machine, although ZooKeeper
 /// runs on another one. Usually `--listen` was forgotten. Host names are resolved on a separate
 /// thread.
-pub(super) fn check_reachable(role: &'static str, advertised: String, hosts: &str) {
+pub(super) fn check_reachable(
+    role: &'static str,
+    advertised: String,
+    hosts: &str,
+    flag: &'static str,
+) {
     let servers = hosts.split('/').next().unwrap_or_default().to_owned();
     let check = move || {
         if !is_loopback(&advertised) {
@@ -177,19 +202,11 @@ pub(super) fn check_reachable(role: &'static str, advertised: String, hosts: &st
         if let Some(server) = servers.split(',').find(|server| is_elsewhere(server)) {
             tracing::error!(
                 "OTHER MACHINES CAN'T REACH THIS {role}: it tells them the address {advertised}, but ZooKeeper \
-                 ({server}) is on another machine. Start it with --listen ADDRESS:PORT, an address of this machine"
+                 ({server}) is on another machine. Start it with {flag}, an address of this machine"
             );
         }
     };
     let _ = std::thread::Builder::new().spawn(check);
-}
-
-fn is_loopback(advertised: &str) -> bool {
-    let host = advertised
-        .rsplit_once(':')
-        .map_or(advertised, |(host, _)| host);
-    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 /// Whether a server is on another machine: none of its addresses belongs to this one.
@@ -228,7 +245,8 @@ mod tests {
 
     #[test]
     fn connect_strings_are_checked_before_anything_starts() {
-        let sessions = |hosts| Sessions::new(hosts, None, &Settings::defaults());
+        let sessions =
+            |hosts| Sessions::new(hosts, None, &Settings::defaults(), &Security::default());
         for hosts in ["zk1:2181", "zk1,zk2:2181/a/b", "[::1]:2181"] {
             assert!(sessions(hosts).is_ok(), "{hosts}");
         }
@@ -250,7 +268,7 @@ mod tests {
     fn a_session_timeout_that_no_session_survives_is_refused() {
         let with = |millis| {
             let timeout = Some(Duration::from_millis(millis));
-            Sessions::new("zk1", timeout, &Settings::defaults())
+            Sessions::new("zk1", timeout, &Settings::defaults(), &Security::default())
         };
         assert!(with(500).is_ok() && with(600_000).is_ok());
         for millis in [1, 499, 600_001] {
@@ -285,7 +303,9 @@ mod tests {
             tls_key: file(),
             ..Settings::defaults()
         };
-        let failure = Sessions::new("zk1", None, &settings).err().unwrap();
+        let failure = Sessions::new("zk1", None, &settings, &Security::default())
+            .err()
+            .unwrap();
         assert_eq!(failure.exit, 2);
         assert!(failure.message.contains("/nonexistent.pem"));
     }

@@ -34,6 +34,7 @@ mod replacing;
 mod replicas;
 mod requests;
 mod routers;
+mod security;
 mod sessions;
 mod snapshot;
 mod startup;

@@ -20,8 +20,9 @@ pub(crate) async fn http_get(address: impl ToSocketAddrs, path: &str) -> io::Res
 /// The metrics of a process, which has logged the address of its admin HTTP server.
 pub(crate) async fn metrics_of(process: &Process) -> String {
     let stderr = process.stderr();
-    let address = stderr.split("admin HTTP listens on http://").last();
-    let address = address.unwrap().split_whitespace().next().unwrap();
+    let address = stderr.split("admin HTTP listens on ").last();
+    let url = address.unwrap().split_whitespace().next().unwrap();
+    let (_, address) = url.split_once("://").unwrap();
     http_get(address, "/metrics").await.unwrap()
 }
 

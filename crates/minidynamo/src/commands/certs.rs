@@ -1,0 +1,243 @@
+//! `certs create DIR --hosts HOSTS`
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use tls::{Authority, Certificates, Files};
+
+use super::key;
+use crate::failure::Failure;
+use crate::folder::{self, CLUSTER, INSTALLED, KEYS, PUBLIC, SECRET, ZOOKEEPER_PEM};
+use crate::{moment, number, output};
+
+const CA_KEY: &str = "ca.key";
+const DAY: u64 = 86_400;
+const CA_DAYS: u64 = 3653;
+/// Every certificate has these names too, so that the programs of a machine reach its server.
+const ALWAYS: [&str; 4] = [tls::MEMBER, "localhost", "127.0.0.1", "::1"];
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Create a CA, a certificate and the operator's access key, or renew the certificate
+    #[command(
+        after_help = "Examples:\n  minidynamo certs create certs --hosts 10.0.0.1,10.0.0.2,10.0.0.3,db.example.com"
+    )]
+    Create(CreateArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub struct CreateArgs {
+    /// Folder for the files. Its CA and its access keys are kept
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    /// All names and IP addresses of the servers and their load balancer, with commas
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', required = true)]
+    hosts: Vec<String>,
+    /// How long the certificate is valid
+    #[arg(long, value_name = "N", default_value_t = 1826,
+        value_parser = number::within::<u32>(1..=3650))]
+    days: u32,
+    /// Where the servers will have the folder `cluster`, for the paths in zoo.cfg
+    #[arg(long, value_name = "DIR", default_value = INSTALLED)]
+    installed_at: String,
+}
+
+pub fn run(Command::Create(args): &Command) -> Result<(), Failure> {
+    let cluster = args.folder.join(CLUSTER);
+    let is_new = create(args, &cluster, moment::now() / 1000)?;
+    let (hosts, days, cluster) = (args.hosts.join(", "), args.days, cluster.display());
+    let (made, keep) = if is_new {
+        let key = args.folder.join(CA_KEY);
+        (
+            "created a CA and a",
+            format!(" Keep {} off the servers.", key.display()),
+        )
+    } else {
+        (
+            "kept the CA and the access keys, and renewed the",
+            String::new(),
+        )
+    };
+    output::remark(&format!(
+        "{made} certificate for {hosts}, valid for {days} days. Copy the files in {cluster} to {} on each machine.{keep}",
+        args.installed_at
+    ));
+    Ok(())
+}
+
+/// Returns whether the CA is new. Writes nothing before all files are known to fit together.
+fn create(args: &CreateArgs, cluster: &Path, now: u64) -> Result<bool, Failure> {
+    let usage = |error: tls::Error| Failure::usage(error.to_string());
+    if !args.installed_at.starts_with('/') || args.installed_at.contains(['\n', '\r', '\\']) {
+        return Err(Failure::usage(
+            "--installed-at must be an absolute path without backslashes",
+        ));
+    }
+    let (ca_key, ca_pem) = (args.folder.join(CA_KEY), cluster.join(Files::CA));
+    let is_new = !ca_key.exists();
+    let authority = if !is_new {
+        Authority::from_key(&folder::read(&ca_key)?).map_err(|it| folder::invalid(&ca_key, it))?
+    } else if let Some(ca) = [&ca_pem, &args.folder.join(Files::CA)]
+        .into_iter()
+        .find(|it| it.exists())
+    {
+        return Err(Failure::usage(format!(
+            "{} exists, but {} does not: name the folder that has {CA_KEY}, or an empty one for a new CA",
+            ca.display(),
+            ca_key.display()
+        )));
+    } else {
+        Authority::generate().map_err(usage)?
+    };
+    // From a day ago, for machines whose clocks are behind.
+    let valid = |days: u64| now.saturating_sub(DAY)..now + days * DAY;
+    let mut hosts: Vec<_> = args
+        .hosts
+        .iter()
+        .map(|host| host.trim().to_owned())
+        .collect();
+    hosts.retain(|host| !ALWAYS.contains(&host.as_str()));
+    hosts.extend(ALWAYS.map(str::to_owned));
+    let issued = authority
+        .issue(&hosts, valid(args.days.into()))
+        .map_err(usage)?;
+    let files = Files {
+        ca: if ca_pem.exists() {
+            folder::read(&ca_pem)?
+        } else {
+            authority.certificate(valid(CA_DAYS)).map_err(usage)?
+        },
+        cert: issued.cert,
+        key: issued.key,
+        public: None,
+    };
+    Certificates::new(files.clone(), now).map_err(|_| {
+        folder::invalid(&ca_pem, format!("it lacks the CA of {}", ca_key.display()))
+    })?;
+
+    let created = DirBuilder::new()
+        .recursive(true)
+        .mode(0o755)
+        .create(cluster);
+    created.map_err(|it| Failure::new(format!("can't create {}: {it}", cluster.display())))?;
+    let _lock = folder::lock(cluster)?;
+    if is_new {
+        if ca_key.exists() {
+            return Err(Failure::new("another command has just created this CA"));
+        }
+        folder::write(&ca_key, &authority.key(), SECRET)?;
+    }
+    if !cluster.join(KEYS).exists() {
+        folder::write(&cluster.join(KEYS), &key::first_file(), SECRET)?;
+    }
+    for (name, text, mode) in [
+        (Files::CA, &files.ca, PUBLIC),
+        (Files::CERT, &files.cert, PUBLIC),
+        (Files::KEY, &files.key, SECRET),
+        (
+            ZOOKEEPER_PEM,
+            &format!("{}{}", files.key, files.cert),
+            SECRET,
+        ),
+        (
+            "zoo.cfg",
+            &zoo_cfg(args.installed_at.trim_end_matches('/')),
+            PUBLIC,
+        ),
+    ] {
+        folder::write(&cluster.join(name), text, mode)?;
+    }
+    Ok(is_new)
+}
+
+fn zoo_cfg(folder: &str) -> String {
+    format!(
+        "# Append these lines to ZooKeeper's zoo.cfg, and remove its clientPort. Then only members get in.
+secureClientPort=2281
+serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
+ssl.keyStore.location={folder}/{ZOOKEEPER_PEM}
+ssl.trustStore.location={folder}/ca.pem
+ssl.clientAuth=need
+sslQuorum=true
+ssl.quorum.keyStore.location={folder}/{ZOOKEEPER_PEM}
+ssl.quorum.trustStore.location={folder}/ca.pem
+admin.enableServer=false
+"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    fn create_in(folder: &Path, host: &str) -> Result<bool, Failure> {
+        let args = CreateArgs {
+            folder: folder.to_owned(),
+            hosts: vec![host.to_owned()],
+            days: 9,
+            installed_at: INSTALLED.to_owned(),
+        };
+        create(&args, &folder.join(CLUSTER), moment::now() / 1000)
+    }
+
+    #[test]
+    fn a_second_run_keeps_the_ca_and_the_keys() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let names = [
+            "ca.key",
+            "cluster/ca.pem",
+            "cluster/keys.toml",
+            "cluster/key.pem",
+            "cluster/zookeeper.pem",
+        ];
+        let texts = || names.map(|name| folder::read(&path(name)).unwrap());
+        assert!(create_in(folder.path(), "10.0.0.1").unwrap());
+        let modes = names.map(|name| path(name).metadata().unwrap().mode() & 0o777);
+        assert_eq!(modes, [SECRET, PUBLIC, SECRET, SECRET, SECRET]);
+        let first = texts();
+        assert!(!create_in(folder.path(), "db.example").unwrap());
+        let kept: Vec<_> = texts().iter().zip(&first).map(|(a, b)| a == b).collect();
+        assert_eq!(kept, [true, true, true, false, false]);
+    }
+
+    #[test]
+    fn a_mistake_changes_no_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let [one, other] = ["one", "other"].map(|name| folder.path().join(name));
+        assert!(
+            create_in(&one, "10.0.0.1:8000")
+                .unwrap_err()
+                .message
+                .contains("port")
+        );
+        assert!(!one.exists());
+        create_in(&one, "a").unwrap();
+        create_in(&other, "a").unwrap();
+        let before = folder::certificates(&one.join(CLUSTER)).unwrap();
+        assert!(
+            create_in(&one.join(CLUSTER), "a")
+                .unwrap_err()
+                .message
+                .contains("ca.key does not")
+        );
+        std::fs::remove_file(one.join(CA_KEY)).unwrap();
+        assert!(
+            create_in(&one, "a")
+                .unwrap_err()
+                .message
+                .contains("ca.key does not")
+        );
+        std::fs::copy(other.join(CA_KEY), one.join(CA_KEY)).unwrap();
+        assert!(
+            create_in(&one, "a")
+                .unwrap_err()
+                .message
+                .contains("lacks the CA")
+        );
+        assert_eq!(folder::certificates(&one.join(CLUSTER)).unwrap(), before);
+    }
+}

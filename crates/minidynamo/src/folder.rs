@@ -1,0 +1,92 @@
+//! Reads and writes the folder of `--certs`.
+
+use std::fs::{self, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+use std::path::Path;
+
+use router::AccessKeys;
+use tls::Files;
+
+use crate::failure::Failure;
+
+/// Where the packages expect the folder, and the configuration in it.
+pub(crate) const INSTALLED: &str = "/etc/minidynamo";
+pub(crate) const CONFIG: &str = "minidynamo.toml";
+/// The folder's name below that of `certs create`.
+pub(crate) const CLUSTER: &str = "cluster";
+pub(crate) const KEYS: &str = "keys.toml";
+pub(crate) const ZOOKEEPER_PEM: &str = "zookeeper.pem";
+
+/// The modes of new files.
+pub(crate) const SECRET: u32 = 0o600;
+pub(crate) const PUBLIC: u32 = 0o644;
+
+pub(crate) fn read(path: &Path) -> Result<String, Failure> {
+    zookeeper::small_file::read(path).map_err(|error| {
+        let inner = path.with_file_name(CLUSTER);
+        let advice = match path.file_name() {
+            Some(name) if inner.join(name).exists() => format!("; use --certs {}", inner.display()),
+            _ => String::new(),
+        };
+        Failure::usage(format!("can't read {}: {error}{advice}", path.display()))
+    })
+}
+
+/// The certificates. The two public files come together or not at all.
+pub(crate) fn certificates(folder: &Path) -> Result<Files, Failure> {
+    let text = |name| read(&folder.join(name));
+    let exists = |name: &&str| folder.join(name).symlink_metadata().is_ok();
+    let has_public = [Files::PUBLIC_CERT, Files::PUBLIC_KEY].iter().any(exists);
+    let public = || Ok::<_, Failure>((text(Files::PUBLIC_CERT)?, text(Files::PUBLIC_KEY)?));
+    Ok(Files {
+        ca: text(Files::CA)?,
+        cert: text(Files::CERT)?,
+        key: text(Files::KEY)?,
+        public: has_public.then(public).transpose()?,
+    })
+}
+
+pub(crate) fn keys(path: &Path) -> Result<AccessKeys, Failure> {
+    AccessKeys::parse(&read(path)?).map_err(|error| invalid(path, error))
+}
+
+/// The failure for a mistake in a file or folder.
+pub(crate) fn invalid(path: &Path, error: impl std::fmt::Display) -> Failure {
+    Failure::usage(format!("{}: {error}", path.display()))
+}
+
+/// Says so if all users of this machine can read a file with a secret.
+pub(crate) fn exposed(path: &Path) -> Option<String> {
+    let shown = path.display();
+    let is_exposed = fs::metadata(path).is_ok_and(|it| it.is_file() && it.mode() & 0o004 != 0);
+    is_exposed.then(|| format!("all users can read the secrets in {shown}: run chmod o-r on it"))
+}
+
+/// Writes a file in one step, so that no reader sees a part. An existing file keeps its owner and
+/// mode, and a new one gets `mode`.
+pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+    let write = || -> io::Result<()> {
+        let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+        let folder = path.parent().ok_or(io::ErrorKind::IsADirectory)?;
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        let old = fs::metadata(&path).ok();
+        if let Some(old) = &old {
+            fchown(file.as_file(), Some(old.uid()), Some(old.gid()))?;
+        }
+        let mode = old.map_or(mode, |old| old.mode());
+        file.as_file()
+            .set_permissions(Permissions::from_mode(mode))?;
+        file.write_all(text.as_bytes())?;
+        file.as_file().sync_all()?;
+        file.persist(&path)?;
+        fs::File::open(folder)?.sync_all()
+    };
+    write().map_err(|error| Failure::new(format!("can't write {}: {error}", path.display())))
+}
+
+/// Keeps other commands from changing the folder until the result is dropped.
+pub(crate) fn lock(folder: &Path) -> Result<fs::File, Failure> {
+    let locked = fs::File::open(folder).and_then(|folder| folder.lock().map(|()| folder));
+    locked.map_err(|error| Failure::usage(format!("can't use {}: {error}", folder.display())))
+}

@@ -1,0 +1,300 @@
+//! The certificates, access keys and audit log of a process.
+//!
+//! The process reads the files again every 10 s, and on SIGHUP. If they are invalid, it keeps the old
+//! ones and warns. At the start, the same is an error. So a missing file never opens a port.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use environment::{Incoming, Network, Protection, Socket, Tcp};
+use futures::future::BoxFuture;
+use router::{Access, AuditLog, Demands, Keyring};
+use tls::{Admits, Certificates, Files, Secured};
+use tokio::sync::Notify;
+use tracing::{info, warn};
+
+use crate::config::{dynamodb, security};
+use crate::failure::Failure;
+use crate::folder::{self, KEYS, ZOOKEEPER_PEM};
+use crate::moment;
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+/// Files count only if they stay the same for this long. A part of a list of keys can be valid.
+const SETTLE_TIME: Duration = Duration::from_millis(200);
+
+const INSECURE: &str = "--insecure-listen lets in clients without TLS or a key: restart without it \
+                        when there are none";
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Security {
+    certificates: Option<(PathBuf, Arc<Certificates>)>,
+    keys: Option<(PathBuf, Arc<Keyring>)>,
+    audit_log: Option<Arc<AuditLog>>,
+    /// `--insecure-listen` together with `--certs`.
+    allows_plaintext: bool,
+    /// Warnings about the settings.
+    lasting: Mutex<Vec<String>>,
+    /// Warnings about the files, as of the last reading.
+    of_files: Mutex<Vec<String>>,
+    reload: Notify,
+}
+
+/// One reading of the certificates and of the keys.
+type Reading = (
+    Option<Result<Files, String>>,
+    Option<Result<String, String>>,
+);
+
+impl Security {
+    /// For a data node alone, which has no clients.
+    pub(super) fn of_datanode(certs: Option<&Path>, insecure: bool) -> Result<Self, Failure> {
+        let load = |path: &Path| {
+            let certificates = Certificates::new(folder::certificates(path)?, now());
+            let certificates = certificates.map_err(|error| folder::invalid(path, error))?;
+            Ok::<_, Failure>((path.to_owned(), Arc::new(certificates)))
+        };
+        Ok(Self {
+            certificates: certs.map(load).transpose()?,
+            allows_plaintext: insecure && certs.is_some(),
+            ..Self::default()
+        })
+    }
+
+    /// For a process with a router.
+    pub(super) fn new(
+        settings: &security::Settings,
+        dynamodb: &dynamodb::Settings,
+    ) -> Result<Self, Failure> {
+        let certs = settings.certs.as_deref();
+        let of_datanode = Self::of_datanode(certs, dynamodb.insecure_listen == Some(true))?;
+        let load = |path: PathBuf| {
+            let keyring = Keyring::parse(&folder::read(&path)?);
+            let keyring = keyring.map_err(|error| folder::invalid(&path, error))?;
+            Ok::<_, Failure>((path, Arc::new(keyring)))
+        };
+        let open = |path: &Path| {
+            AuditLog::open(path).map(Arc::new).map_err(|error| {
+                Failure::usage(format!(
+                    "can't write the audit log {}: {error}",
+                    path.display()
+                ))
+            })
+        };
+        let keys = dynamodb
+            .access_keys
+            .clone()
+            .or_else(|| Some(certs?.join(KEYS)));
+        Ok(Self {
+            keys: keys.map(load).transpose()?,
+            audit_log: settings.audit_log.as_deref().map(open).transpose()?,
+            ..of_datanode
+        })
+    }
+
+    /// The folder of `--certs`, and what was last read from it.
+    pub(super) fn certificates(&self) -> Option<(&Path, &Arc<Certificates>)> {
+        let (folder, certificates) = self.certificates.as_ref()?;
+        Some((folder, certificates))
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    /// The URL of a port for clients.
+    pub(super) fn url(&self, address: SocketAddr) -> String {
+        let scheme = if self.certificates.is_some() {
+            "https"
+        } else {
+            "http"
+        };
+        format!("{scheme}://{address}")
+    }
+
+    pub(super) fn network(self: &Arc<Self>, admits: Admits) -> Arc<dyn Network> {
+        let mut inner: Arc<dyn Network> = Arc::new(Tcp);
+        if let Some((_, certificates)) = self.certificates() {
+            let certificates = Arc::clone(certificates);
+            inner = Arc::new(Secured::new(
+                inner,
+                certificates,
+                admits,
+                self.allows_plaintext,
+            ));
+        }
+        let security = Arc::clone(self);
+        Arc::new(Reporting { inner, security })
+    }
+
+    pub(super) fn give_to(self: &Arc<Self>, router: &mut router::Options) {
+        router.environment.network = self.network(Admits::Clients);
+        router.access = Access {
+            keyring: self.keys.as_ref().map(|(_, keyring)| Arc::clone(keyring)),
+            demands: match &self.certificates {
+                None => Demands::Nothing,
+                Some(_) if self.allows_plaintext => Demands::ValidKeys,
+                Some(_) => Demands::KeysAndTls,
+            },
+            audit_log: self.audit_log.clone(),
+        };
+    }
+
+    /// For a client of this process's own routers.
+    pub(super) fn of_own_client(&self) -> Result<client::Security, Failure> {
+        let security = client::Security::default();
+        let (Some((path, certificates)), Some((_, keyring))) = (self.certificates(), &self.keys)
+        else {
+            return Ok(security);
+        };
+        let trust = client::Trust::members(&certificates.files().ca);
+        let trust = trust.map_err(|error| folder::invalid(path, error))?;
+        let (id, secret) = keyring.own_key();
+        Ok(security
+            .trusting(trust)
+            .with_key(client::Key::new(id, secret)))
+    }
+
+    /// Adds a warning about the settings.
+    pub(super) fn warn_of(&self, warning: &str) {
+        *lock(&self.lasting) = vec![warning.to_owned()];
+    }
+
+    /// What an operator must mend.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = lock(&self.lasting).clone();
+        warnings.extend(self.allows_plaintext.then(|| INSECURE.to_owned()));
+        warnings.extend(lock(&self.of_files).iter().cloned());
+        warnings.extend(
+            self.certificates()
+                .into_iter()
+                .flat_map(|(_, it)| it.warnings(now())),
+        );
+        warnings.extend(self.audit_log.as_ref().and_then(|log| log.trouble()));
+        warnings
+    }
+
+    /// Has the files read again now. Returns whether there are any.
+    pub(super) fn request_reload(&self) -> bool {
+        self.reload.notify_one();
+        self.certificates.is_some() || self.keys.is_some()
+    }
+
+    /// Reads the files again and again, and logs each new warning. Never returns.
+    pub(super) async fn follow(self: Arc<Self>) {
+        *lock(&self.of_files) = self.exposed_files();
+        let mut logged = Vec::new();
+        loop {
+            let warnings = self.warnings();
+            for warning in warnings.iter().filter(|it| !logged.contains(*it)) {
+                warn!("{warning}");
+            }
+            logged = warnings;
+            let _ = tokio::time::timeout(RELOAD_INTERVAL, self.reload.notified()).await;
+            let security = Arc::clone(&self);
+            let _ = tokio::task::spawn_blocking(move || security.reload()).await;
+        }
+    }
+
+    fn reload(&self) {
+        let first = self.read();
+        if first == (None, None) {
+            return;
+        }
+        std::thread::sleep(SETTLE_TIME);
+        if self.read() == first {
+            self.apply(first);
+        } else {
+            self.reload.notify_one();
+        }
+    }
+
+    fn read(&self) -> Reading {
+        let files = self
+            .certificates()
+            .map(|(path, _)| folder::certificates(path));
+        let keys = self.keys.as_ref().map(|(path, _)| folder::read(path));
+        let message = |failure: Failure| failure.message;
+        (
+            files.map(|it| it.map_err(message)),
+            keys.map(|it| it.map_err(message)),
+        )
+    }
+
+    fn apply(&self, (files, keys): Reading) {
+        let mut warnings = self.exposed_files();
+        let mut report = |what: &str, path: &Path, result: Result<bool, String>| match result {
+            Ok(true) => info!("read new {what} from {}", path.display()),
+            Ok(false) => {}
+            Err(why) => warnings.push(format!(
+                "still uses the old {what} of {}: {why}",
+                path.display()
+            )),
+        };
+        if let (Some((path, certificates)), Some(files)) = (self.certificates(), files) {
+            let renew = |files| {
+                certificates
+                    .renew(files, now())
+                    .map_err(|it| it.to_string())
+            };
+            report("certificates", path, files.and_then(renew));
+        }
+        if let (Some((path, keyring)), Some(text)) = (&self.keys, keys) {
+            report("access keys", path, keyring.reload(text));
+        }
+        *lock(&self.of_files) = warnings;
+    }
+
+    fn exposed_files(&self) -> Vec<String> {
+        let secrets = [Files::KEY, Files::PUBLIC_KEY, ZOOKEEPER_PEM];
+        let folder = self
+            .certificates()
+            .map(|(folder, _)| secrets.map(|it| folder.join(it)));
+        let paths = folder
+            .iter()
+            .flatten()
+            .chain(self.keys.as_ref().map(|(path, _)| path));
+        paths.filter_map(|path| folder::exposed(path)).collect()
+    }
+
+    /// Writes the rest of the audit log, within this time.
+    pub(super) fn close(&self, timeout: Duration) {
+        if let Some(log) = &self.audit_log {
+            log.close(timeout);
+        }
+    }
+}
+
+fn now() -> u64 {
+    moment::now() / 1000
+}
+
+fn lock(warnings: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
+    warnings.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A network that adds the warnings of its process to its own, for `status`.
+#[derive(Debug)]
+struct Reporting {
+    inner: Arc<dyn Network>,
+    security: Arc<Security>,
+}
+
+impl Network for Reporting {
+    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Socket>> {
+        self.inner.connect(address)
+    }
+
+    fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
+        self.inner.listen(address)
+    }
+
+    fn protection(&self) -> Protection {
+        let mut protection = self.inner.protection();
+        protection.warnings.extend(self.security.warnings());
+        protection
+    }
+}

@@ -1,0 +1,121 @@
+//! `minidynamo server`: a data node and a router in one process.
+//!
+//! To the rest of the cluster they are two processes, each with its port and its ZooKeeper session.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use datanode::DataNodeService;
+
+use super::health::Probe;
+use super::metrics::Sources;
+use super::process::{self, Role};
+use super::router::Router;
+use super::security::Security;
+use super::zookeeper::{Sessions, check_reachable};
+use super::{datanode as node_role, router as router_role};
+use crate::config;
+use crate::config::defaults::{ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
+use crate::config::file::File;
+use crate::config::server::Args;
+use crate::failure::Failure;
+
+/// Runs a server until a signal or a fatal error.
+pub fn run(args: &Args) -> Result<(), Failure> {
+    let file = File::load(args.common.config.as_deref(), File::defaults())?;
+    let settings = config::over(&args.settings, &file.server)?;
+    let security = config::over(&args.security, &file.security)?;
+    let mut dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
+    let backup = config::over(&args.backup, &file.backup)?;
+    let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
+    let raft = config::over(&args.raft, &file.raft)?;
+    let log = config::over(&args.log, &file.log)?;
+    if args.common.print_config {
+        return config::print_sections(&[
+            config::section("server", &settings)?,
+            config::section("security", &security)?,
+            config::section("dynamodb", &dynamodb)?,
+            config::section("backup", &backup)?,
+            config::section("zookeeper", &zookeeper)?,
+            config::section("raft", &raft)?,
+            config::section("log", &log)?,
+        ]);
+    }
+    let hosts = config::required(settings.zookeeper.clone(), "server", "zookeeper")?;
+    let data_dir = config::required(settings.data_dir.clone(), "server", "data-dir")?;
+    let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
+    let security = Arc::new(Security::new(&security, &dynamodb)?);
+    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let (node, router) = settings.parts(&mut dynamodb)?;
+    let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;
+    node.moved = args.moved_data_dir;
+    let mut router = router_role::options(router, &dynamodb, &backup, &sessions, &security)?;
+    router.also_listen = for_own_commands(router.listen);
+    process::run(&log, admin_listen, &security, async {
+        // The router comes first, so that a port conflict is found before any data is touched.
+        let service = router_role::start(router, "--grpc-port").await?;
+        let advertised = node.advertise.clone();
+        let node = node_role::start(node).await?;
+        let advertised = advertised.unwrap_or_else(|| node.address().to_string());
+        check_reachable("SERVER", advertised, &hosts, "--address IP");
+        let security = Arc::clone(&security);
+        let router = Router {
+            service,
+            sessions,
+            security,
+        };
+        Ok(Server { router, node })
+    })
+}
+
+/// The address on loopback at which client commands look for their machine's server, unless it
+/// listens there anyway. Servers on several addresses of loopback must not take each other's.
+fn for_own_commands(listen: SocketAddr) -> Option<SocketAddr> {
+    let is_covered = listen.ip().is_loopback() || listen.ip().is_unspecified();
+    (!is_covered && listen.port() != 0).then(|| SocketAddr::new(ROUTER_LISTEN.ip(), listen.port()))
+}
+
+struct Server {
+    router: Router,
+    node: DataNodeService,
+}
+
+impl Role for Server {
+    async fn ready(&self) -> Result<(), String> {
+        tokio::select! {
+            ready = async { tokio::try_join!(self.node.ready(), self.router.ready()) } => ready.map(drop),
+            reason = self.failed() => Err(reason),
+        }
+    }
+
+    async fn failed(&self) -> String {
+        tokio::select! {
+            reason = self.node.failed() => reason,
+            reason = self.router.failed() => reason,
+        }
+    }
+
+    fn ready_line(&self) -> String {
+        self.router.ready_line()
+    }
+
+    fn probes(&self) -> Vec<(String, Probe)> {
+        let mut probes = self.router.probes();
+        probes.push(("datanode".to_owned(), node_role::probe(&self.node)));
+        probes
+    }
+
+    fn metrics(&self) -> Sources {
+        let mut sources = self.router.metrics();
+        sources
+            .parts
+            .push(("datanode".to_owned(), (&self.node).into()));
+        sources
+    }
+
+    async fn shutdown(self) {
+        // The router's requests in flight may need the node.
+        self.router.shutdown().await;
+        self.node.shutdown().await;
+    }
+}

@@ -1,0 +1,148 @@
+//! `--certs` on one machine, with the command line and AWS's. `three_machines` has a whole cluster.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use tokio::process::Command;
+
+use crate::support::{BINARY, Directory, Machine, Output, dev, eventually, metrics_of};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_switch_secures_dev_and_its_files_are_read_again() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let path = |name: &str| directory.path().join(name);
+    let run = async |line: &str, variables: &[(&str, &str)]| {
+        let mut words = line.split(' ');
+        let program = words.next().filter(|it| *it != "minidynamo");
+        let mut command = Command::new(program.unwrap_or(BINARY));
+        command.args(words).current_dir(directory.path());
+        command.env_clear().envs(variables.iter().copied());
+        Output::of_command(command).await
+    };
+    let ok = async |line: &str, variables: &[(&str, &str)]| {
+        let output = run(line, variables).await;
+        assert_eq!(output.code, 0, "{line}: {output:?}");
+        output.stdout
+    };
+    ok(
+        "minidynamo certs create certs --hosts db.example --days 20",
+        &[],
+    )
+    .await;
+    ok("minidynamo certs create foreign --hosts db.example", &[]).await;
+    let line = "minidynamo key create shop --rights admin --tables shop-* --certs certs/cluster";
+    let printed = ok(line, &[]).await;
+    let exported = printed
+        .lines()
+        .filter_map(|it| it.strip_prefix("export ")?.split_once('='));
+    let mut shop: Vec<_> = exported.collect();
+    let secret = shop[1].1;
+
+    let refused = run("minidynamo dev --certs certs --port 0", &[]).await;
+    refused.assert_failed(2, "use --certs certs/cluster");
+    let mut dev = dev(&directory)
+        .with_variable("MINIDYNAMO_CERTS", path("certs/cluster").to_str().unwrap())
+        .with_variable("MINIDYNAMO_AUDIT_LOG", path("audit.log").to_str().unwrap())
+        .with_variable("MINIDYNAMO_LOG_LEVEL", "debug,h2=info");
+    dev.start().await;
+    let router = dev.address().to_owned();
+    let trusting = [
+        ("MINIDYNAMO_ROUTER", &*router),
+        ("MINIDYNAMO_CA_FILE", "certs/cluster/ca.pem"),
+    ];
+    let operator = [trusting[0], ("MINIDYNAMO_CERTS", "certs/cluster")];
+    shop.extend(trusting);
+    shop.extend([
+        ("AWS_CA_BUNDLE", trusting[1].1),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+    ]);
+
+    ok("minidynamo create-table shop-orders", &shop).await;
+    ok("minidynamo put shop-orders a 1", &shop).await;
+    ok("minidynamo backup create shop-orders", &shop).await;
+    assert!(
+        ok("minidynamo backup list", &shop)
+            .await
+            .contains("shop-orders")
+    );
+    let aws = format!(
+        "/usr/bin/aws --region local --endpoint-url {} dynamodb describe-endpoints",
+        dev.dynamodb_address()
+    );
+    assert!(ok(&aws, &shop).await.contains(r#""127.0.0.1:"#));
+    for (line, variables, code, said) in [
+        (
+            "minidynamo status",
+            &shop[..],
+            1,
+            "lacks the right `operator`",
+        ),
+        (
+            "minidynamo get people a",
+            &shop,
+            1,
+            "lacks the right `read` for table people",
+        ),
+        ("minidynamo status", &trusting, 1, "needs an access key"),
+        (
+            "minidynamo status --certs foreign/cluster",
+            &trusting[..1],
+            5,
+            "unknown CA",
+        ),
+    ] {
+        run(line, variables).await.assert_failed(code, said);
+    }
+
+    // Each change has arrived when `status` reports it.
+    let reload_until = async |said: &str, is_said: bool| {
+        dev.signal(Signal::HUP);
+        eventually(said, Duration::from_secs(30), || async {
+            let status = ok("minidynamo status", &operator).await;
+            (status.contains(said) == is_said)
+                .then_some(())
+                .ok_or(status)
+        })
+        .await;
+    };
+    reload_until("cert.pem expires within 20 days", true).await;
+    assert!(
+        metrics_of(&dev)
+            .await
+            .contains("minidynamo_security_warnings 1")
+    );
+    fs::write(
+        path("certs/cluster/key.pem"),
+        "-----BEGIN PRIVATE KEY-----\nMIG",
+    )
+    .unwrap();
+    reload_until("still uses the old certificates", true).await;
+    ok("minidynamo certs create certs --hosts db.example", &[]).await;
+    reload_until("Security", false).await;
+    ok("minidynamo key revoke shop --certs certs/cluster", &[]).await;
+    fs::set_permissions(
+        path("certs/cluster/keys.toml"),
+        Permissions::from_mode(0o644),
+    )
+    .unwrap();
+    reload_until("all users can read", true).await;
+    run("minidynamo get shop-orders a", &shop)
+        .await
+        .assert_failed(1, "revoked");
+
+    dev.terminate().await;
+    let audited = fs::read_to_string(path("audit.log")).unwrap();
+    let is_creation = |line: &str| {
+        ["CreateTable", r#""shop""#, r#""ok""#]
+            .iter()
+            .all(|it| line.contains(it))
+    };
+    assert!(audited.lines().any(is_creation), "{audited}");
+    let printed = ok("minidynamo dev --certs certs/cluster --print-config", &[]).await;
+    for text in [audited, printed, dev.stderr()] {
+        assert!(!text.contains(secret));
+    }
+}
