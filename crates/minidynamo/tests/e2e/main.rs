@@ -42,6 +42,7 @@ mod strangers;
 mod streams;
 mod support;
 mod tables;
+mod three_machines;
 mod transaction_edges;
 mod transactions;
 mod upgrade;

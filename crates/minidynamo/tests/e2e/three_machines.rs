@@ -1,0 +1,27 @@
+//! Runs the commands of docs/three-machines.md as written, on machines made of namespaces.
+//!
+//! The test itself is `three_machines/check.py`, because its client is boto3.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use crate::support::{BINARY, Machine, Output};
+
+/// The exit code of `check.py` if this user or kernel can't create the machines.
+const SKIPPED: i32 = 77;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_page_leads_to_a_cluster_that_survives_a_dead_machine_and_admits_no_stranger() {
+    let _machine = Machine::alone().await;
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/three_machines");
+    let mut python = tokio::process::Command::new("python3");
+    python.arg("-B").arg(folder.join("check.py")).arg(BINARY);
+    // The program has its own time limit, at which it prints the logs.
+    let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
+    if output.code == SKIPPED {
+        // The test runner would hide the output of `eprintln!`.
+        let _ = write!(io::stderr(), "SKIPPED: {}", output.stdout);
+        return;
+    }
+    assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
+}
