@@ -1,6 +1,8 @@
 //! Runs a comparison: starts and fills all systems, then measures every point in each round. At
 //! each point, the systems run one after the other.
 
+use std::slice::from_ref;
+
 use client::Consistency;
 use load::Plan;
 
@@ -39,7 +41,11 @@ pub async fn run(options: &Options) -> Result<Comparison, Failure> {
         plan.value_size = ITEM_BYTES;
         let emulator = systems.emulator.as_ref().map(Emulator::address);
         for address in emulator.into_iter().chain([systems.ours.dynamodb()]) {
-            let clients = Items::clients(address, Work::PutItem, options.keys, plan.clients);
+            let clients = Items::clients(from_ref(address), Work::PutItem, options.keys, 64);
+            fill(&plan, &clients).await?;
+        }
+        for (_, cluster) in &systems.clusters {
+            let clients = Items::clients(&cluster.endpoints, Work::PutItem, options.keys, 64);
             fill(&plan, &clients).await?;
         }
     }
@@ -163,14 +169,26 @@ async fn one_run(
         System::DynamoDb => {
             let servers = systems.ours.pids();
             let charged = servers.len() - 1;
-            let items = items(systems.ours.dynamodb());
+            let items = items(from_ref(systems.ours.dynamodb()));
             run_load(plan, servers, charged, &items).await
+        }
+        System::Plain | System::Keys | System::Certs => {
+            let found = systems.clusters.iter().find(|(one, _)| *one == system);
+            let (_, cluster) = found.ok_or_else(|| Failure::new("a cluster was not started"))?;
+            let endpoints = &cluster.endpoints;
+            run_load(plan, cluster.pids(), endpoints.len(), &items(endpoints)).await
         }
         System::Emulator => {
             let Some(emulator) = &systems.emulator else {
                 return Err(Failure::new("the emulator was not started"));
             };
-            run_load(plan, emulator.pids(), 1, &items(emulator.address())).await
+            run_load(
+                plan,
+                emulator.pids(),
+                1,
+                &items(from_ref(emulator.address())),
+            )
+            .await
         }
         System::Ceiling => {
             let servers = systems.ceiling.pids();

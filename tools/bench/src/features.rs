@@ -239,7 +239,7 @@ pub async fn run(options: &Options) -> Result<String, Failure> {
     )
     .await?;
     let mut cluster = Cluster {
-        clients: Items::clients(ours.dynamodb(), Work::PutItem, KEYS, CLIENTS),
+        clients: Items::clients(&[ours.dynamodb().clone()], Work::PutItem, KEYS, CLIENTS),
         own: Items::new(ours.dynamodb(), Work::PutItem, KEYS),
         ours,
     };

@@ -183,6 +183,19 @@ impl Rows<'_> {
             let name = format!("{}: throughput against {what}", point.name());
             self.row(name, TIMES, ratios, Bound::AtLeast(bound));
         }
+        for work in [Work::GetItem, Work::PutItem] {
+            for (over, under) in [
+                (System::Keys, System::Plain),
+                (System::Certs, System::Plain),
+                (System::Certs, System::Keys),
+            ] {
+                let point = item(work, 64);
+                let values = |system| self.values(point, system, throughput);
+                let ratios = ratios(&values(over), &values(under));
+                let name = format!("{}: {} against {}", point.name(), over.name(), under.name());
+                self.row(name, TIMES, ratios, Bound::AtLeast(0.75));
+            }
+        }
         let hot = item(Work::AddToOneItem, CLIENTS);
         let values = self.values(hot, DynamoDb, throughput);
         let name = format!("{}: throughput", hot.name());

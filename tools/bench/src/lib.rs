@@ -23,6 +23,7 @@ pub mod etcd;
 pub mod features;
 pub mod footprint;
 pub mod goals;
+mod http;
 pub mod machine;
 pub mod measurements;
 mod options;
@@ -32,6 +33,7 @@ pub mod repair;
 pub mod report;
 mod run_load;
 mod server;
+mod signature;
 mod systems;
 
 pub use options::{Options, Places};

@@ -117,8 +117,8 @@ fn head(svg: &mut String, comparison: &Comparison, chart: &Chart) {
 
 fn color(system: System) -> &'static str {
     match system {
-        System::Ours | System::DynamoDb => "#2563a8",
-        System::Calls => "#8fb4dc",
+        System::Ours | System::DynamoDb | System::Plain => "#2563a8",
+        System::Calls | System::Keys | System::Certs => "#8fb4dc",
         System::Etcd => "#e08a2c",
         System::Ceiling | System::Emulator => "#b9bec6",
     }

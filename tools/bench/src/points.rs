@@ -23,6 +23,12 @@ pub enum System {
     Calls,
     /// The same cluster, through DynamoDB's protocol.
     DynamoDb,
+    /// Three `server` processes without security.
+    Plain,
+    /// Three `server` processes with `--access-keys`.
+    Keys,
+    /// Three `server` processes with `--certs`.
+    Certs,
     /// Dynoxide, an emulator of DynamoDB.
     Emulator,
     Etcd,
@@ -37,6 +43,9 @@ impl System {
             Self::Ours => "Mini-DynamoDB",
             Self::Calls => "… by calls",
             Self::DynamoDb => "… by HTTP",
+            Self::Plain => "no security",
+            Self::Keys => "keys",
+            Self::Certs => "TLS and keys",
             Self::Emulator => "Dynoxide",
             Self::Etcd => "etcd",
             Self::Ceiling => "ceiling",
@@ -249,7 +258,11 @@ pub fn dynamodb() -> Vec<(Point, Vec<System>)> {
             (Work::TransactWriteItems, &[]),
         ] {
             let point = Point::new(work, clients).of_size(ITEM_BYTES);
-            points.push((point, [&[DynamoDb, Emulator], others].concat()));
+            let mut systems = [&[DynamoDb, Emulator], others].concat();
+            if clients == 64 && matches!(work, Work::GetItem | Work::PutItem) {
+                systems.extend([System::Plain, System::Certs, System::Keys]);
+            }
+            points.push((point, systems));
         }
     }
     points

@@ -130,10 +130,8 @@ impl Drop for Server {
 fn ready_address(output: &str, index: usize) -> Option<String> {
     let whole = output.rsplit_once('\n')?.0;
     let line = whole.lines().find(|line| line.starts_with("ready: "))?;
-    let mut addresses = line
-        .split(' ')
-        .filter_map(|word| word.strip_prefix("http://"));
-    addresses.nth(index).map(str::to_owned)
+    let mut addresses = line.split(' ').filter_map(|word| word.split_once("://"));
+    addresses.nth(index).map(|(_, address)| address.to_owned())
 }
 
 /// An unused port of the loopback interface, below the range that the system uses for outgoing
@@ -158,7 +156,7 @@ mod tests {
     #[test]
     fn an_address_is_read_from_a_whole_line() {
         assert_eq!(ready_address("ready: router http://127.0.0.1:74", 0), None);
-        let output = "x\nready: router http://127.0.0.1:7400 dynamodb http://127.0.0.1:8000\n";
+        let output = "x\nready: router http://127.0.0.1:7400 dynamodb https://127.0.0.1:8000\n";
         assert_eq!(ready_address(output, 0).unwrap(), "127.0.0.1:7400");
         assert_eq!(ready_address(output, 1).unwrap(), "127.0.0.1:8000");
         assert_eq!(ready_address(output, 2), None);

@@ -143,7 +143,11 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["fjall", "zookeeper-client"],
     ),
     // Uses the product only from outside, like etcd.
-    ("bench", &["client", "load"], &["fjall", "zookeeper-client"]),
+    (
+        "bench",
+        &["client", "environment", "load", "tls"],
+        &["fjall", "zookeeper-client"],
+    ),
     // Runs all of the product, but is not part of it.
     (
         "sim",

@@ -5,11 +5,12 @@ use std::process::Command;
 
 use super::create_items;
 use crate::Failure;
+use crate::http::Endpoint;
 use crate::server::{Server, free_port};
 
 pub(crate) struct Emulator {
     server: Server,
-    address: String,
+    address: Endpoint,
 }
 
 impl Emulator {
@@ -18,12 +19,12 @@ impl Emulator {
         let mut command = Command::new(program);
         command.args(["--port", &port.to_string()]);
         let mut server = Server::start("dynoxide", command, directory)?;
-        let address = format!("127.0.0.1:{port}");
+        let address = Endpoint::plain(&format!("127.0.0.1:{port}"));
         create_items(&mut server, &address).await?;
         Ok(Self { server, address })
     }
 
-    pub(crate) fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &Endpoint {
         &self.address
     }
 

@@ -16,13 +16,14 @@ use tokio::net::TcpStream;
 
 use super::{create_items, make_directory};
 use crate::Failure;
+use crate::http::Endpoint;
 use crate::server::{Server, free_port};
 
 /// The number of shards of the table.
 pub(crate) const SHARDS: u32 = 12;
 /// The number of replicas of each shard.
 pub(crate) const REPLICAS: u32 = 3;
-const NODES: usize = 3;
+pub(super) const NODES: usize = 3;
 /// The paths of the class files in Debian's package `libzookeeper-java`.
 const JARS: [&str; 2] = [
     "/usr/share/java/zookeeper.jar",
@@ -74,7 +75,7 @@ pub(crate) struct Ours {
     nodes: Vec<Server>,
     router: Server,
     /// The router's address for DynamoDB's protocol.
-    dynamodb: String,
+    dynamodb: Endpoint,
     /// One client per connection.
     clients: Vec<Client>,
     /// The same, with one gRPC call per operation.
@@ -104,7 +105,7 @@ impl Ours {
             node.address().await?;
         }
         let address = router.address().await?;
-        let dynamodb = router.nth_address(1).await?;
+        let dynamodb = Endpoint::plain(&router.nth_address(1).await?);
         let clients = connect(&address, connections, true)?;
         let callers = connect(&address, connections, false)?;
         create_table(&clients[0]).await?;
@@ -125,7 +126,7 @@ impl Ours {
     }
 
     /// The address for DynamoDB's protocol.
-    pub(crate) fn dynamodb(&self) -> &str {
+    pub(crate) fn dynamodb(&self) -> &Endpoint {
         &self.dynamodb
     }
 
@@ -236,7 +237,7 @@ async fn create_table(client: &Client) -> Result<(), Failure> {
 
 /// Starts ZooKeeper with default settings. Returns its connect string, with a path for this
 /// cluster.
-async fn start_zookeeper(directory: &Path) -> Result<(Server, String), Failure> {
+pub(super) async fn start_zookeeper(directory: &Path) -> Result<(Server, String), Failure> {
     if let Some(missing) = JARS.iter().find(|jar| !Path::new(jar).exists()) {
         return Err(Failure::new(format!(
             "{missing} is missing: install Debian's packages libzookeeper-java and default-jre-headless"
