@@ -1,13 +1,16 @@
 //! DynamoDB's protocol as a load target, for Mini-DynamoDB and for an emulator.
 
+pub(crate) mod dead;
+
 use std::fmt::Write as _;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use load::{Item, Target};
+use rand::distr::{Alphanumeric, SampleString as _};
 use tokio::sync::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::http::{Connection, Endpoint};
 use crate::points::{ITEM_BYTES, Work};
@@ -18,7 +21,14 @@ const ITEMS_PER_PARTITION: u64 = 10;
 /// The largest batch that DynamoDB accepts.
 const BATCH_ITEMS: usize = 25;
 /// How long a client waits for a response.
-const DEADLINE: Duration = Duration::from_secs(20);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
+/// How long a client repeats a batch that fails, and the pause between its attempts.
+const BATCH_DEADLINE: Duration = Duration::from_secs(60);
+const BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// Items take their texts from random places in this one, so that compression gains little.
+static TEXT: LazyLock<String> =
+    LazyLock::new(|| Alphanumeric.sample_string(&mut rand::rng(), 4 << 20));
 
 /// A client of a table, with a connection of its own.
 #[derive(Debug, Clone)]
@@ -48,9 +58,12 @@ impl Items {
     }
 
     /// Creates the table, unless it exists. Returns whether it can be used.
-    pub(crate) async fn create_table(&self, shards: u32) -> bool {
+    pub(crate) async fn create_table(&self, shards: Option<u32>) -> bool {
+        let tags = shards.map_or_else(String::new, |shards| {
+            format!(r#","Tags":[{{"Key":"minidynamo:shards","Value":"{shards}"}}]"#)
+        });
         let request = format!(
-            r#"{{"TableName":"items","BillingMode":"PAY_PER_REQUEST","AttributeDefinitions":[{{"AttributeName":"id","AttributeType":"S"}},{{"AttributeName":"at","AttributeType":"N"}}],"KeySchema":[{{"AttributeName":"id","KeyType":"HASH"}},{{"AttributeName":"at","KeyType":"RANGE"}}],"Tags":[{{"Key":"minidynamo:shards","Value":"{shards}"}}]}}"#
+            r#"{{"TableName":"items","BillingMode":"PAY_PER_REQUEST","AttributeDefinitions":[{{"AttributeName":"id","AttributeType":"S"}},{{"AttributeName":"at","AttributeType":"N"}}],"KeySchema":[{{"AttributeName":"id","KeyType":"HASH"}},{{"AttributeName":"at","KeyType":"RANGE"}}]{tags}}}"#
         );
         // An error means that the table exists, or that the server has not started yet.
         let _ = self.call("CreateTable", &request).await;
@@ -73,28 +86,80 @@ impl Items {
         (number % partitions, number / partitions)
     }
 
-    fn key(&self, key: &[u8]) -> String {
-        let (id, at) = self.split(key);
-        format!(r#""id":{{"S":"user{id:010}"}},"at":{{"N":"{at}"}}"#)
+    /// The attributes of a key. `prefix` begins the partition key.
+    fn key(&self, prefix: &str, number: &[u8]) -> String {
+        let (id, at) = self.split(number);
+        key(&format!("{prefix}{id:010}"), at)
     }
 
-    /// The attributes of an item of this size.
     fn item(&self, (key, value): &Item) -> String {
-        let mut item = self.key(key);
-        item.push_str(r#","visits":{"N":"0"}"#);
-        let names = ["name", "street", "city", "notes"];
-        // The other attributes and the names have 47 bytes.
-        let text = "x".repeat(value.len().saturating_sub(47) / names.len());
-        for name in names {
-            // Writing to a string can't fail.
-            let _ = write!(item, r#","{name}":{{"S":"{text}"}}"#);
-        }
-        item
+        item(self.key("user", key), value.len())
     }
 
-    fn put_request(&self, item: &Item) -> String {
-        format!(r#"{{"TableName":"items","Item":{{{}}}}}"#, self.item(item))
+    /// Sends a `BatchWriteItem` until all of it is done. `kind` is `PutRequest` or `DeleteRequest`,
+    /// and `field` is where that has its attributes.
+    async fn write_batch(
+        &self,
+        kind: &str,
+        field: &str,
+        attributes: impl IntoIterator<Item = String>,
+    ) -> Result<(), String> {
+        let write = |attributes| format!(r#"{{"{kind}":{{"{field}":{{{attributes}}}}}}}"#);
+        let writes: Vec<_> = attributes.into_iter().map(write).collect();
+        let request = format!(r#"{{"RequestItems":{{"items":[{}]}}}}"#, writes.join(","));
+        let deadline = Instant::now() + BATCH_DEADLINE;
+        loop {
+            let error = match self.call("BatchWriteItem", &request).await {
+                Ok(response) if response.ends_with(br#""UnprocessedItems":{}}"#) => return Ok(()),
+                Ok(_) => "items stay unprocessed".to_owned(),
+                Err(error) => error,
+            };
+            if Instant::now() >= deadline {
+                return Err(error);
+            }
+            sleep(BATCH_PAUSE).await;
+        }
     }
+}
+
+/// The attributes of a key.
+pub(crate) fn key(id: &str, at: u64) -> String {
+    format!(r#""id":{{"S":"{id}"}},"at":{{"N":"{at}"}}"#)
+}
+
+/// The attributes of an item of this size.
+pub(crate) fn item(key: String, bytes: usize) -> String {
+    let mut item = key + r#","visits":{"N":"0"}"#;
+    let names = ["name", "street", "city", "notes"];
+    // The other attributes and the names have 47 bytes.
+    let length = bytes.saturating_sub(47) / names.len();
+    for name in names {
+        let text = &TEXT[rand::random_range(0..TEXT.len() - length)..][..length];
+        // Writing to a string can't fail.
+        let _ = write!(item, r#","{name}":{{"S":"{text}"}}"#);
+    }
+    item
+}
+
+fn put_request(item: &str) -> String {
+    format!(r#"{{"TableName":"items","Item":{{{item}}}}}"#)
+}
+
+fn add_request(key: &str) -> String {
+    format!(
+        r#"{{"TableName":"items","Key":{{{key}}},"UpdateExpression":"ADD visits :one","ExpressionAttributeValues":{{":one":{{"N":"1"}}}}}}"#
+    )
+}
+
+/// `more` has further fields, each after a comma.
+fn key_request(key: &str, more: &str) -> String {
+    format!(r#"{{"TableName":"items","Key":{{{key}}}{more}}}"#)
+}
+
+fn query_request(id: &str, more: &str) -> String {
+    format!(
+        r#"{{"TableName":"items","KeyConditionExpression":"id = :id","ExpressionAttributeValues":{{":id":{{"S":"{id}"}}}}{more}}}"#
+    )
 }
 
 impl Target for Items {
@@ -105,22 +170,18 @@ impl Target for Items {
     }
 
     async fn get(&self, key: Bytes) -> Result<bool, String> {
-        let (operation, request, items) = if self.work == Work::Query {
-            let (id, _) = self.split(&key);
-            let request = format!(
-                r#"{{"TableName":"items","KeyConditionExpression":"id = :id","ExpressionAttributeValues":{{":id":{{"S":"user{id:010}"}}}}}}"#
-            );
-            ("Query", request, ITEMS_PER_PARTITION)
+        let (operation, request, items) = if let Some((id, items)) = dead::partition(self.work) {
+            let more = format!(r#","ConsistentRead":true,"Limit":{items}"#);
+            ("Query", query_request(id, &more), items)
+        } else if self.work == Work::Query {
+            let id = format!("user{:010}", self.split(&key).0);
+            ("Query", query_request(&id, ""), ITEMS_PER_PARTITION)
         } else {
-            let consistent = match self.work {
+            let more = match self.work {
                 Work::ConsistentGetItem => r#","ConsistentRead":true"#,
                 _ => "",
             };
-            let request = format!(
-                r#"{{"TableName":"items","Key":{{{}}}{consistent}}}"#,
-                self.key(&key)
-            );
-            ("GetItem", request, 1)
+            ("GetItem", key_request(&self.key("user", &key), more), 1)
         };
         // As JSON, items are longer. A response without them is much shorter.
         match self.call(operation, &request).await?.len() {
@@ -129,22 +190,20 @@ impl Target for Items {
         }
     }
 
-    async fn put(&self, item: Item) -> Result<(), String> {
-        let key = match self.work {
-            Work::AddToItem => &item.0[..],
-            Work::AddToOneItem => b"1",
-            _ => {
-                return self
-                    .call("PutItem", &self.put_request(&item))
-                    .await
-                    .map(drop);
+    async fn put(&self, put: Item) -> Result<(), String> {
+        let (operation, request) = match self.work {
+            Work::AddToItem => ("UpdateItem", add_request(&self.key("user", &put.0))),
+            Work::AddToOneItem => ("UpdateItem", add_request(&self.key("user", b"1"))),
+            Work::PutAndDelete => {
+                // In partitions of their own, so that reads still find all their items.
+                let key = self.key("gone", &put.0);
+                let item = item(key.clone(), put.1.len());
+                self.call("PutItem", &put_request(&item)).await?;
+                ("DeleteItem", key_request(&key, ""))
             }
+            _ => ("PutItem", put_request(&self.item(&put))),
         };
-        let request = format!(
-            r#"{{"TableName":"items","Key":{{{}}},"UpdateExpression":"ADD visits :one","ExpressionAttributeValues":{{":one":{{"N":"1"}}}}}}"#,
-            self.key(key)
-        );
-        self.call("UpdateItem", &request).await.map(drop)
+        self.call(operation, &request).await.map(drop)
     }
 
     async fn transact_get(&self, _: Vec<Bytes>) -> Result<bool, String> {
@@ -152,10 +211,8 @@ impl Target for Items {
     }
 
     async fn transact_put(&self, items: Vec<Item>) -> Result<(), String> {
-        let puts = items
-            .iter()
-            .map(|item| format!(r#"{{"Put":{}}}"#, self.put_request(item)));
-        let puts = puts.collect::<Vec<_>>().join(",");
+        let put = |item| format!(r#"{{"Put":{}}}"#, put_request(&self.item(item)));
+        let puts = items.iter().map(put).collect::<Vec<_>>().join(",");
         // SDKs always send a token.
         let token = uuid();
         let request = format!(r#"{{"ClientRequestToken":"{token}","TransactItems":[{puts}]}}"#);
@@ -164,13 +221,8 @@ impl Target for Items {
 
     async fn put_many(&self, items: Vec<Item>) -> Result<(), String> {
         for batch in items.chunks(BATCH_ITEMS) {
-            let put = |item| format!(r#"{{"PutRequest":{{"Item":{{{}}}}}}}"#, self.item(item));
-            let puts = batch.iter().map(put).collect::<Vec<_>>().join(",");
-            let request = format!(r#"{{"RequestItems":{{"items":[{puts}]}}}}"#);
-            let response = self.call("BatchWriteItem", &request).await?;
-            if !response.ends_with(br#""UnprocessedItems":{}}"#) {
-                return Err(String::from_utf8_lossy(&response).into_owned());
-            }
+            let items: Vec<_> = batch.iter().map(|item| self.item(item)).collect();
+            self.write_batch("PutRequest", "Item", items).await?;
         }
         Ok(())
     }
@@ -195,7 +247,8 @@ mod tests {
             Bytes::from("user0000000012"),
             Bytes::from(vec![0; ITEM_BYTES]),
         );
-        let json: serde_json::Value = serde_json::from_str(&items.put_request(&item)).unwrap();
+        let json: serde_json::Value =
+            serde_json::from_str(&put_request(&items.item(&item))).unwrap();
         let attributes = json["Item"].as_object().unwrap().iter();
         let size = attributes.map(|(name, value)| {
             let number = value["N"].as_str().map(|_| 2);

@@ -265,11 +265,11 @@ pub async fn run(options: &Options) -> Result<String, Failure> {
         }
     };
     let mut rows = [
-        "PutItem with one global index: CPU against none (goal: ≤ 2)",
-        "PutItem with three global indexes: CPU against none (goal: ≤ 4)",
-        "Query of 10 on an index: CPU against the table (goal: ≤ 1.2)",
+        "PutItem with one global index: CPU against none",
+        "PutItem with three global indexes: CPU against none",
+        "Query of 10 on an index: CPU against the table",
         "lag of one index at half of the peak: p50 in ms",
-        "lag of one index at half of the peak: p99 in ms (goal: < 100)",
+        "lag of one index at half of the peak: p99 in ms",
         "lag of one index at the peak: p99 in ms",
         "PutItem with a stream and its consumer: throughput against none",
         "the consumer is behind at the end by the puts of so many seconds",

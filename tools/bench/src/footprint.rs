@@ -9,6 +9,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::Failure;
+use crate::measurements::Spread;
 use crate::run_load::fill;
 use crate::systems::Ours;
 
@@ -49,6 +50,44 @@ pub struct Footprint {
     pub failover_seconds: Vec<f64>,
     /// The time from starting a node with all items until it serves requests, in seconds.
     pub restart_seconds: Vec<f64>,
+}
+
+impl Footprint {
+    /// The names and values for the report.
+    pub(crate) fn rows(&self) -> Vec<(String, String)> {
+        let megabytes = |bytes: &[u64]| bytes.iter().map(|&bytes| bytes as f64 / 1e6).collect();
+        let held = format!("with {} items of {} B", self.items, self.value_size);
+        let idle = format!("{} idle replicas on a data node", self.idle_replicas);
+        let killed = "data node killed: every shard accepts a write after".to_owned();
+        let rows: [(String, Vec<f64>, &str); 6] = [
+            (
+                format!("memory of the router {held}"),
+                megabytes(&[self.router_bytes]),
+                "MB",
+            ),
+            (
+                format!("memory of a data node {held}"),
+                megabytes(&self.node_bytes),
+                "MB",
+            ),
+            (
+                format!("{idle}: share of a core"),
+                self.idle_percent.clone(),
+                "%",
+            ),
+            (format!("{idle}: memory"), megabytes(&self.idle_bytes), "MB"),
+            (killed, self.failover_seconds.clone(), "s"),
+            (
+                format!("data node {held} serves after"),
+                self.restart_seconds.clone(),
+                "s",
+            ),
+        ];
+        let row = |(name, values, unit): (String, Vec<f64>, &str)| {
+            Some((name, format!("{} {unit}", Spread::of(values)?.text(1))))
+        };
+        rows.into_iter().filter_map(row).collect()
+    }
 }
 
 /// Does all measurements. They overwrite the items of the table.

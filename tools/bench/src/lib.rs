@@ -1,19 +1,19 @@
-//! Compares Mini-DynamoDB with etcd, and with the throughput of gRPC alone.
+//! Compares Mini-DynamoDB with peers, and with the limits of the machine.
 //!
-//! `bench/compare` starts these systems on this machine, each in separate processes. It loads them
-//! in turn with the same load generator (crate `load`), several times:
+//! `bench/compare` starts the systems on this machine, each in separate processes. It loads them in
+//! turn with the same load generator (crate `load`), several times:
 //!
-//! | system | processes | [`Target`](load::Target) |
-//! |---|---|---|
-//! | Mini-DynamoDB | 3 data nodes, 1 router, 1 ZooKeeper server | [`load::Table`] |
-//! | etcd | 3 members | [`etcd::Member`] |
-//! | Dynoxide, only for DynamoDB's protocol | 1 server | `dynamodb::Items` |
-//! | the ceiling: two gRPC hops without any work | 1 proxy, 1 node | [`ceiling::Echo`] |
+//! | comparison | ours | peers | limits |
+//! |---|---|---|---|
+//! | DynamoDB's protocol (`by_http`, `scenes`) | 3 servers, `dev`, `local` | Dynoxide, etcd | nginx, Redis |
+//! | gRPC (`by_grpc`) | 3 data nodes and a router | etcd | two hops without any work ([`ceiling`]) |
 //!
 //! The important results are ratios of consecutive runs, and CPU time per operation. On a machine
 //! with other users, both vary less than throughput. docs/performance.md explains how to read the
 //! results.
 
+mod by_grpc;
+mod by_http;
 pub mod ceiling;
 pub mod compare;
 mod connection;
@@ -22,16 +22,18 @@ mod dynamodb;
 pub mod etcd;
 pub mod features;
 pub mod footprint;
-pub mod goals;
 mod http;
 pub mod machine;
 pub mod measurements;
 mod options;
 pub mod plot;
 pub mod points;
+pub mod ratios;
+mod redis;
 pub mod repair;
 pub mod report;
 mod run_load;
+mod scenes;
 mod server;
 mod signature;
 mod systems;

@@ -35,6 +35,10 @@ pub struct Versions {
     pub etcd: String,
     /// The output of `dynoxide --version`.
     pub emulator: String,
+    /// The output of `nginx -v`.
+    pub nginx: String,
+    /// The output of `redis-server --version`.
+    pub redis: String,
     /// The version of Debian's package with ZooKeeper's class files.
     pub zookeeper: String,
 }
@@ -73,6 +77,8 @@ impl Versions {
             commit: say(Path::new("git"), &["describe", "--always", "--dirty"]),
             etcd: say(&places.etcd, &["--version"]),
             emulator: say(&places.emulator, &["--version"]),
+            nginx: say(&places.nginx, &["-v"]),
+            redis: say(&places.redis, &["--version"]),
             zookeeper: say(Path::new("dpkg-query"), &package),
         }
     }
@@ -91,7 +97,8 @@ fn unknown() -> String {
 /// The first line of a program's output, if the program succeeds.
 fn first_line(program: &Path, arguments: &[&str]) -> Option<String> {
     let output = Command::new(program).args(arguments).output().ok()?;
-    let text = String::from_utf8_lossy(&output.stdout);
+    let text = [output.stdout, output.stderr].concat();
+    let text = String::from_utf8_lossy(&text);
     let line = text.lines().next().filter(|_| output.status.success())?;
     Some(line.trim().to_owned())
 }

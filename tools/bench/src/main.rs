@@ -11,8 +11,8 @@ use bench::{
 };
 use clap::{Parser, Subcommand};
 
-/// Compares Mini-DynamoDB with a three-node etcd and with two bare gRPC hops, all on this machine
-/// and under the same load. The last lines compare the results with the goals.
+/// Compares Mini-DynamoDB with Dynoxide and etcd, and with nginx and Redis as limits, all on this
+/// machine and under the same load. The last lines are the ratios.
 ///
 /// Writes only the two result files and a temporary data directory.
 #[derive(Debug, Parser)]
@@ -20,15 +20,17 @@ use clap::{Parser, Subcommand};
 struct Arguments {
     #[command(subcommand)]
     role: Option<Role>,
-    /// Take under three minutes: fewer and shorter runs, without mixes, fixed rates and memory
+    /// Take under five minutes: fewer ratios, fewer items and shorter runs
     #[arg(long)]
     quick: bool,
-    /// Compare DynamoDB's protocol instead: with the emulator Dynoxide, and with our gRPC calls and
-    /// etcd's puts
-    #[arg(long)]
+    /// Compare DynamoDB's protocol. This is the default
+    #[arg(long, conflicts_with = "grpc")]
     dynamodb: bool,
-    /// Output file of the JSON result [default: bench/results/full.json, quick.json or
-    /// dynamodb.json]
+    /// Compare gRPC instead, with etcd and two bare hops. Without --quick, also measure memory
+    #[arg(long)]
+    grpc: bool,
+    /// Output file of the JSON result [default: bench/results/dynamodb.json; with --grpc full.json
+    /// or quick.json]
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
     /// Output file of the chart [default: the JSON file's name with the ending svg]
@@ -37,22 +39,24 @@ struct Arguments {
     /// Number of runs of each system at each point [default: 5, quick 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: Option<u32>,
-    /// Duration of a measurement in seconds, after a warm-up of a quarter of it [default: 6, quick
-    /// 1.2]
+    /// Duration of a measurement in seconds, after a warm-up of a quarter of it [default: 2, quick
+    /// 0.8; with --grpc 6 and 1.2]
     #[arg(long, value_name = "S", value_parser = positive_seconds)]
     seconds: Option<Duration>,
-    /// Number of connections to each system; a multiple of three is spread evenly over etcd's
-    /// members
+    /// Number of gRPC connections to each system; a multiple of three is spread evenly over
+    /// etcd's members
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = connections)]
     connections: usize,
-    /// Number of different keys
-    #[arg(long, value_name = "N", default_value_t = 100_000,
-        value_parser = clap::value_parser!(u64).range(1000..=10_000_000))]
-    keys: u64,
-    /// Measure only points whose names contain this text, like `Put, 64`; writes files only if
-    /// their names are given. `indexes` measures only indexes and streams
+    /// Number of different keys [default: 100000; quick, without --grpc, 20000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1000..=10_000_000))]
+    keys: Option<u64>,
+    /// Number of items for data beyond the caches [default: 10000000, quick 300000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1000..=1_000_000_000))]
+    many_items: Option<u64>,
+    /// Measure only ratios whose names contain this text, like `nginx`; may be repeated; writes
+    /// files only if their names are given. `indexes` measures indexes and streams
     #[arg(long, value_name = "TEXT")]
-    only: Option<String>,
+    only: Vec<String>,
     /// Parent directory for the servers' temporary data; use a disk, so that syncs have realistic
     /// costs
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
@@ -63,9 +67,15 @@ struct Arguments {
     /// The program `etcd`
     #[arg(long, value_name = "FILE", default_value = "etcd")]
     etcd: PathBuf,
-    /// The program `dynoxide` for --dynamodb
+    /// The program `dynoxide`
     #[arg(long, value_name = "FILE", default_value = "dynoxide")]
     dynoxide: PathBuf,
+    /// The program `nginx`
+    #[arg(long, value_name = "FILE", default_value = "nginx")]
+    nginx: PathBuf,
+    /// The program `redis-server` or `valkey-server`
+    #[arg(long, value_name = "FILE", default_value = "redis-server")]
+    redis: PathBuf,
 }
 
 /// The processes of the ceiling. `compare` starts them itself.
@@ -120,15 +130,12 @@ fn start(arguments: &Arguments) -> Result<(), Failure> {
 
 async fn run(arguments: &Arguments) -> Result<(), Failure> {
     let options = options(arguments)?;
-    let only_features = arguments.only.as_deref() == Some("indexes");
-    if !only_features {
-        compare_systems(arguments, &options).await?;
+    if arguments.only != ["indexes"] {
+        return compare_systems(arguments, &options).await;
     }
-    if only_features || (arguments.dynamodb && arguments.only.is_none()) {
-        tokio::select! {
-            rows = features::run(&options) => print!("\n{}", rows?),
-            interrupted = interrupted() => return Err(interrupted),
-        }
+    tokio::select! {
+        rows = features::run(&options) => print!("\n{}", rows?),
+        interrupted = interrupted() => return Err(interrupted),
     }
     Ok(())
 }
@@ -140,22 +147,24 @@ async fn compare_systems(arguments: &Arguments, options: &Options) -> Result<(),
         interrupted = interrupted() => return Err(interrupted),
     };
     let document = comparison.document();
-    if let Some(path) = json_path(arguments) {
+    print!("\n{}", report::text(&document));
+    let json_path = json_path(arguments);
+    if let Some(path) = &json_path {
         let json = serde_json::to_string_pretty(&document)
             .map_err(|error| Failure::new(format!("can't write JSON: {error}")))?;
-        write(&path, &(json + "\n"))?;
+        write(path, &(json + "\n"))?;
         eprintln!("wrote {}", path.display());
-        let svg = arguments.svg.clone();
-        let svg = svg.unwrap_or_else(|| path.with_extension("svg"));
-        let chart = if arguments.dynamodb {
-            plot::DYNAMODB
-        } else {
-            plot::GRPC
-        };
-        write(&svg, &plot::svg(&comparison, &chart))?;
-        eprintln!("wrote {}", svg.display());
     }
-    print!("\n{}", report::text(&document));
+    let beside = json_path.map(|path| path.with_extension("svg"));
+    if let Some(path) = arguments.svg.clone().or(beside) {
+        let chart = if arguments.grpc {
+            plot::GRPC
+        } else {
+            plot::DYNAMODB
+        };
+        write(&path, &plot::svg(&comparison, &chart))?;
+        eprintln!("wrote {}", path.display());
+    }
     Ok(())
 }
 
@@ -170,24 +179,32 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
             minidynamo.display()
         )));
     }
-    let (rounds, seconds) = if arguments.quick { (3, 1.2) } else { (5, 6.0) };
+    let (rounds, seconds, keys, many_items) = match (arguments.grpc, arguments.quick) {
+        (false, false) => (5, 2.0, 100_000, 10_000_000),
+        (false, true) => (3, 0.8, 20_000, 300_000),
+        (true, false) => (5, 6.0, 100_000, 0),
+        (true, true) => (3, 1.2, 100_000, 0),
+    };
     let duration = arguments
         .seconds
         .unwrap_or(Duration::from_secs_f64(seconds));
     Ok(Options {
         quick: arguments.quick,
-        dynamodb: arguments.dynamodb,
+        grpc: arguments.grpc,
         rounds: arguments.rounds.unwrap_or(rounds),
         warmup: duration / 4,
         duration,
         connections: arguments.connections,
-        keys: arguments.keys,
+        keys: arguments.keys.unwrap_or(keys),
+        many_items: arguments.many_items.unwrap_or(many_items),
         only: arguments.only.clone(),
         directory: arguments.directory.clone(),
         places: Places {
             minidynamo,
             etcd: arguments.etcd.clone(),
             emulator: arguments.dynoxide.clone(),
+            nginx: arguments.nginx.clone(),
+            redis: arguments.redis.clone(),
             own,
         },
     })
@@ -196,12 +213,12 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
 /// The output file of the JSON result. A partial comparison must not replace a complete one, so it
 /// has no default.
 fn json_path(arguments: &Arguments) -> Option<PathBuf> {
-    let name = match (arguments.dynamodb, arguments.quick) {
-        (true, _) => "dynamodb.json",
+    let name = match (arguments.grpc, arguments.quick) {
+        (false, _) => "dynamodb.json",
         (_, true) => "quick.json",
         _ => "full.json",
     };
-    let whole = arguments.only.is_none();
+    let whole = arguments.only.is_empty();
     let default = whole.then(|| Path::new("bench/results").join(name));
     arguments.json.clone().or(default)
 }
@@ -224,11 +241,11 @@ mod tests {
     fn results_go_where_they_are_wanted() {
         let path = |line| json_path(&parse(line));
         assert_eq!(
-            path("compare").unwrap(),
+            path("compare --grpc").unwrap(),
             Path::new("bench/results/full.json")
         );
         assert_eq!(
-            path("compare --quick").unwrap(),
+            path("compare --grpc --quick").unwrap(),
             Path::new("bench/results/quick.json")
         );
         assert_eq!(
@@ -249,6 +266,7 @@ mod tests {
             "compare --seconds x",
             "compare --connections 0",
             "compare --keys 1",
+            "compare --grpc --dynamodb",
         ] {
             assert!(
                 Arguments::try_parse_from(line.split(' ')).is_err(),

@@ -15,10 +15,11 @@ pub struct Run {
     pub latency_micros: Latency,
     /// The CPU time per operation, summed over the system's processes, in microseconds.
     pub cpu_micros: f64,
-    /// The part of the first process. For Mini-DynamoDB, this is the router.
-    pub first_cpu_micros: f64,
     /// The same for ZooKeeper, which is not included in that sum.
     pub coordination_cpu_micros: f64,
+    /// The bytes that each server has written to disk per operation, if they were measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_bytes: Option<f64>,
     /// The number of failed operations.
     pub errors: u64,
     /// The share of the machine's CPU time that went to other processes than the system's servers
@@ -40,8 +41,8 @@ impl Run {
             throughput: measured.throughput(),
             latency_micros: measured.latency(),
             cpu_micros: micros(own),
-            first_cpu_micros: micros(&own[..own.len().min(1)]),
             coordination_cpu_micros: micros(coordination),
+            disk_bytes: None,
             errors: measured.errors.values().sum(),
             foreign: 0.0,
         }
@@ -162,7 +163,6 @@ pub(crate) mod tests {
         let run = Run::of(&measured, 2);
         assert!((run.throughput - 10.0).abs() < 1e-9);
         assert!((run.cpu_micros - 3.0).abs() < 1e-9);
-        assert!((run.first_cpu_micros - 1.0).abs() < 1e-9);
         assert!((run.coordination_cpu_micros - 0.5).abs() < 1e-9);
         assert_eq!(run.latency_micros.p50, 8);
     }

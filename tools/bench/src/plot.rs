@@ -1,5 +1,7 @@
-//! Draws the chart: throughput and CPU time per operation, as bars with their spread. The SVG is
-//! written by hand.
+//! Draws the chart: throughput and CPU time per operation, as bars with their spread, and below
+//! them the main ratios. The SVG is written by hand.
+
+mod ratios;
 
 use std::fmt::Write;
 
@@ -46,6 +48,7 @@ const PANELS: [Panel; 2] = [
 
 /// What a chart shows.
 pub struct Chart {
+    clients: u32,
     systems: &'static [(System, &'static str)],
     /// Each kind of work, with the size of its values.
     works: &'static [(Work, usize)],
@@ -53,6 +56,7 @@ pub struct Chart {
 
 /// The chart of gRPC.
 pub const GRPC: Chart = Chart {
+    clients: 256,
     systems: &[
         (System::Ours, "Mini-DynamoDB"),
         (System::Calls, "… by a call for each operation"),
@@ -69,8 +73,9 @@ pub const GRPC: Chart = Chart {
 
 /// The chart of DynamoDB's protocol.
 pub const DYNAMODB: Chart = Chart {
+    clients: 64,
     systems: &[
-        (System::DynamoDb, "Mini-DynamoDB, 3 replicas on disk"),
+        (System::Servers, "Mini-DynamoDB, 3 replicas on disk"),
         (System::Emulator, "Dynoxide, 1 copy in memory"),
         (System::Etcd, "etcd, 3 replicas on disk"),
     ],
@@ -84,20 +89,23 @@ pub const DYNAMODB: Chart = Chart {
 
 /// The chart of a comparison.
 pub fn svg(comparison: &Comparison, chart: &Chart) -> String {
-    let mut svg = document(WIDTH, HEIGHT);
+    let (ratios, height) = ratios::draw(comparison, HEIGHT);
+    let mut svg = document(WIDTH, HEIGHT + height);
     head(&mut svg, comparison, chart);
     for panel in &PANELS {
         let groups = groups(comparison, chart, panel.value);
-        panel.draw(&mut svg, &groups);
+        if !groups.is_empty() {
+            panel.draw(&mut svg, &groups);
+        }
     }
-    svg + "</svg>\n"
+    svg + &ratios + "</svg>\n"
 }
 
 fn head(svg: &mut String, comparison: &Comparison, chart: &Chart) {
     let conditions = &comparison.setting.conditions;
     let title = format!(
-        "256 clients, {} runs of {} s in turn, {} cores: median and spread",
-        conditions.rounds, conditions.seconds, comparison.setting.machine.cores
+        "{} clients, {} runs of {} s in turn, {} cores: median and spread",
+        chart.clients, conditions.rounds, conditions.seconds, comparison.setting.machine.cores
     );
     text(
         svg,
@@ -117,17 +125,17 @@ fn head(svg: &mut String, comparison: &Comparison, chart: &Chart) {
 
 fn color(system: System) -> &'static str {
     match system {
-        System::Ours | System::DynamoDb | System::Plain => "#2563a8",
-        System::Calls | System::Keys | System::Certs => "#8fb4dc",
+        System::Ours | System::Servers => "#2563a8",
+        System::Calls => "#8fb4dc",
         System::Etcd => "#e08a2c",
-        System::Ceiling | System::Emulator => "#b9bec6",
+        _ => "#b9bec6",
     }
 }
 
 /// The groups to show, as far as they were measured.
 fn groups(comparison: &Comparison, chart: &Chart, value: fn(&Run) -> f64) -> Vec<Group> {
     let groups = chart.works.iter().map(|&(work, size)| {
-        let point = Point::new(work, 256).of_size(size);
+        let point = Point::new(work, chart.clients).of_size(size);
         let bars = chart.systems.iter().filter_map(|&(system, _)| {
             let spread = comparison.measurements.spread(point, system, value)?;
             Some((system, spread))
@@ -324,13 +332,15 @@ mod tests {
     #[test]
     fn everything_is_within_the_picture_and_every_element_is_closed() {
         let svg = svg(&comparison(), &GRPC);
+        let height = attribute(&svg, "<svg", "height");
+        assert!(svg.contains("against etcd<") && !svg.contains("against ceiling"));
         for (name, limit) in [
             ("x", WIDTH),
             ("x1", WIDTH),
             ("x2", WIDTH),
-            ("y", HEIGHT),
-            ("y1", HEIGHT),
-            ("y2", HEIGHT),
+            ("y", height),
+            ("y1", height),
+            ("y2", height),
         ] {
             for line in svg
                 .lines()

@@ -3,7 +3,7 @@
 use load::{Distribution, Placement, Workload};
 use serde::Serialize;
 
-use self::System::{Calls, Ceiling, DynamoDb, Emulator, Etcd, Ours};
+use self::System::{Calls, Ceiling, Etcd, Ours};
 
 /// The default size of a value, in bytes.
 pub const SMALL: usize = 128;
@@ -21,8 +21,16 @@ pub enum System {
     Ours,
     /// The same cluster, with one gRPC call per operation.
     Calls,
-    /// The same cluster, through DynamoDB's protocol.
-    DynamoDb,
+    /// Three `server` processes. Like the following ones, they get DynamoDB's protocol.
+    Servers,
+    /// `dev`, with three data nodes.
+    Dev,
+    /// `local -inMemory`.
+    Local,
+    /// `dev --nodes 1` with 100,000 items.
+    Single,
+    /// The same with more items than its caches hold.
+    Grown,
     /// Three `server` processes without security.
     Plain,
     /// Three `server` processes with `--access-keys`.
@@ -31,6 +39,10 @@ pub enum System {
     Certs,
     /// Dynoxide, an emulator of DynamoDB.
     Emulator,
+    /// nginx with a fixed body.
+    Nginx,
+    /// Redis or Valkey with `appendfsync always`.
+    Redis,
     Etcd,
     /// Two bare gRPC hops.
     Ceiling,
@@ -40,12 +52,18 @@ impl System {
     /// The name in reports.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Ours => "Mini-DynamoDB",
-            Self::Calls => "… by calls",
-            Self::DynamoDb => "… by HTTP",
+            Self::Ours => "a stream",
+            Self::Calls => "calls",
+            Self::Servers => "3 servers",
+            Self::Dev => "dev",
+            Self::Local => "local",
+            Self::Single => "100,000 items",
+            Self::Grown => "many items",
             Self::Plain => "no security",
             Self::Keys => "keys",
             Self::Certs => "TLS and keys",
+            Self::Nginx => "nginx",
+            Self::Redis => "synced SET",
             Self::Emulator => "Dynoxide",
             Self::Etcd => "etcd",
             Self::Ceiling => "ceiling",
@@ -88,8 +106,18 @@ pub enum Work {
     AddToOneItem,
     /// A Query that returns ten items.
     Query,
-    /// A TransactWriteItems of items with different partition keys.
+    /// A TransactWriteItems of items with different partition keys, with a token.
     TransactWriteItems,
+    /// A PutItem and then a DeleteItem of that item, as one operation.
+    PutAndDelete,
+    /// A Query for the first item of a queue, behind many deleted ones.
+    UsedHead,
+    /// The same without deleted items.
+    FreshHead,
+    /// A Query of ten items, of which one was updated many times.
+    UpdatedPartition,
+    /// The same without updates.
+    FreshPartition,
 }
 
 impl Work {
@@ -113,6 +141,11 @@ impl Work {
             Self::AddToOneItem => "UpdateItem, one item",
             Self::Query => "Query of 10",
             Self::TransactWriteItems => "TransactWriteItems",
+            Self::PutAndDelete => "PutItem and DeleteItem",
+            Self::UsedHead => "Query after 300,000 deletes",
+            Self::FreshHead => "a fresh queue",
+            Self::UpdatedPartition => "Query after 15,000 updates",
+            Self::FreshPartition => "a fresh partition",
         }
     }
 
@@ -120,8 +153,17 @@ impl Work {
     pub(crate) fn workload(self) -> Workload {
         match self {
             Self::EventualGet | Self::GetItem | Self::Query => Workload::Get,
-            Self::ConsistentGet | Self::ConsistentGetItem => Workload::GetConsistent,
-            Self::Put | Self::PutItem | Self::AddToItem | Self::AddToOneItem => Workload::Put,
+            Self::ConsistentGet
+            | Self::ConsistentGetItem
+            | Self::UsedHead
+            | Self::FreshHead
+            | Self::UpdatedPartition
+            | Self::FreshPartition => Workload::GetConsistent,
+            Self::Put
+            | Self::PutItem
+            | Self::AddToItem
+            | Self::AddToOneItem
+            | Self::PutAndDelete => Workload::Put,
             Self::TransactGet => Workload::TransactGet,
             Self::TransactPut | Self::TransactPutOneShard | Self::TransactWriteItems => {
                 Workload::TransactPut
@@ -214,7 +256,7 @@ pub const RATE: u32 = 2000;
 pub const CLIENTS: u32 = 256;
 pub const OVERLOAD: u32 = 4 * CLIENTS;
 
-/// All points with their systems, in the order of the runs.
+/// All points for gRPC with their systems, in the order of the runs.
 pub fn all(quick: bool) -> Vec<(Point, Vec<System>)> {
     let both = || vec![Ours, Etcd];
     let mut points = Vec::new();
@@ -244,37 +286,13 @@ pub fn all(quick: bool) -> Vec<(Point, Vec<System>)> {
     points
 }
 
-/// The points for DynamoDB's protocol, with one connection for each client.
-pub fn dynamodb() -> Vec<(Point, Vec<System>)> {
-    let mut points = Vec::new();
-    for clients in [CLIENTS, 64, 1] {
-        for (work, others) in [
-            (Work::GetItem, &[Calls, Ours][..]),
-            (Work::ConsistentGetItem, &[Calls]),
-            (Work::PutItem, &[Calls, Etcd]),
-            (Work::AddToItem, &[]),
-            (Work::AddToOneItem, &[]),
-            (Work::Query, &[]),
-            (Work::TransactWriteItems, &[]),
-        ] {
-            let point = Point::new(work, clients).of_size(ITEM_BYTES);
-            let mut systems = [&[DynamoDb, Emulator], others].concat();
-            if clients == 64 && matches!(work, Work::GetItem | Work::PutItem) {
-                systems.extend([System::Plain, System::Certs, System::Keys]);
-            }
-            points.push((point, systems));
-        }
-    }
-    points
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn points_have_names_of_their_own() {
-        for points in [all(true), all(false), dynamodb()] {
+        for points in [all(true), all(false)] {
             let names: std::collections::BTreeSet<_> =
                 points.iter().map(|(point, _)| point.name()).collect();
             assert_eq!(names.len(), points.len());
@@ -284,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quick_comparison_leaves_no_goal_out() {
+    fn a_quick_comparison_is_a_part_of_the_full_one() {
         let quick = all(true);
         let full = all(false);
         assert!(quick.iter().all(|point| full.contains(point)));

@@ -5,10 +5,10 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use crate::footprint::Footprint;
-use crate::goals::{Row, rows};
 use crate::machine::{Machine, Versions};
 use crate::measurements::{Measurements, Run, Spread};
 use crate::points::{Point, System};
+use crate::ratios::{Ratio, Row};
 
 /// The parameters of the comparison.
 #[derive(Debug, Clone, Serialize)]
@@ -25,6 +25,8 @@ pub struct Conditions {
     pub connections: usize,
     /// The number of different keys.
     pub keys: u64,
+    /// The number of items of the system "many items".
+    pub many_items: u64,
     /// The number of items in a transaction.
     pub transaction_items: usize,
     /// The number of shards of Mini-DynamoDB's table.
@@ -50,7 +52,7 @@ pub struct Document {
     pub setting: Setting,
     /// The largest share of the machine's CPU time that went to other processes during a run.
     pub foreign_max: f64,
-    pub goals: Vec<Row>,
+    pub ratios: Vec<Row>,
     /// The measurements without load, if they were made.
     pub footprint: Option<Footprint>,
     /// The points, in the order of the runs.
@@ -111,11 +113,21 @@ pub struct Comparison {
     /// The points, in order.
     pub points: Vec<(Point, Vec<System>)>,
     pub measurements: Measurements,
+    pub ratios: Vec<Row>,
     /// The measurements without load, if they were made.
     pub footprint: Option<Footprint>,
 }
 
 impl Comparison {
+    /// Adds measured points, and the ratios between them.
+    pub(crate) fn add(&mut self, points: Vec<(Point, Vec<System>)>, ratios: &[Ratio]) {
+        self.points.extend(points);
+        let rows = ratios
+            .iter()
+            .filter_map(|ratio| ratio.row(&self.measurements));
+        self.ratios.extend(rows);
+    }
+
     /// Creates the document for the result files.
     pub fn document(&self) -> Document {
         let points = self.points.iter().map(|(point, systems)| PointResult {
@@ -133,20 +145,20 @@ impl Comparison {
                 .all()
                 .map(|run| run.foreign)
                 .fold(0.0, f64::max),
-            goals: rows(&self.measurements, self.footprint.as_ref()),
+            ratios: self.ratios.clone(),
             footprint: self.footprint.clone(),
             points: points.collect(),
         }
     }
 }
 
-/// Formats the document as text: the results of each point, then the goals.
+/// Formats the document as text: the results of each point, then the ratios.
 pub fn text(document: &Document) -> String {
     let mut text = String::new();
     // Writing to a string can't fail.
     let _ = writeln!(
         text,
-        "{:<42}{:<15}{:>26}{:>9}{:>9}{:>9}{:>8}",
+        "{:<46}{:<15}{:>26}{:>9}{:>9}{:>9}{:>8}",
         "MEDIAN (MIN–MAX)", "", "per second", "p50 ms", "p99 ms", "CPU µs", "errors"
     );
     for point in &document.points {
@@ -154,7 +166,7 @@ pub fn text(document: &Document) -> String {
             let name = if index == 0 { &*point.name } else { "" };
             let _ = writeln!(
                 text,
-                "{name:<42}{:<15}{:>26}{:>9.2}{:>9.2}{:>9}{:>8}",
+                "{name:<46}{:<15}{:>26}{:>9.2}{:>9.2}{:>9}{:>8}",
                 result.system.name(),
                 result.throughput.text(0),
                 result.p50_millis.median,
@@ -173,7 +185,10 @@ pub fn text(document: &Document) -> String {
         "Up to {:.0} % of the machine was used by others during a run.\n",
         100.0 * document.foreign_max
     );
-    text + &goals(document)
+    let ratio = |row: &Row| (row.name.clone(), format!("{} ×", row.measured.text(2)));
+    let mut rows: Vec<_> = document.ratios.iter().map(ratio).collect();
+    rows.extend(document.footprint.iter().flat_map(Footprint::rows));
+    text + &table(&rows)
 }
 
 /// ZooKeeper's CPU time is shown if it exceeds this share of the system's own. Even an idle
@@ -188,31 +203,14 @@ fn cpu(result: &SystemResult) -> String {
     }
 }
 
-fn goals(document: &Document) -> String {
-    let width = document
-        .goals
-        .iter()
-        .map(|row| row.name.chars().count())
-        .max();
+/// A line for each name and value, in two columns.
+fn table(rows: &[(String, String)]) -> String {
+    let width = rows.iter().map(|(name, _)| name.chars().count()).max();
     let width = width.unwrap_or_default() + 2;
-    let mut text = String::new();
-    for row in &document.goals {
-        let digits = match (row.unit, row.measured.max) {
-            ("×" | "s", _) => 2,
-            (_, max) if max < 10.0 => 1,
-            _ => 0,
-        };
-        let _ = writeln!(
-            text,
-            "{:<width$}{:>20} {:<3}goal {:<8}{}",
-            row.name,
-            row.measured.text(digits),
-            row.unit,
-            row.goal.text(digits),
-            if row.met { "met" } else { "not met" }
-        );
-    }
-    text
+    rows.iter().fold(String::new(), |mut text, (name, value)| {
+        let _ = writeln!(text, "{name:<width$}{value}");
+        text
+    })
 }
 
 #[cfg(test)]
@@ -220,6 +218,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::measurements::tests::run;
     use crate::points::Work;
+    use crate::ratios::Quantity;
 
     /// Two systems and the ceiling at one point, with two rounds.
     pub(crate) fn comparison() -> Comparison {
@@ -231,7 +230,7 @@ pub(crate) mod tests {
             measurements.add(point, System::Etcd, run(5_000.0 * factor, 9, 100.0));
             measurements.add(point, System::Ceiling, run(25_000.0 * factor, 3, 20.0));
         }
-        Comparison {
+        let mut comparison = Comparison {
             setting: Setting {
                 date: "2026-11-22T15:06:42Z".to_owned(),
                 machine: Machine {
@@ -247,6 +246,8 @@ pub(crate) mod tests {
                     commit: "abc".to_owned(),
                     etcd: "etcd Version: 3.4".to_owned(),
                     emulator: "unknown".to_owned(),
+                    nginx: "unknown".to_owned(),
+                    redis: "unknown".to_owned(),
                     zookeeper: "zookeeper-3.8".to_owned(),
                 },
                 conditions: Conditions {
@@ -256,19 +257,25 @@ pub(crate) mod tests {
                     warmup_seconds: 0.5,
                     connections: 6,
                     keys: 100,
+                    many_items: 1000,
                     transaction_items: 3,
                     shards: 12,
                     replicas: 3,
                 },
             },
-            points: vec![(point, systems)],
+            points: Vec::new(),
             measurements,
+            ratios: Vec::new(),
             footprint: None,
-        }
+        };
+        let ratio = |other| Ratio::of(Quantity::Rate, point, System::Ours, other);
+        let ratios = [ratio(System::Etcd).headline(), ratio(System::Ceiling)];
+        comparison.add(vec![(point, systems)], &ratios);
+        comparison
     }
 
     #[test]
-    fn the_text_ends_with_the_goals() {
+    fn the_text_ends_with_the_ratios() {
         let text = text(&comparison().document());
         let lines: Vec<_> = text.lines().collect();
         assert!(
@@ -281,19 +288,17 @@ pub(crate) mod tests {
             "{text}"
         );
         let last = lines[lines.len() - 1];
-        assert!(last.contains("80 (80–80) %  goal ≥ 85"), "{text}");
-        assert!(last.ends_with("not met"), "{text}");
-        let before = lines[lines.len() - 2];
-        assert!(before.contains("4.00 (4.00–4.00) ×  goal ≥ 4.00"), "{text}");
-        assert!(before.ends_with(" met"), "{text}");
+        assert!(
+            last.ends_with("against ceiling  0.80 (0.80–0.80) ×"),
+            "{text}"
+        );
     }
 
     #[test]
-    fn the_json_has_goals_points_and_runs() {
+    fn the_json_has_ratios_points_and_runs() {
         let json = serde_json::to_value(comparison().document()).unwrap();
         assert_eq!(json["conditions"]["rounds"], 2);
-        assert_eq!(json["goals"][0]["goal"]["at_least"], 4.0);
-        assert_eq!(json["goals"][0]["met"], true);
+        assert_eq!(json["ratios"][0]["measured"]["median"], 4.0);
         let point = &json["points"][0];
         assert_eq!(point["work"], "eventual_get");
         assert_eq!(point["clients"], 256);

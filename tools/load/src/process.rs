@@ -26,6 +26,24 @@ pub fn resident(pid: u32) -> io::Result<u64> {
     resident_bytes(&fs::read_to_string(&path)?).ok_or_else(|| unreadable(&path))
 }
 
+/// The bytes that the processes have written to disk since they started, all together. Bytes that
+/// were deleted before they reached the disk don't count.
+pub fn written(pids: &[u32]) -> io::Result<u64> {
+    let of = |pid| {
+        let path = format!("/proc/{pid}/io");
+        written_bytes(&fs::read_to_string(&path)?).ok_or_else(|| unreadable(&path))
+    };
+    pids.iter().map(of).sum()
+}
+
+fn written_bytes(io: &str) -> Option<u64> {
+    let field = |name: &str| -> Option<u64> {
+        let value = io.lines().find_map(|line| line.strip_prefix(name))?;
+        value.trim().parse().ok()
+    };
+    Some(field("write_bytes:")?.saturating_sub(field("cancelled_write_bytes:")?))
+}
+
 fn cpu_of(process: &str) -> io::Result<Duration> {
     let path = format!("/proc/{process}/stat");
     let text = fs::read_to_string(&path)
@@ -96,6 +114,13 @@ mod tests {
         );
         assert_eq!(busy_ticks("cpu  1 2 3"), None);
         assert_eq!(busy_ticks("intr 1 2 3"), None);
+    }
+
+    #[test]
+    fn cancelled_writes_have_not_reached_the_disk() {
+        let io = "wchar: 1\nwrite_bytes: 900\ncancelled_write_bytes: 200\n";
+        assert_eq!(written_bytes(io), Some(700));
+        assert_eq!(written_bytes("wchar: 1\n"), None);
     }
 
     #[test]

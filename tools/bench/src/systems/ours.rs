@@ -14,7 +14,7 @@ use load::Table;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::{create_items, make_directory};
+use super::make_directory;
 use crate::Failure;
 use crate::http::Endpoint;
 use crate::server::{Server, free_port};
@@ -118,11 +118,6 @@ impl Ours {
             clients,
             callers,
         })
-    }
-
-    /// Creates the table for items.
-    pub(crate) async fn create_items(&mut self) -> Result<(), Failure> {
-        create_items(&mut self.router, &self.dynamodb).await
     }
 
     /// The address for DynamoDB's protocol.

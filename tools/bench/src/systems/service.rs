@@ -7,7 +7,9 @@ use tls::Trust;
 
 use super::ours::{NODES, start_zookeeper};
 use crate::Failure;
+use crate::dynamodb::Items;
 use crate::http::Endpoint;
+use crate::points::Work;
 use crate::server::Server;
 use crate::signature::{KEY_ID, SECRET};
 
@@ -70,6 +72,16 @@ impl Service {
         }
         servers.push(zookeeper);
         Ok(Self { servers, endpoints })
+    }
+
+    /// Creates the table for items, and waits until every endpoint knows it.
+    pub(crate) async fn create_items(&mut self, shards: Option<u32>) -> Result<(), Failure> {
+        for (server, endpoint) in self.servers.iter_mut().zip(&self.endpoints) {
+            let client = Items::new(endpoint, Work::PutItem, 1);
+            let created = async || client.create_table(shards).await.then_some(());
+            server.until(created).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn pids(&self) -> Vec<u32> {
