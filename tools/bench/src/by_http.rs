@@ -169,6 +169,9 @@ impl Started {
             return run_load(plan, pids, charged, &setters).await;
         }
         let clients = Items::clients(endpoints, at.work, self.keys, at.clients);
+        for client in &clients {
+            client.connect().await.map_err(Failure::to("connect"))?;
+        }
         let are_large_puts = at.work == Work::PutItem && at.value_size == LARGE_ITEM_BYTES;
         if !(are_large_puts && self.system == System::Servers) {
             let run = run_load(plan, pids.clone(), charged, &clients).await?;

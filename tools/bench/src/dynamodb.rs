@@ -57,6 +57,14 @@ impl Items {
         endpoints.map(|one| Self::new(one, work, keys)).collect()
     }
 
+    /// Opens the connection now, so that its handshake is no part of a run.
+    pub(crate) async fn connect(&self) -> Result<(), String> {
+        let mut connection = self.connection.lock().await;
+        let opened = timeout(DEADLINE, connection.open()).await;
+        let opened = opened.map_err(|_| "no response".to_owned())?;
+        opened.map_err(|error| error.to_string())
+    }
+
     /// Creates the table, unless it exists. Returns whether it can be used.
     pub(crate) async fn create_table(&self, shards: Option<u32>) -> bool {
         let tags = shards.map_or_else(String::new, |shards| {

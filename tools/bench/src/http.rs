@@ -57,6 +57,11 @@ impl Connection {
         }
     }
 
+    pub(crate) async fn open(&mut self) -> io::Result<()> {
+        self.socket = Some(self.endpoint.connect().await?);
+        Ok(())
+    }
+
     /// Sends a request and returns the body of the response. Any status except 200 is an error.
     pub(crate) async fn call(&mut self, operation: &str, body: &str) -> Result<Vec<u8>, String> {
         let to_text = |error: io::Error| error.to_string();
