@@ -14,6 +14,9 @@ const DOCUMENTS: [&str; 2] = [
     include_str!("../../../../config/grafana-dashboard.json"),
 ];
 
+/// Only a process with `--certs` has this metric, so the tests of security look for it.
+pub const CERTIFICATE_EXPIRY: &str = "minidynamo_certificate_expiry_timestamp_seconds";
+
 /// The value of a sample.
 #[track_caller]
 fn value(metrics: &str, sample: &str) -> u64 {
@@ -95,7 +98,7 @@ async fn metrics_of_routers_and_data_nodes() {
     let existing = router + node;
     for name in DOCUMENTS.into_iter().flat_map(names) {
         let exists = names(&existing).any(|existing| existing == name);
-        assert!(exists, "there is no {name}");
+        assert!(exists || name == CERTIFICATE_EXPIRY, "there is no {name}");
     }
 
     let follower = nodes.iter().position(|node| led(node) == 0).unwrap();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tokio::process::Command;
 
+use crate::metrics::CERTIFICATE_EXPIRY;
 use crate::support::{BINARY, Directory, Machine, Output, dev, eventually, metrics_of};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,11 +110,9 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
         .await;
     };
     reload_until("cert.pem expires within 20 days", true).await;
-    assert!(
-        metrics_of(&dev)
-            .await
-            .contains("minidynamo_security_warnings 1")
-    );
+    let metrics = metrics_of(&dev).await;
+    assert!(metrics.contains("minidynamo_security_warnings 1"));
+    assert!(metrics.contains(&format!("\n{CERTIFICATE_EXPIRY} ")));
     fs::write(
         path("certs/cluster/key.pem"),
         "-----BEGIN PRIVATE KEY-----\nMIG",
