@@ -19,6 +19,12 @@ pub(crate) struct Address {
 impl Address {
     /// `prefers_tls` decides for an address without a scheme.
     pub(crate) fn parse(text: &str, prefers_tls: bool) -> Result<Self, Error> {
+        if let Some((_, after)) = text.rsplit_once('@') {
+            return Err(Error::InvalidAddress {
+                address: format!("…@{after}"),
+                why: "expected host:port, without an access key".to_owned(),
+            });
+        }
         let invalid = |why: &str| Error::InvalidAddress {
             address: text.to_owned(),
             why: why.to_owned(),
@@ -33,7 +39,7 @@ impl Address {
         let origin: Uri = format!("{scheme}://{authority}/")
             .parse()
             .map_err(|_| invalid("expected host:port"))?;
-        if origin.path() != "/" || origin.query().is_some() || authority.contains('@') {
+        if origin.path() != "/" || origin.query().is_some() {
             return Err(invalid("expected host:port and nothing after it"));
         }
         match (origin.host(), origin.port_u16()) {
@@ -93,9 +99,13 @@ mod tests {
             ("ftp://localhost:7400", "only http://"),
             ("localhost:7400/x", "nothing after it"),
             ("a b:7400", "expected host:port"),
+            ("https://id:SECRET@a:1", "without an access key"),
         ] {
             let error = Address::parse(text, false).unwrap_err().to_string();
-            assert!(error.contains(why), "{text}: {error}");
+            assert!(
+                error.contains(why) && !error.contains("SECRET"),
+                "{text}: {error}"
+            );
         }
     }
 }

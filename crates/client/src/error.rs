@@ -16,7 +16,7 @@ pub enum Error {
     Service(#[from] api::Error),
     /// No router is reachable. No part of the request was sent.
     #[error(
-        "no router can be reached at {routers} ({cause}); nothing was sent: check that a router runs there (`minidynamo dev` starts one) and the address (--router)"
+        "no router can be reached at {routers} ({cause}); nothing was sent{}", advice(.cause)
     )]
     Unreachable {
         /// The addresses tried.
@@ -121,6 +121,15 @@ impl CancellationReason {
 impl fmt::Display for CancellationReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
+    }
+}
+
+/// A router that has shown a certificate runs, and the cause has its own advice.
+fn advice(cause: &str) -> &'static str {
+    if cause.contains("certificate") {
+        ""
+    } else {
+        ": check that a router runs there (`minidynamo dev` starts one) and the address (--router)"
     }
 }
 

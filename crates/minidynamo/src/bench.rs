@@ -72,7 +72,8 @@ fn tables(args: &Args, connect: &ClientArgs) -> Result<Vec<Table>, Failure> {
         name: args.table.clone(),
         consistency: Consistency::strong_if(consistent),
     };
-    let routers = connect.router.iter().map(std::slice::from_ref);
+    let routers = connect.routers();
+    let routers = routers.iter().map(std::slice::from_ref);
     routers
         .map(|router| {
             connect.connect_with(

@@ -16,13 +16,14 @@ const DEFAULT_ROUTER: &str = "http://127.0.0.1:7400";
 #[command(next_help_heading = "Options for commands that talk to a cluster")]
 pub struct ClientArgs {
     /// Router address. With several, separated by commas, the next one is used if one fails
+    /// [default: this machine's server, or http://127.0.0.1:7400]
+    #[allow(rustdoc::bare_urls, reason = "it is the text of --help")]
     #[arg(
         long,
         global = true,
         value_name = "ADDR",
         env = "MINIDYNAMO_ROUTER",
         hide_env_values = true,
-        default_value = DEFAULT_ROUTER,
         value_delimiter = ','
     )]
     pub router: Vec<String>,
@@ -63,7 +64,16 @@ pub struct ClientArgs {
 impl ClientArgs {
     /// Creates a client with these options.
     pub fn connect(&self) -> Result<client::Client, Failure> {
-        self.connect_with(&self.router, 1, true)
+        self.connect_with(&self.routers(), 1, true)
+    }
+
+    /// The given routers, or the default one.
+    pub(crate) fn routers(&self) -> Vec<String> {
+        if self.router.is_empty() {
+            vec![DEFAULT_ROUTER.to_owned()]
+        } else {
+            self.router.clone()
+        }
     }
 
     /// Creates a client for some of the routers.

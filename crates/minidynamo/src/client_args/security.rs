@@ -7,7 +7,7 @@ use client::{Key, Security, Trust};
 use dynamodb::access::Right;
 use tls::Files;
 
-use super::{ClientArgs, DEFAULT_ROUTER};
+use super::ClientArgs;
 use crate::config::defaults::ROUTER_LISTEN;
 use crate::config::file::File;
 use crate::failure::Failure;
@@ -20,7 +20,7 @@ impl ClientArgs {
     /// The addresses to use for these routers, and how to secure the connections.
     pub(super) fn secured(&self, routers: &[String]) -> Result<(Vec<String>, Security), Failure> {
         let (mut routers, mut certs) = (routers.to_vec(), self.certs.clone());
-        if routers == [DEFAULT_ROUTER] && self.ca_file.is_none() {
+        if self.router.is_empty() && self.ca_file.is_none() {
             // With TLS, the operator's secret does not reach another program that has the port.
             let (address, installed) = own_server();
             let folder = certs.clone().unwrap_or(installed);

@@ -112,9 +112,13 @@ fn create(args: &CreateArgs, cluster: &Path, now: u64) -> Result<bool, Failure> 
         key: issued.key,
         public: None,
     };
-    Certificates::new(files.clone(), now).map_err(|_| {
+    let certificates = Certificates::new(files.clone(), now).map_err(|_| {
         folder::invalid(&ca_pem, format!("it lacks the CA of {}", ca_key.display()))
     })?;
+    if certificates.expiry() <= now {
+        let why = "it has expired: delete it and run this again, which renews it with the same key";
+        return Err(folder::invalid(&ca_pem, why));
+    }
 
     let created = DirBuilder::new()
         .recursive(true)
@@ -174,13 +178,36 @@ mod tests {
     use super::*;
 
     fn create_in(folder: &Path, host: &str) -> Result<bool, Failure> {
+        create_at(folder, host, moment::now() / 1000)
+    }
+
+    fn create_at(folder: &Path, host: &str, now: u64) -> Result<bool, Failure> {
         let args = CreateArgs {
             folder: folder.to_owned(),
             hosts: vec![host.to_owned()],
             days: 9,
             installed_at: INSTALLED.to_owned(),
         };
-        create(&args, &folder.join(CLUSTER), moment::now() / 1000)
+        create(&args, &folder.join(CLUSTER), now)
+    }
+
+    #[test]
+    fn an_expired_ca_is_renewed_only_on_request() {
+        let folder = tempfile::tempdir().unwrap();
+        create_at(
+            folder.path(),
+            "a",
+            moment::now() / 1000 - (CA_DAYS + 1) * DAY,
+        )
+        .unwrap();
+        assert!(
+            create_in(folder.path(), "a")
+                .unwrap_err()
+                .message
+                .contains("has expired")
+        );
+        std::fs::remove_file(folder.path().join("cluster/ca.pem")).unwrap();
+        assert!(!create_in(folder.path(), "a").unwrap());
     }
 
     #[test]

@@ -198,6 +198,12 @@ fn without(text: &str, id: &str) -> Result<String, String> {
     if keys.iter().count() == 1 {
         return Err(format!("`{id}` is its last key: create another one first"));
     }
+    let operators = keys.iter().filter(|key| key.rights() == Right::Operator);
+    if operators.map(AccessKey::id).eq([id]) {
+        return Err(format!(
+            "`{id}` is its last key with the right `operator`: create another one first"
+        ));
+    }
     let mut headers = 0;
     let is_kept = |line: &&str| {
         let line = line.trim_start_matches(['\u{feff}', ' ', '\t']);
@@ -272,6 +278,7 @@ mod tests {
             (without(inline, "a"), "editor"),
             (without(&two, "b"), "no key"),
             (without(&first, "operator"), "last key"),
+            (without(&two, "operator"), "last key with the right"),
         ] {
             assert!(result.unwrap_err().contains(why), "{why}");
         }

@@ -109,6 +109,11 @@ pub(super) async fn start(
     let dynamodb = options.dynamodb.as_ref().map(|options| options.listen);
     router::start(options).await.map_err(|error| {
         let advice = match &error {
+            router::StartError::Listen { source, .. }
+                if source.kind() == std::io::ErrorKind::AddrNotAvailable =>
+            {
+                "; choose an address that this machine has".to_owned()
+            }
             router::StartError::Listen { address, .. } if Some(*address) == dynamodb => {
                 "; choose another --dynamodb-listen: port 0 is any free one, `off` none".to_owned()
             }

@@ -20,7 +20,8 @@ use serde_json::{Value, json};
 
 /// The interval between two lines with the count of a repeated refusal.
 const COUNT_INTERVAL: Duration = Duration::from_mins(1);
-/// How many kinds of refusals are told apart in that time. All further ones share one count.
+/// How many kinds of refusals are told apart in that time, for valid keys and for strangers each. All
+/// further ones share one count.
 const MOST_KINDS: usize = 1000;
 /// How much may wait for a disk that is slow or full.
 const MOST_WAITING_BYTES: usize = 8 << 20;
@@ -98,6 +99,8 @@ struct State {
     waiting: String,
     /// The recent refusals: how often each was repeated, and when last.
     refusals: BTreeMap<Option<Kind>, (u64, u64, Value)>,
+    /// How many of them are of valid keys, and how many of strangers.
+    kinds: [usize; 2],
     /// Lines for which there was no room.
     lost: u64,
     /// Why the last write has failed.
@@ -160,7 +163,9 @@ impl AuditLog {
         ));
         let mut state = self.shared.state.lock();
         let is_new = !state.refusals.contains_key(&kind);
-        if is_new && state.refusals.len() < MOST_KINDS {
+        let kinds = &mut state.kinds[usize::from(entry.outcome == Outcome::Unauthenticated)];
+        if is_new && *kinds < MOST_KINDS {
+            *kinds += 1;
             let line = entry.json();
             state.add(&line);
             state.refusals.insert(kind, (0, 0, line));
@@ -190,6 +195,7 @@ impl State {
     }
 
     fn add_counts(&mut self) {
+        self.kinds = [0; 2];
         for (count, millis, mut line) in std::mem::take(&mut self.refusals).into_values() {
             if count > 0 {
                 line["time"] = ::dynamodb::time::utc(millis).into();
@@ -309,6 +315,18 @@ mod tests {
             .map(|it| &it["repeated"])
             .collect();
         assert_eq!(counts, [7, 4]);
+    }
+
+    #[test]
+    fn strangers_do_not_hide_what_a_key_was_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let log = AuditLog::open(file.path()).unwrap();
+        for number in 0..=MOST_KINDS {
+            log.refuse(&entry(&number.to_string(), Outcome::Unauthenticated));
+        }
+        log.refuse(&entry("orders", Outcome::Denied));
+        log.close(LONG);
+        assert_eq!(lines(file.path())[MOST_KINDS]["outcome"], "denied");
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Limits the rate of an access key, with a token bucket for reads and one for writes.
 //!
-//! Only the result shows what an operation costs. So the router charges afterwards, and refuses
-//! operations while the key is in debt. Each router enforces the whole limit: a share of it would
-//! starve clients that use only one router.
+//! Only the result shows what an operation costs. So the router charges the least cost first and the
+//! rest afterwards, and refuses operations while the key is in debt. Each router enforces the whole
+//! limit: a share of it would starve clients that use only one router.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -42,9 +42,15 @@ pub(crate) fn write_units(write: &Write, response: Option<&Response>) -> f64 {
     };
     let stored = match response {
         Some(Response::Written(written)) => written.bytes as usize,
+        Some(Response::FailedFor(item)) => item.len(),
         _ => 0,
     };
-    sent.max(stored).div_ceil(WRITE_UNIT_BYTES).max(1) as f64
+    write_units_of(sent.max(stored))
+}
+
+/// The units of a write of an item of this size.
+pub(crate) fn write_units_of(bytes: usize) -> f64 {
+    bytes.div_ceil(WRITE_UNIT_BYTES).max(1) as f64
 }
 
 /// It holds the units of at most one second.

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use ::dynamodb::access::Right;
 use api::{Error, Reason};
+use model::Consistency;
 use tokio::time::{Instant, sleep};
 
-use crate::access::limits::Use;
+use crate::access::limits::{Use, read_units};
 use crate::access::visit::Visit;
 
 /// How long an operation is repeated while its shard can't serve it. An election takes about a
@@ -60,6 +61,20 @@ impl Call<'_> {
             deadline,
             waits_for_leader: false,
         }
+    }
+
+    /// Executes a read. The key pays the least cost first, so that it does not escape by cancelling
+    /// its reads or by sending many at once. `units` tells the whole cost.
+    pub(super) async fn paid_read<T, F: Future<Output = Result<T, Error>>>(
+        self,
+        read: impl Fn() -> F,
+        units: impl FnOnce(&T) -> f64,
+    ) -> Result<T, Error> {
+        let least = read_units(0, Consistency::Eventual);
+        self.caller.charge(Use::Read, || least);
+        let result = self.retry_until_leader(read).await?;
+        self.caller.charge(Use::Read, || units(&result) - least);
+        Ok(result)
     }
 
     /// Executes an operation. If the call waits for a leader, repeats it while no replica can serve

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::call::Call;
 use super::gate::TableRef;
 use super::{Database, before};
-use crate::access::limits::{Use, read_units, write_units};
+use crate::access::limits::{Use, read_units, write_units, write_units_of};
 use crate::access::visit::Visit;
 use crate::data_nodes::unexpected_response;
 use crate::metrics::{Kind, failure, write_failure};
@@ -38,10 +38,8 @@ impl Database {
             request.end(failure(&item));
             item
         };
-        let item = call.retry_until_leader(attempt).await?;
-        call.caller
-            .charge(Use::Read, || read_units(size(item.as_ref()), consistency));
-        Ok(item)
+        call.paid_read(attempt, |item| read_units(size(item.as_ref()), consistency))
+            .await
     }
 
     async fn get_item(
@@ -188,6 +186,17 @@ impl Database {
             }
         };
         let versions = call.retry_until_leader(attempt).await?;
+        if let Err(WriteFailure {
+            rejected: Some(rejected),
+            ..
+        }) = &versions
+        {
+            let returned = rejected
+                .items
+                .iter()
+                .map(|(_, item)| 2.0 * write_units_of(item.len()));
+            call.caller.charge(Use::Write, || returned.sum());
+        }
         if mutant!(DecisionThrottled) {
             self.check_rate(call, Use::Write)?;
         }
@@ -207,12 +216,9 @@ impl Database {
             request.end(failure(&items));
             items
         };
-        let items = call.retry_until_leader(attempt).await?;
-        let units = items
-            .iter()
-            .map(|item| read_units(size(item.as_ref()), Consistency::Strong));
-        call.caller.charge(Use::Read, || 2.0 * units.sum::<f64>());
-        Ok(items)
+        let units = |item: &Option<_>| 2.0 * read_units(size(item.as_ref()), Consistency::Strong);
+        call.paid_read(attempt, |items| items.iter().map(units).sum())
+            .await
     }
 }
 

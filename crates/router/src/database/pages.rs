@@ -74,10 +74,8 @@ impl Database {
         attempt: impl Fn() -> F,
     ) -> Result<Page, Error> {
         self.check_rate(call, Use::Read)?;
-        let page = call.retry_until_leader(attempt).await?;
-        call.caller
-            .charge(Use::Read, || read_units(page.bytes as usize, consistency));
-        Ok(page)
+        call.paid_read(attempt, |page| read_units(page.bytes as usize, consistency))
+            .await
     }
 
     async fn index_page(
@@ -245,14 +243,12 @@ impl Database {
     ) -> Result<ChangePage, Error> {
         let attempt = || self.change_page((&table.value, shard), stream, range, call.deadline);
         self.check_rate(call, Use::Read)?;
-        let page = call.retry_until_leader(attempt).await?;
-        let images = page
-            .changes
-            .iter()
-            .flat_map(|(_, it)| it.old.iter().chain(&it.new));
-        let units = || read_units(images.map(Bytes::len).sum(), Consistency::Eventual);
-        call.caller.charge(Use::Read, units);
-        Ok(page)
+        let units = |page: &ChangePage| {
+            let changes = page.changes.iter();
+            let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
+            read_units(images.map(Bytes::len).sum(), Consistency::Eventual)
+        };
+        call.paid_read(attempt, units).await
     }
 
     async fn change_page(

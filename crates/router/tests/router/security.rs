@@ -316,7 +316,10 @@ async fn limits_hold() {
     };
     let keys = KEYS.replace(
         "key = [",
-        &format!("key = [{}{}", limited("one"), limited("two")),
+        &format!(
+            "key = [{}",
+            ["one", "two", "three", "four"].map(limited).concat()
+        ),
     );
     let (_cluster, router, keyring) = start(&keys, |_| {}).await;
     // Each of these costs the units of more than a minute.
@@ -337,6 +340,21 @@ async fn limits_hold() {
             second.to_string().contains("ThrottlingException"),
             "{second}"
         );
+    }
+    // A failed condition that returns the item costs as much.
+    let check = json!({
+        "TableName": "existing", "Key": {"key": {"B": "YQ=="}},
+        "ConditionExpression": "attribute_exists(absent)", "ReturnValuesOnConditionCheckFailure": "ALL_OLD",
+    });
+    let transaction = json!({"TransactItems": [{"ConditionCheck": check}]});
+    for (id, operation, request) in [
+        ("three", "DeleteItem", &check),
+        ("four", "TransactWriteItems", &transaction),
+    ] {
+        let first = send(&router, id, operation, request).await.to_string();
+        assert!(first.len() > 390_000, "{first}");
+        let second = send(&router, id, operation, request).await.to_string();
+        assert!(second.contains("ThrottlingException"), "{operation}");
     }
     let error = client(&router, "two")
         .put("existing", "k", "v")
