@@ -59,6 +59,11 @@ pub trait StateStore: Send + Sync + 'static {
     /// written, it returns either the old or the new value. May read from disk.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
+    /// Like [`get`](StateStore::get), for a key that may soon be read again.
+    fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.get(key)
+    }
+
     /// The value of a key if it is in memory. Never waits. After `None`, only
     /// [`get`](StateStore::get) can tell whether the key exists.
     fn get_cached(&self, _key: &[u8]) -> Option<Bytes> {

@@ -1290,6 +1290,39 @@ catalogue! {
         caught_by: Soak("backup-races"),
     }
 
+    PostponedOvertaken "postponed-overtaken" {
+        mistake: "A new leader's entries and reads overtake the entries that it has postponed as a follower.",
+        violates: "entries are applied in order; consistent reads are linearizable",
+        needs: "a change of leaders under load",
+        caught_by: Test("datanode"),
+    }
+
+    // Shortcuts of the state store, which the simulation replaces.
+    GapSurvivesPut "gap-survives-put" {
+        mistake: "A range still counts as empty after a put into it.",
+        violates: "a scan returns all items of its view",
+        needs: "a put among deleted keys",
+        caught_by: Test("storage"),
+    }
+    GapForOlderView "gap-for-older-view" {
+        mistake: "A range that is empty now also counts as empty in older views.",
+        violates: "a scan returns all items of its view",
+        needs: "a view from before a delete",
+        caught_by: Test("storage"),
+    }
+    GapUnverified "gap-unverified" {
+        mistake: "A range counts as empty because it was so in the view of a slow scan.",
+        violates: "a scan returns all items of its view",
+        needs: "a put during that scan",
+        caught_by: Test("storage"),
+    }
+    StaleReadFillsCache "stale-read-fills-cache" {
+        mistake: "A read caches its value although a write has replaced it meanwhile.",
+        violates: "consistent reads are linearizable",
+        needs: "a write during a read from disk",
+        caught_by: Test("storage"),
+    }
+
     // Security.
     AnyCertificateIsMember "any-certificate-is-member" {
         mistake: "A data node admits every certificate of the CA, whatever its name.",

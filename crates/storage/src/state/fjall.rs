@@ -7,6 +7,8 @@ mod journal;
 mod maintenance;
 mod recent;
 mod release;
+mod scan;
+mod shortcuts;
 mod strategy;
 
 use std::path::{Path, PathBuf};
@@ -18,17 +20,17 @@ use bytes::Bytes;
 use fjall::compaction::Leveled;
 use fjall::config::{BlockSizePolicy, CompressionPolicy, PartitioningPolicy};
 use fjall::{
-    AbstractTree, AnyTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode,
-    Readable, Snapshot,
+    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
 use self::brake::{Brake, Gauge};
 use self::compactor::Compactor;
 use self::error::Failure;
 use self::maintenance::Maintenance;
 use self::recent::Recent;
-use super::{Batch, Scan, StateStore, StateView, StoreError, StoreStats};
+use self::scan::{FjallView, Shared};
+use super::{Batch, StateStore, StateView, StoreError, StoreStats};
 use crate::disk::{Disk as _, RealDisk};
 use crate::keys::KeyRange;
 
@@ -70,7 +72,7 @@ const BULK_POLL: Duration = Duration::from_millis(10);
 pub struct FjallOptions {
     /// Memory for cached blocks, in bytes.
     pub cache_bytes: u64,
-    /// Memory for the most recently written items, in bytes.
+    /// Memory for the most recently used items, in bytes.
     pub recent_bytes: u64,
     /// Whether to cache all recent writes there, not only items. Tests use this, because their keys
     /// are not items.
@@ -93,6 +95,9 @@ pub struct FjallOptions {
     pub workers: usize,
     /// Compaction stops when no more than this many bytes are free on the disk.
     pub keep_free_bytes: u64,
+    /// If a step of a scan takes this long, the store looks for a shortcut over the deleted keys and
+    /// old versions that it has passed. The default is the time for about 200 of them.
+    pub slow_step: Duration,
 }
 
 impl Default for FjallOptions {
@@ -107,6 +112,7 @@ impl Default for FjallOptions {
             open_files: 256,
             workers: 3,
             keep_free_bytes: 0,
+            slow_step: Duration::from_micros(50),
         }
     }
 }
@@ -166,8 +172,7 @@ pub struct FjallStore {
     database: Database,
     keyspace: Keyspace,
     recent: Recent,
-    /// Held while a batch is written to the tree and then to `recent`.
-    writing: Mutex<()>,
+    shared: Arc<Shared>,
     memtable_bytes: u64,
     discards: AtomicU64,
     dir: PathBuf,
@@ -210,10 +215,16 @@ impl FjallStore {
                 Arc::clone(&failure),
             )?,
             compactor: Compactor::start(dir, &database, &keyspace, brake, &failure)?,
+            shared: Arc::new(Shared {
+                database: database.clone(),
+                keyspace: keyspace.clone(),
+                writing: Mutex::new(()),
+                shortcuts: RwLock::default(),
+                slow_step: options.slow_step,
+            }),
             database,
             keyspace,
             recent: Recent::new(options.recent_bytes, options.recent_everything),
-            writing: Mutex::new(()),
             memtable_bytes: options.memtable_bytes,
             discards: AtomicU64::new(0),
             dir: dir.to_owned(),
@@ -283,6 +294,10 @@ impl StateStore for FjallStore {
         Ok(value.map(Bytes::from))
     }
 
+    fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.recent.get_or_fill(key, || self.get(key))
+    }
+
     fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
         self.recent.get(key)
     }
@@ -293,18 +308,24 @@ impl StateStore for FjallStore {
         let count = batches.iter().map(Batch::len).sum();
         let mut operations = fjall::OwnedWriteBatch::with_capacity(self.database.clone(), count);
         let mut recent = Vec::new();
-        for (key, value) in batches.into_iter().flatten() {
-            if self.recent.wants(&key) {
-                recent.push((key.clone(), value.clone()));
-            }
-            match value {
-                Some(value) => operations.insert(&self.keyspace, key, value),
-                None => operations.remove(&self.keyspace, key),
-            }
-        }
         {
-            let _one_by_one = self.writing.lock();
+            let _one_by_one = self.shared.writing.lock();
             self.wait_for_background(bytes)?;
+            let mut shortcuts = self.shared.shortcuts.upgradable_read();
+            for (key, value) in batches.into_iter().flatten() {
+                if self.recent.wants(&key) {
+                    recent.push((key.clone(), value.clone()));
+                }
+                let Some(value) = value else {
+                    operations.remove(&self.keyspace, key);
+                    continue;
+                };
+                if shortcuts.has_gap_at(&key) && !mutant!(GapSurvivesPut) {
+                    RwLockUpgradableReadGuard::with_upgraded(&mut shortcuts, |it| it.put(&key));
+                }
+                operations.insert(&self.keyspace, key, value);
+            }
+            drop(shortcuts);
             operations
                 .commit()
                 .map_err(|e| self.failure.note(error::map("write", e)))?;
@@ -335,16 +356,13 @@ impl StateStore for FjallStore {
     }
 
     fn view(&self) -> Arc<dyn StateView> {
-        Arc::new(FjallView {
-            snapshot: self.database.snapshot(),
-            keyspace: self.keyspace.clone(),
-        })
+        Arc::new(FjallView::of(&self.shared))
     }
 
     /// When a flush or a compaction ends, fjall makes everything visible that is in the memtable.
     /// That includes the first keys of a batch that is still being inserted.
     fn atomic_view(&self) -> Arc<dyn StateView> {
-        let _between_batches = self.writing.lock();
+        let _between_batches = self.shared.writing.lock();
         self.view()
     }
 
@@ -374,6 +392,7 @@ impl StateStore for FjallStore {
         };
         tree.drop_range(bounds).map_err(failed)?;
         self.recent.forget(range);
+        self.shared.shortcuts.write().forget(range);
         release::old_versions(&self.database, &self.keyspace).map_err(failed)
     }
 
@@ -418,54 +437,6 @@ fn disk_use(dir: &Path) -> (u64, u64) {
         }
     }
     total
-}
-
-struct FjallView {
-    snapshot: Snapshot,
-    keyspace: Keyspace,
-}
-
-impl StateView for FjallView {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let value = self
-            .snapshot
-            .get(&self.keyspace, key)
-            .map_err(|e| error::map("get", e))?;
-        Ok(value.map(Bytes::from))
-    }
-
-    fn scan(&self, range: &KeyRange) -> Scan {
-        self.range(range)
-    }
-
-    fn scan_back(&self, range: &KeyRange) -> Scan {
-        Box::new(self.range(range).rev())
-    }
-}
-
-impl FjallView {
-    fn range(
-        &self,
-        range: &KeyRange,
-    ) -> Box<dyn DoubleEndedIterator<Item = Result<(Bytes, Bytes), StoreError>> + Send> {
-        // A range that ends before it starts is empty here, and an error in the library.
-        let end = range.end.as_slice().max(&range.start);
-        let range = range.start.as_slice()..end;
-        // fjall's own iterator would keep the snapshot. The tree's iterator has only the tables and
-        // memtables of this moment.
-        let tree = match &self.keyspace.tree {
-            AnyTree::Standard(tree) => tree,
-            AnyTree::Blob(tree) => &tree.index,
-        };
-        let entries = tree.create_range(&range, self.snapshot.seqno(), None);
-        let keyspace = self.keyspace.clone();
-        Box::new(entries.map(move |entry| {
-            // Keeps the directory locked.
-            let _open = &keyspace;
-            let (key, value) = entry.map_err(|e| error::map("scan", fjall::Error::Storage(e)))?;
-            Ok((Bytes::from(key), Bytes::from(value)))
-        }))
-    }
 }
 
 #[cfg(test)]
@@ -602,7 +573,7 @@ mod tests {
         store.keyspace.rotate_memtable().unwrap();
         std::thread::scope(|scope| {
             let writer = scope.spawn(|| store.write(batch()));
-            while !store.writing.is_locked() && !writer.is_finished() {
+            while !store.shared.writing.is_locked() && !writer.is_finished() {
                 std::thread::yield_now();
             }
             drop(flushing);

@@ -1,29 +1,32 @@
-//! A cache of the most recently written items, in front of the tree.
+//! A cache of the most recently used items, in front of the tree.
 //!
 //! Reading an item or applying a command starts with a search in the tree. It goes through the
 //! levels of a skip list, and each step loads another cache line. This cache replaces the search
 //! with one lookup, which makes reads faster. A Put gains nothing: storing its item here costs as
 //! much as the faster lookup of the old item saves (decision 36).
 //!
-//! The cache never returns data that the tree doesn't have, because only writes fill it:
+//! The cache never returns a value that a completed write has replaced:
 //!
 //! | operation | effect |
 //! |---|---|
-//! | a write, after the tree has it and before it returns | replaces or removes the cached values of its keys |
+//! | a write, after the tree has it and before it returns | counts a change of its key's *stripe*, and replaces or removes the cached value |
 //! | a read that finds its key here | returns the cached value |
-//! | a read that does not | reads the tree and doesn't change the cache |
+//! | a read that does not | reads the tree, and caches the value unless its stripe has changed meanwhile |
 //!
-//! Writes run one at a time (the store holds a lock over both steps), and reads never add anything.
-//! So an older value can't replace a newer one. During a write, a read may return the old value,
-//! even after another read has returned the new one. [`StateStore::get`] allows this.
+//! Keys are spread over the stripes by their hashes. A stripe's lock covers its count and the
+//! change of the cache, and writes run one at a time. So an older value can't replace a newer one.
+//! During a write, a read may return the old value, even after another read has returned the new
+//! one. [`StateStore::get`] allows this.
 //!
 //! Only items are cached, because a shard in operation doesn't read other kinds of keys.
 //!
 //! [`StateStore::get`]: crate::state::StateStore::get
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::keys::{self, KeyRange};
 
@@ -33,11 +36,16 @@ const ENTRY_BYTES: usize = 192;
 /// Only used for the initial size of the tables.
 const TYPICAL_ENTRY_BYTES: u64 = 512;
 
+/// With fewer, writes of other keys would often keep a read from filling the cache.
+const STRIPES: usize = 1024;
+
 /// The cache. See the [module](self).
 pub(super) struct Recent {
     kept: Cache<Bytes, Bytes, InBytes>,
     /// Whether keys that are not items are cached too.
     everything: bool,
+    /// The number of changes in each stripe.
+    stripes: Vec<Mutex<u64>>,
 }
 
 #[derive(Clone)]
@@ -56,11 +64,39 @@ impl Recent {
         Self {
             kept: Cache::with_weighter(entries, bytes, InBytes),
             everything,
+            stripes: (0..STRIPES).map(|_| Mutex::default()).collect(),
         }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
         self.kept.get(key)
+    }
+
+    /// The cached value, or else the one that `read` finds in the tree.
+    pub(super) fn get_or_fill<E>(
+        &self,
+        key: &[u8],
+        read: impl FnOnce() -> Result<Option<Bytes>, E>,
+    ) -> Result<Option<Bytes>, E> {
+        if let Some(value) = self.get(key) {
+            return Ok(Some(value));
+        }
+        let stripe = self.stripe(key);
+        let before = *stripe.lock();
+        let found = read()?;
+        if let Some(value) = found.as_ref().filter(|_| self.wants(key)) {
+            // The value is a slice of a whole block.
+            let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+            let changes = stripe.lock();
+            if *changes == before || mutant!(StaleReadFillsCache) {
+                self.kept.insert(key, value);
+            }
+        }
+        Ok(found)
+    }
+
+    fn stripe(&self, key: &[u8]) -> &Mutex<u64> {
+        &self.stripes[xxh3_64(key) as usize % STRIPES]
     }
 
     /// Whether values of this key are cached.
@@ -71,14 +107,49 @@ impl Recent {
     /// Drops the cached values of a range, because the tree may have lost them.
     pub(super) fn forget(&self, range: &KeyRange) {
         let inside = |key: &Bytes| key[..] >= range.start[..] && key[..] < range.end[..];
+        for stripe in &self.stripes {
+            *stripe.lock() += 1;
+        }
         self.kept.retain(|key, _| !inside(key));
     }
 
     /// Updates the cache after a write to the tree.
     pub(super) fn wrote(&self, key: Bytes, value: Option<Bytes>) {
+        let mut changes = self.stripe(&key).lock();
+        *changes += 1;
         match value {
             Some(value) => self.kept.insert(key, value),
             None => drop(self.kept.remove(&key)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_fills_the_cache_unless_a_write_has_overtaken_it() {
+        let recent = Recent::new(1 << 20, true);
+        let old = || Ok::<_, ()>(Some(Bytes::from("old")));
+        recent.get_or_fill(b"calm", old).unwrap();
+        assert_eq!(recent.get(b"calm").unwrap(), "old");
+        for (key, written) in [("put", Some(Bytes::from("new"))), ("deleted", None)] {
+            let overtaken = || {
+                recent.wrote(key.into(), written.clone());
+                old()
+            };
+            recent.get_or_fill(key.as_bytes(), overtaken).unwrap();
+            assert_eq!(recent.get(key.as_bytes()), written);
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::StaleReadFillsCache,
+            a_read_fills_the_cache_unless_a_write_has_overtaken_it
+        ));
     }
 }

@@ -1,0 +1,230 @@
+//! Scans of the tree, which use [shortcuts](super::shortcuts) and learn new ones.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use fjall::{AnyTree, Database, Keyspace, Readable as _, SeqNo, Snapshot};
+use parking_lot::{Mutex, RwLock};
+
+use super::error;
+use super::shortcuts::{Piece, Shortcuts, after};
+use crate::keys::KeyRange;
+use crate::state::{Scan, StateView, StoreError};
+
+/// A scan learns nothing if a write keeps it waiting for longer.
+const WRITE_TIMEOUT: Duration = Duration::from_millis(5);
+/// A step may take this much longer for each byte of its value.
+const NANOS_PER_BYTE: u64 = 2;
+
+type Entry = (Bytes, Bytes);
+type Entries = Box<dyn DoubleEndedIterator<Item = Result<Entry, StoreError>> + Send>;
+
+/// What the store shares with its scans.
+pub(super) struct Shared {
+    pub(super) database: Database,
+    pub(super) keyspace: Keyspace,
+    /// Held while a batch is written.
+    pub(super) writing: Mutex<()>,
+    pub(super) shortcuts: RwLock<Shortcuts>,
+    /// See [`FjallOptions::slow_step`](super::FjallOptions::slow_step).
+    pub(super) slow_step: Duration,
+}
+
+pub(super) struct FjallView {
+    snapshot: Snapshot,
+    keyspace: Keyspace,
+    /// Weak, so that a view does not keep the store's threads running.
+    shared: Weak<Shared>,
+}
+
+impl FjallView {
+    pub(super) fn of(shared: &Arc<Shared>) -> Self {
+        Self {
+            snapshot: shared.database.snapshot(),
+            keyspace: shared.keyspace.clone(),
+            shared: Arc::downgrade(shared),
+        }
+    }
+
+    /// Opens all pieces now, because the scan must not keep the snapshot.
+    fn scan_in(&self, range: &KeyRange, is_backward: bool) -> Scan {
+        let view = self.snapshot.seqno();
+        let (pieces, slow_step) = match self.shared.upgrade() {
+            Some(shared) => (
+                shared.shortcuts.read().pieces(range, view, is_backward),
+                shared.slow_step,
+            ),
+            None => (
+                Shortcuts::default().pieces(range, view, is_backward),
+                Duration::MAX,
+            ),
+        };
+        let open = |piece| match piece {
+            Piece::Range(range) => Open::Range(entries(&self.keyspace, &range, view), range),
+            Piece::Key(key) => {
+                let value = self.get(&key).transpose();
+                Open::Key(value.map(|value| Ok((key.into(), value?))))
+            }
+        };
+        Box::new(Pieces {
+            open: pieces.into_iter().map(open).collect(),
+            is_backward,
+            last: None,
+            slow_step,
+            shared: self.shared.clone(),
+            _keeps_directory_locked: self.keyspace.clone(),
+        })
+    }
+}
+
+impl StateView for FjallView {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let value = self.snapshot.get(&self.keyspace, key);
+        Ok(value.map_err(|e| error::map("get", e))?.map(Bytes::from))
+    }
+
+    fn scan(&self, range: &KeyRange) -> Scan {
+        self.scan_in(range, false)
+    }
+
+    fn scan_back(&self, range: &KeyRange) -> Scan {
+        self.scan_in(range, true)
+    }
+}
+
+/// fjall's own iterator would keep the snapshot. The tree's iterator has only the tables and
+/// memtables of this moment. The range must not be empty.
+fn entries(keyspace: &Keyspace, range: &KeyRange, view: SeqNo) -> Entries {
+    let tree = match &keyspace.tree {
+        AnyTree::Standard(tree) => tree,
+        AnyTree::Blob(tree) => &tree.index,
+    };
+    let entries = tree.create_range(&(&range.start[..]..&range.end[..]), view, None);
+    Box::new(entries.map(|entry| {
+        let (key, value) = entry.map_err(|e| error::map("scan", fjall::Error::Storage(e)))?;
+        Ok((Bytes::from(key), Bytes::from(value)))
+    }))
+}
+
+enum Open {
+    Range(Entries, KeyRange),
+    Key(Option<Result<Entry, StoreError>>),
+}
+
+struct Pieces {
+    open: VecDeque<Open>,
+    is_backward: bool,
+    /// The last key from the first of the open pieces.
+    last: Option<Bytes>,
+    /// Doubles whenever a step was slow for another reason, such as the disk.
+    slow_step: Duration,
+    shared: Weak<Shared>,
+    _keeps_directory_locked: Keyspace,
+}
+
+impl Iterator for Pieces {
+    type Item = Result<Entry, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let next = match self.open.front_mut()? {
+                Open::Key(entry) => entry.take(),
+                Open::Range(entries, range) => {
+                    let begun = Instant::now();
+                    let next = if self.is_backward {
+                        entries.next_back()
+                    } else {
+                        entries.next()
+                    };
+                    let found = next.as_ref().and_then(|entry| entry.as_ref().ok());
+                    let bytes = found.map_or(0, |(_, value)| value.len() as u64);
+                    let key = found.map(|(key, _)| key.clone());
+                    let slow = self
+                        .slow_step
+                        .saturating_add(Duration::from_nanos(bytes * NANOS_PER_BYTE));
+                    if begun.elapsed() >= slow && !matches!(next, Some(Err(_))) {
+                        let passed = between(
+                            range,
+                            self.last.as_deref(),
+                            key.as_deref(),
+                            self.is_backward,
+                        );
+                        let shared = self.shared.upgrade();
+                        if !shared.is_some_and(|it| it.learn(&passed, key.as_deref(), slow)) {
+                            self.slow_step = self.slow_step.saturating_mul(2);
+                        }
+                    }
+                    self.last = key;
+                    next
+                }
+            };
+            match next {
+                Some(Ok(entry)) => return Some(Ok(entry)),
+                Some(Err(error)) => {
+                    self.open.clear();
+                    return Some(Err(error));
+                }
+                None => drop(self.open.pop_front()),
+            }
+        }
+    }
+}
+
+/// The keys that a step from `last` to `next` has passed. `None` stands for an end of the range.
+fn between(
+    range: &KeyRange,
+    last: Option<&[u8]>,
+    next: Option<&[u8]>,
+    is_backward: bool,
+) -> KeyRange {
+    let (low, high) = if is_backward {
+        (next, last)
+    } else {
+        (last, next)
+    };
+    low.map_or_else(|| range.start.clone(), after)..high.unwrap_or(&range.end).to_vec()
+}
+
+impl Shared {
+    /// Repeats the two parts of a slow step, and adds a shortcut for each that is slow again. Now
+    /// their blocks are in memory. Returns whether one of them was.
+    fn learn(&self, passed: &KeyRange, key: Option<&[u8]>, slow: Duration) -> bool {
+        let has_gap = self.learn_gap(passed, slow / 2);
+        let is_hot = |key: &&[u8]| {
+            let view = self.database.snapshot();
+            self.first_of(&(key.to_vec()..after(key)), view).1 >= slow / 2
+        };
+        let hot = key
+            .filter(is_hot)
+            .inspect(|key| self.shortcuts.write().add_hot(key));
+        has_gap || hot.is_some()
+    }
+
+    fn learn_gap(&self, range: &KeyRange, slow: Duration) -> bool {
+        let Some(between_batches) = self.writing.try_lock_for(WRITE_TIMEOUT) else {
+            return false;
+        };
+        let Some(watch) = self.shortcuts.write().watch(range) else {
+            return false;
+        };
+        let view = self.database.snapshot();
+        drop(between_batches);
+        let seqno = view.seqno();
+        let (is_empty, took) = self.first_of(range, view);
+        let is_gap = (is_empty || mutant!(GapUnverified)) && took >= slow;
+        self.shortcuts
+            .write()
+            .settle(range, watch, is_gap.then_some(seqno));
+        took >= slow
+    }
+
+    /// Whether a range is empty in a view, and how long it took to find that out.
+    fn first_of(&self, range: &KeyRange, view: Snapshot) -> (bool, Duration) {
+        let mut entries = entries(&self.keyspace, range, view.seqno());
+        drop(view);
+        let begun = Instant::now();
+        (entries.next().is_none(), begun.elapsed())
+    }
+}
