@@ -23,8 +23,10 @@ impl Level {
     pub const WIDER_LIMITS: Self = Self(4);
     /// Tables can have archives, and can be loaded from them.
     pub const BACKUPS: Self = Self(5);
+    /// Shards remove expired tokens in batches.
+    pub const CHEAP_TOKENS: Self = Self(6);
     /// The level of this version.
-    pub const CURRENT: Self = Self::BACKUPS;
+    pub const CURRENT: Self = Self::CHEAP_TOKENS;
 }
 
 impl Default for Level {

@@ -8,6 +8,8 @@
 //! log after a crash groups them differently. So work that does not belong to a single command
 //! happens once per *entry*: forgetting old requests and deleting their blocks.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use model::{
     Action, Cause, Command, Decision, Item, Key, Level, Lsn, Refusal, RequestId, Response, ShardId,
@@ -109,6 +111,7 @@ impl StateMachine {
             level: Level::FIRST,
             transactions: Vec::new(),
             checkpoints: Vec::new(),
+            absent_token: Cell::new(None),
         };
         let mut applied = Vec::with_capacity(entries.len());
         let mut work = Work::default();
@@ -185,6 +188,8 @@ pub(super) struct Step<'a> {
     pub(super) transactions: Vec<(TransactionId, bool)>,
     /// The checkpoints of the current entry.
     checkpoints: Vec<u64>,
+    /// The hash of a token that was just found to have no record.
+    pub(super) absent_token: Cell<Option<u128>>,
 }
 
 /// An item from the store or from the current batch.

@@ -15,13 +15,17 @@ use model::codec::{self, Malformed};
 use model::{Command, EncodedCommand, Level, limits};
 use serde::Deserialize;
 
-/// The format number, the first byte of every payload.
-const FORMAT: u8 = 5;
-/// The format for groups below [`Level::WIDER_LIMITS`]. It has the same layout.
+/// The format number, the first byte of every payload, and the level whose rules it stands for. All
+/// have the same layout.
+const FORMATS: [(u8, Level); 3] = [
+    (FORMAT, Level::CHEAP_TOKENS),
+    (5, Level::WIDER_LIMITS),
+    (OLD_FORMAT, Level::FEATURES),
+];
+const FORMAT: u8 = 6;
 const OLD_FORMAT: u8 = 4;
 /// How long entries of [`OLD_FORMAT`] keep responses, in milliseconds.
 const OLD_RESPONSE_MILLIS: u64 = 30_000;
-
 /// The maximum number of bytes before the first command.
 const HEAD_BYTES: usize = 16;
 
@@ -61,8 +65,8 @@ impl CommandBatch {
     pub fn encode_for(level: Level, now_millis: u64, commands: &[EncodedCommand]) -> Bytes {
         let bytes: usize = commands.iter().map(|command| command.bytes().len()).sum();
         let mut buffer = Vec::with_capacity(HEAD_BYTES + bytes);
-        let is_old = level < Level::WIDER_LIMITS;
-        buffer.push(if is_old { OLD_FORMAT } else { FORMAT });
+        let newest = FORMATS.iter().find(|(_, needed)| *needed <= level);
+        buffer.push(newest.map_or(OLD_FORMAT, |(format, _)| *format));
         // The clock, the number of commands and the commands form the encoding of a `CommandBatch`.
         let mut buffer = codec::encode_to(&(now_millis, commands.len()), buffer);
         for command in commands {
@@ -73,12 +77,9 @@ impl CommandBatch {
 
     /// The inverse of [`CommandBatch::encode`]. Keys and values are slices of the payload.
     pub fn decode(payload: &Bytes) -> Result<Self, CommandDecodeError> {
-        let level = match payload.first() {
-            None => return Err(CommandDecodeError::Empty),
-            Some(&FORMAT) => Level::WIDER_LIMITS,
-            Some(&OLD_FORMAT) => Level::FEATURES,
-            Some(&other) => return Err(CommandDecodeError::UnknownFormat(other)),
-        };
+        let first = *payload.first().ok_or(CommandDecodeError::Empty)?;
+        let known = FORMATS.iter().find(|(format, _)| *format == first);
+        let &(_, level) = known.ok_or(CommandDecodeError::UnknownFormat(first))?;
         let mut batch: Self = codec::decode(&payload.slice(1..))?;
         batch.level = level;
         Ok(batch)

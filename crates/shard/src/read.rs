@@ -185,7 +185,7 @@ impl ReadHandle {
         let Shared { store, shard, .. } = &*self.shared;
         let mut generation = self.shared.generation.load(Ordering::Acquire);
         loop {
-            if let Some(bytes) = store.get(&key(generation))? {
+            if let Some(bytes) = store.get_and_cache(&key(generation))? {
                 return Ok(Some(bytes));
             }
             match current_generation(&*store.view(), *shard)? {
@@ -272,7 +272,7 @@ impl StateMachine {
         let mut items = Vec::with_capacity(keys.len());
         for (key, known) in keys {
             let at = keys::item(self.shard, self.generation, key);
-            let stored = self.store.get(&at)?;
+            let stored = self.store.get_and_cache(&at)?;
             let stored = stored.map(|bytes| decode(self.shard, &bytes)).transpose()?;
             let item = self.read_item(key, Lsn(*known), stored);
             if let Some(Content::Value(value)) = &item.content {

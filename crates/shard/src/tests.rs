@@ -210,6 +210,7 @@ impl Replica {
             payload: CommandBatch::encode_for(model::Level::FEATURES, now, &[command.into()]),
             ..entry(index, now, Vec::new())
         };
+        self.log.push(old.clone());
         self.machine.apply(&[old]).unwrap()[0].responses.remove(0)
     }
 

@@ -14,21 +14,26 @@
 //! A cancelled transaction frees its token. The token of a committed one expires after
 //! [`limits::TOKEN_MILLIS`], by the clocks of the log entries.
 //!
-//! Each new token pays for the removal of expired ones: it looks at the next few tokens after a
-//! cursor. So there are never many more tokens than valid ones, and no memory is needed.
+//! New tokens pay for the removal of expired ones: they look at the next tokens after a cursor. So
+//! there are never many more tokens than valid ones, and no memory is needed. Opening a scan costs
+//! far more than its steps, so only a few transactions do it, each for many tokens.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use model::{Decision, Token, TokenUse, TransactionId, limits};
+use model::{Decision, Level, Token, TokenUse, TransactionId, limits};
 use storage::keys::{self, Key};
 use storage::meta::TokenRecord;
 
 use super::apply::Step;
 use super::error::{Broken, damaged};
 
-/// How many tokens each new token looks at.
-const LOOKED_AT: usize = 4;
+/// One in so many transactions with a token removes expired tokens. Their ids are random.
+const SWEEP_EVERY: u128 = 64;
+/// How many tokens it looks at. If all have expired, that removes thrice as many as were added.
+const LOOKED_AT: usize = 3 * SWEEP_EVERY as usize;
+/// Below [`Level::CHEAP_TOKENS`], each such transaction looks at this many.
+const OLD_LOOKED_AT: usize = 4;
 
 impl Step<'_> {
     /// How another transaction has used the token, if one has.
@@ -51,9 +56,10 @@ impl Step<'_> {
         except: Option<TransactionId>,
     ) -> Result<Option<TokenUse>, Broken> {
         let Some(token) = token else { return Ok(None) };
-        let Some(record) = self.token(&self.token_key(token.hash))? else {
+        let Some(stored) = self.stored_token(token.hash, &self.token_key(token.hash))? else {
             return Ok(None);
         };
+        let record = self.decode_token(&stored)?;
         if self.is_expired(&record) || Some(record.transaction) == except {
             return Ok(None);
         }
@@ -79,22 +85,33 @@ impl Step<'_> {
             contents,
             ended_millis: ended.then_some(self.now_millis),
         };
-        self.replace_token(&self.token_key(hash), Some(&record))?;
-        self.remove_expired_tokens()
+        let at = self.token_key(hash);
+        let old = self.stored_token(hash, &at)?;
+        self.put_record(at, old.as_deref(), Some(record.encode()));
+        self.absent_token.set(None);
+        if self.level < Level::CHEAP_TOKENS {
+            self.remove_expired_tokens(OLD_LOOKED_AT)
+        } else if transaction.0.is_multiple_of(SWEEP_EVERY) {
+            self.remove_expired_tokens(LOOKED_AT)
+        } else {
+            Ok(())
+        }
     }
 
     /// The transaction of the token is decided.
     pub(super) fn end_token(&mut self, hash: u128, decision: Decision) -> Result<(), Broken> {
         let at = self.token_key(hash);
-        let Some(record) = self.token(&at)? else {
+        let Some(old) = self.stored(&at)? else {
             return Ok(());
         };
+        let record = self.decode_token(&old)?;
         let committed = decision == Decision::Committed || mutant!(CancelledTokenStays);
         let ended = committed.then_some(TokenRecord {
             ended_millis: Some(self.now_millis),
             ..record
         });
-        self.replace_token(&at, ended.as_ref())
+        self.put_record(at, Some(&old), ended.as_ref().map(TokenRecord::encode));
+        Ok(())
     }
 
     fn is_expired(&self, record: &TokenRecord) -> bool {
@@ -103,48 +120,55 @@ impl Step<'_> {
     }
 
     /// Looks at the next tokens after the cursor, in a circle.
-    fn remove_expired_tokens(&mut self) -> Result<(), Broken> {
+    fn remove_expired_tokens(&mut self, count: usize) -> Result<(), Broken> {
         let mut range = keys::tokens(self.shard, self.generation);
         range.start = self.token_key(self.meta.next_token).to_vec();
         // The batch has the changes that are not in the store yet. How much is in the batch must
         // not affect the result.
-        let mut next = BTreeSet::new();
+        let mut next = BTreeMap::new();
         for entry in self.store.view().scan(&range) {
-            let (key, _) = entry?;
-            if self.batch.get(&key) != Some(None) {
-                next.insert(key);
+            let (key, value) = entry?;
+            if self.batch.get(&key).is_none() {
+                next.insert(key, value);
             }
-            if next.len() == LOOKED_AT {
+            if next.len() == count {
                 break;
             }
         }
-        next.extend(self.batch.keys(&range).take(LOOKED_AT).cloned());
-        let next: Vec<Bytes> = next.into_iter().take(LOOKED_AT).collect();
-        for at in &next {
-            let record = self.token(at)?;
-            if record.is_some_and(|record| self.is_expired(&record)) {
-                self.replace_token(at, None)?;
+        for key in self.batch.keys(&range).take(count) {
+            next.extend(
+                self.batch
+                    .get(key)
+                    .flatten()
+                    .map(|it| (key.clone(), it.clone())),
+            );
+        }
+        let last = next.keys().nth(count - 1).map(|last| Key::decode(last));
+        for (at, stored) in next.into_iter().take(count) {
+            if self.is_expired(&self.decode_token(&stored)?) {
+                // The key may be a slice of a whole block, which the store would keep in memory.
+                self.put_record(Bytes::copy_from_slice(&at), Some(&stored), None);
             }
         }
-        self.meta.next_token = match next.last().map(|last| Key::decode(last)) {
-            Some(Ok(Key::Token { hash, .. })) if next.len() == LOOKED_AT => hash.wrapping_add(1),
+        self.meta.next_token = match last {
+            Some(Ok(Key::Token { hash, .. })) => hash.wrapping_add(1),
             _ => 0,
         };
         Ok(())
     }
 
-    fn token(&self, at: &[u8]) -> Result<Option<TokenRecord>, Broken> {
-        let record = self.stored(at)?;
-        let record = record
-            .map(|record| TokenRecord::decode(&record))
-            .transpose();
-        Ok(record.map_err(|error| damaged(self.shard, &error))?)
+    /// The record of a token. A new token is checked and then stored, which needs only one search.
+    fn stored_token(&self, hash: u128, at: &[u8]) -> Result<Option<Bytes>, Broken> {
+        if self.absent_token.get() == Some(hash) {
+            return Ok(None);
+        }
+        let stored = self.stored(at)?;
+        self.absent_token.set(stored.is_none().then_some(hash));
+        Ok(stored)
     }
 
-    fn replace_token(&mut self, at: &Bytes, new: Option<&TokenRecord>) -> Result<(), Broken> {
-        let old = self.stored(at)?;
-        self.put_record(at.clone(), old.as_deref(), new.map(TokenRecord::encode));
-        Ok(())
+    fn decode_token(&self, stored: &Bytes) -> Result<TokenRecord, Broken> {
+        Ok(TokenRecord::decode(stored).map_err(|error| damaged(self.shard, &error))?)
     }
 
     fn token_key(&self, hash: u128) -> Bytes {

@@ -321,7 +321,7 @@ impl Driver {
                 self.decision = decision;
                 let (entry, pause) = (self.entry(), self.pause(None));
                 Box::pin(async move {
-                    sleep(pause).await;
+                    wait(pause).await;
                     shared.write(named, &entry, decision).await.into()
                 })
             }
@@ -329,14 +329,14 @@ impl Driver {
                 self.decision = decision;
                 let pause = self.pause(Some(group));
                 Box::pin(async move {
-                    sleep(pause).await;
+                    wait(pause).await;
                     shared.apply(group, named, decision).await
                 })
             }
             Effect::Remove => {
                 let pause = self.pause(None);
                 Box::pin(async move {
-                    sleep(pause).await;
+                    wait(pause).await;
                     shared.remove(id).await.into()
                 })
             }
@@ -565,6 +565,13 @@ pub(crate) fn versions(plan: &Plan, first_versions: &BTreeMap<usize, u64>) -> Ve
         }
     }
     versions
+}
+
+/// A timer would round a pause of zero up to the next millisecond.
+async fn wait(pause: Duration) {
+    if !pause.is_zero() {
+        sleep(pause).await;
+    }
 }
 
 /// Returns when the caller no longer waits for the answer.

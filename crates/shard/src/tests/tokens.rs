@@ -124,6 +124,12 @@ pub(super) fn a_follower_that_took_a_snapshot_knows_the_tokens() {
 
 #[test]
 fn tokens_expire_and_new_ones_remove_them_whatever_the_grouping_of_entries() {
+    tokens_are_removed(Replica::one);
+    tokens_are_removed(Replica::one_in_old_format);
+}
+
+/// In the new format, only the transaction 256 removes any.
+fn tokens_are_removed(apply: fn(&mut Replica, Command) -> Response) {
     let mut replica = Replica::new();
     let token = |hash| Token { hash, ..TOKEN };
     for hash in 0..40 {
@@ -131,9 +137,15 @@ fn tokens_expire_and_new_ones_remove_them_whatever_the_grouping_of_entries() {
     }
     replica.now_millis = NOW + limits::TOKEN_MILLIS + 1;
     let later = replica.now_millis;
-    assert_eq!(replica.one(transact(100, later, token(0))), written(41));
+    assert_eq!(
+        apply(&mut replica, transact(100, later, token(0))),
+        written(41)
+    );
     for number in 0..20 {
-        replica.one(transact(200 + number, later, token(number + 1)));
+        apply(
+            &mut replica,
+            transact(250 + number, later, token(number + 1)),
+        );
     }
     let range = keys::tokens(SHARD, replica.machine.generation());
     assert_eq!(replica.store.view().scan(&range).count(), 21);
