@@ -220,23 +220,39 @@ impl Storage for RealStorage {
     }
 }
 
-/// [`RealStorage`] with a store that takes a few MiB of memory, for small databases.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct SmallStorage;
+/// [`RealStorage`] with other limits for the store's memory.
+#[derive(Debug, Clone)]
+pub struct SizedStorage(FjallOptions);
 
-impl Storage for SmallStorage {
+impl SizedStorage {
+    /// The store takes a few MiB, for small databases.
+    pub fn small() -> Self {
+        Self(FjallOptions {
+            cache_bytes: 2 << 20,
+            recent_bytes: 2 << 20,
+            memtable_bytes: 1 << 20,
+            ..FjallOptions::default()
+        })
+    }
+
+    /// Its caches have this many bytes together. Most are for items, because the page cache of the
+    /// system also keeps blocks.
+    pub fn with_caches(bytes: u64) -> Self {
+        Self(FjallOptions {
+            cache_bytes: bytes / 5,
+            recent_bytes: bytes / 5 * 4,
+            ..FjallOptions::default()
+        })
+    }
+}
+
+impl Storage for SizedStorage {
     fn disk(&self) -> Arc<dyn Disk> {
         RealStorage.disk()
     }
 
     fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
-        let options = FjallOptions {
-            cache_bytes: 2 << 20,
-            recent_bytes: 2 << 20,
-            memtable_bytes: 1 << 20,
-            ..FjallOptions::default()
-        };
-        open_fjall(dir, options)
+        open_fjall(dir, self.0.clone())
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {

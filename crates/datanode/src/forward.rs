@@ -12,6 +12,7 @@ use std::time::Duration;
 use api::{Error, internal};
 use environment::{Clock, Network};
 use model::NodeId;
+use rpc::local::LocalNodes;
 use rpc::{ConnectionPool, NotSent, Outcome, Timing};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
@@ -30,8 +31,17 @@ pub struct Forwarder {
 impl Forwarder {
     /// Creates a forwarder without connections.
     pub fn new(clock: Arc<dyn Clock>, network: Arc<dyn Network>) -> Self {
+        Self::with_local(clock, network, LocalNodes::default())
+    }
+
+    /// The same, but it calls these nodes directly.
+    pub(crate) fn with_local(
+        clock: Arc<dyn Clock>,
+        network: Arc<dyn Network>,
+        local: LocalNodes,
+    ) -> Self {
         Self {
-            nodes: Arc::new(ConnectionPool::new(network, Timing::default())),
+            nodes: Arc::new(ConnectionPool::new(network, Timing::default()).with_local(local)),
             clock,
         }
     }

@@ -55,10 +55,11 @@ mod upkeep;
 pub mod wire;
 pub mod worker;
 
-pub use device::{DataDirError, Lock, MemoryStorage, Place, RealStorage, SmallStorage, Storage};
+pub use device::{DataDirError, Lock, MemoryStorage, Place, RealStorage, SizedStorage, Storage};
 pub use failure::{Failed, Failure, FailureKind};
 pub use health::Health;
 pub use metrics::Metrics;
 pub use node::{DataNodeService, StartError, start};
 pub use options::{Options, Probe};
+pub use rpc::local::LocalNodes;
 pub use tuning::{ReadMode, Tuning};

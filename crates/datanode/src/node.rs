@@ -141,6 +141,8 @@ struct Instance {
     reconciler: JoinHandle<()>,
     offload: Offload,
     metrics: MetricsSource,
+    /// Lets this process call the node directly, until the node closes its connections.
+    offer: Option<rpc::local::Offer>,
     /// Held until the stages have ended. The reconciler, which also holds the lock, ends before
     /// them.
     _lock: Lock,
@@ -286,14 +288,14 @@ impl Opened {
             .advertise
             .clone()
             .unwrap_or_else(|| address.to_string());
-        let readers = ReplicaReaders::default();
+        let readers = ReplicaReaders::of_workers(options.tuning.workers);
         let environment = options.environment;
         let (clock, network) = (environment.clock.clone(), environment.network.clone());
         let offload = environment.offload;
         let incarnation = rand::random();
         let runtime = tokio::runtime::Handle::current();
         let peers = Peers::new(node, incarnation, runtime, network.clone());
-        let peers = Arc::new(peers);
+        let peers = Arc::new(peers.with_local(options.local_nodes.clone()));
         let workers = Workers::new(&options.tuning);
         let (stop, stopping) = watch::channel(false);
         let snapshots = Sender::new(
@@ -305,7 +307,8 @@ impl Opened {
             offload,
             stopping.clone(),
         );
-        let forwarder = Forwarder::new(clock.clone(), network.clone());
+        let forwarder =
+            Forwarder::with_local(clock.clone(), network.clone(), options.local_nodes.clone());
         let snapshot_counters = snapshots.counters.clone();
         let transport: Arc<dyn Transport> = Arc::new(Network {
             peers: peers.clone(),
@@ -403,6 +406,10 @@ impl Opened {
             tasks,
             stop: stopping.clone(),
         };
+        let service = Arc::new(service);
+        let offer = options
+            .local_nodes
+            .offer(node, advertised.clone(), service.clone());
         let now = clock.now().wall_millis;
         let reconciler = Reconciler {
             coordination: options.coordination.clone(),
@@ -494,6 +501,7 @@ impl Opened {
             reconciler,
             offload,
             metrics,
+            offer: Some(offer),
             _lock: lock,
         })
     }
@@ -545,11 +553,11 @@ Health checks: /health/live and /health/ready on the port of --admin-listen (758
 
 /// Serves until the node stops.
 async fn serve(
-    service: Service,
+    service: Arc<Service>,
     listener: Incoming,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), String> {
-    let service = DataNodeServer::new(service)
+    let service = DataNodeServer::from_arc(service)
         .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
         .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
     let server = tonic::transport::Server::builder()
@@ -650,6 +658,7 @@ impl Instance {
     /// disk.
     async fn close(&mut self) {
         let _ = self.stop.send(true);
+        self.offer = None;
         end_task(&mut self.reconciler).await;
         self.peers.stop();
         end_task(&mut self.server).await;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use coordination::Connect;
 use environment::Environment;
+use rpc::local::LocalNodes;
 use storage::log::LogOptions;
 
 use crate::device::{RealStorage, Storage};
@@ -32,6 +33,8 @@ pub struct Options {
     /// Sizes of the log. A small disk reduces them.
     pub log: LogOptions,
     pub environment: Environment,
+    /// The data nodes of this process, which call each other directly. The node adds itself.
+    pub local_nodes: LocalNodes,
     pub storage: Arc<dyn Storage>,
     /// Observes every turn of the workers, if set.
     pub probe: Option<Arc<dyn Probe>>,
@@ -47,6 +50,11 @@ pub trait Probe: Send + Sync + 'static {
 
     /// Called before a worker takes these inputs. The probe may hold back some and add others.
     fn receives(&self, _inputs: &mut Vec<Input>) {}
+
+    /// A probe for one worker alone, if the workers can't share this one.
+    fn for_one_worker(&self) -> Option<Arc<dyn Probe>> {
+        None
+    }
 }
 
 impl Options {
@@ -63,6 +71,7 @@ impl Options {
             min_free_bytes: None,
             log: LogOptions::default(),
             environment: Environment::default(),
+            local_nodes: LocalNodes::default(),
             storage: Arc::new(RealStorage),
             probe: None,
         }

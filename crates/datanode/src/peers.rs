@@ -14,6 +14,7 @@ use api::internal::PeerFrame;
 use environment::Network;
 use model::{NodeId, ShardId};
 use parking_lot::Mutex;
+use rpc::local::LocalNodes;
 use rpc::{Client, Timing, channel, client_of};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -35,6 +36,7 @@ pub struct Peers {
     incarnation: u64,
     runtime: Handle,
     network: Arc<dyn Network>,
+    local: LocalNodes,
     links: Mutex<BTreeMap<NodeId, Link>>,
 }
 
@@ -54,8 +56,14 @@ impl Peers {
             incarnation,
             runtime,
             network,
+            local: LocalNodes::default(),
             links: Mutex::default(),
         }
+    }
+
+    /// Calls these nodes directly.
+    pub(crate) fn with_local(self, local: LocalNodes) -> Self {
+        Self { local, ..self }
     }
 
     /// Updates the connections to match these members, with addresses as `host:port`.
@@ -84,12 +92,7 @@ impl Peers {
     }
 
     fn link(&self, node: NodeId, address: String) -> Result<Link, Error> {
-        let outbox = Arc::new(Outbox::new(PeerFrame {
-            from: self.node.0,
-            to: node.0,
-            incarnation: self.incarnation,
-            messages: Vec::new(),
-        }));
+        let outbox = Arc::new(Outbox::new(self.empty_frame(node)));
         let _context = self.runtime.enter();
         let connection = || channel(&self.network, &address, &timing());
         let (stream, bulk) = (connection()?, connection()?);
@@ -102,17 +105,34 @@ impl Peers {
         })
     }
 
+    fn empty_frame(&self, to: NodeId) -> PeerFrame {
+        PeerFrame {
+            from: self.node.0,
+            to: to.0,
+            incarnation: self.incarnation,
+            messages: Vec::new(),
+        }
+    }
+
     /// Queues messages for a node; drops them if the queue is full. An empty list is also sent, as
     /// a sign that this node is alive.
     pub fn send(&self, to: NodeId, messages: Vec<(ShardId, PeerMessage)>) {
         let links = self.links.lock();
         let Some(link) = links.get(&to) else { return };
-        if messages.is_empty() {
-            link.outbox.push_sign();
-            return;
-        }
         let encode = |(shard, message)| wire::encode(self.node, to, shard, message);
-        link.outbox.push(messages.into_iter().map(encode));
+        if let Some(local) = self.local.get(to, &link.address) {
+            // The other node may take a turn on this thread, and answer.
+            drop(links);
+            let messages = messages.into_iter().map(encode).collect();
+            local.raft(PeerFrame {
+                messages,
+                ..self.empty_frame(to)
+            });
+        } else if messages.is_empty() {
+            link.outbox.push_sign();
+        } else {
+            link.outbox.push(messages.into_iter().map(encode));
+        }
     }
 
     /// Returns a connection to a node for snapshots.

@@ -40,10 +40,12 @@ struct Shared {
     checkpoints: Mutex<Checkpoints>,
     eventual_reads: AtomicU64,
     /// Problems of the node, by the part that reported them.
-    troubles: Mutex<BTreeMap<&'static str, String>>,
+    troubles: Mutex<BTreeMap<(&'static str, usize), String>>,
     /// Until this time, the known ages of replicas are valid. Milliseconds on the node's monotonic
     /// clock.
     ages_until: AtomicU64,
+    /// The same time as each worker has reported it. `ages_until` is the earliest.
+    ages_until_by_worker: Mutex<Vec<u64>>,
 }
 
 #[derive(Clone)]
@@ -78,6 +80,13 @@ pub struct Checkpoint {
 }
 
 impl ReplicaReaders {
+    /// For a node with this many workers.
+    pub(crate) fn of_workers(workers: usize) -> Self {
+        let readers = Self::default();
+        *readers.shared.ages_until_by_worker.lock() = vec![0; workers];
+        readers
+    }
+
     /// Makes a replica readable. Its data counts as old until its worker says otherwise.
     pub fn serve(&self, reader: ReadHandle) {
         let mut replicas = self.shared.replicas.write();
@@ -107,7 +116,17 @@ impl ReplicaReaders {
 
     /// Sets until when the ages that the worker reported are valid, unless it extends that time.
     pub fn ages_hold_until(&self, millis: u64) {
-        self.shared.ages_until.store(millis, Ordering::Relaxed);
+        self.ages_of_worker_hold_until(0, millis);
+    }
+
+    /// The same for one of several workers. After a pause, each must first report its own ages.
+    pub(crate) fn ages_of_worker_hold_until(&self, worker: usize, millis: u64) {
+        let mut all = self.shared.ages_until_by_worker.lock();
+        if let Some(own) = all.get_mut(worker) {
+            *own = millis;
+        }
+        let earliest = all.iter().copied().min().unwrap_or(millis);
+        self.shared.ages_until.store(earliest, Ordering::Relaxed);
     }
 
     /// Makes a replica unreadable, because it has stopped.
@@ -269,9 +288,20 @@ impl ReplicaReaders {
     /// Sets a problem of the node that does not stop it from serving, for operators. An empty text
     /// clears it. Each part uses its own `source`.
     pub fn set_trouble(&self, source: &'static str, trouble: String) {
+        self.set_trouble_of_worker(source, 0, trouble);
+    }
+
+    /// The same for a problem that each worker notices by itself.
+    pub(crate) fn set_trouble_of_worker(
+        &self,
+        source: &'static str,
+        worker: usize,
+        trouble: String,
+    ) {
+        let source = (source, worker);
         let mut troubles = self.shared.troubles.lock();
         if trouble.is_empty() {
-            troubles.remove(source);
+            troubles.remove(&source);
         } else {
             troubles.insert(source, trouble);
         }
@@ -280,7 +310,9 @@ impl ReplicaReaders {
     /// All problems of the node, or an empty text.
     pub fn trouble(&self) -> String {
         let troubles = self.shared.troubles.lock();
-        troubles.values().cloned().collect::<Vec<_>>().join("; ")
+        let mut texts: Vec<_> = troubles.values().cloned().collect();
+        texts.dedup();
+        texts.join("; ")
     }
 
     /// The number of eventual reads since the start.

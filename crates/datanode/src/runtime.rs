@@ -22,6 +22,7 @@
 //! | `store_sync` | makes the state store durable |
 //! | `combining` | lets the submitting thread or a dedicated thread run workers and appliers |
 //! | `pressure` | decides when it is better to gather work |
+//! | `postponed` | lets followers apply their entries in batches |
 //! | `alarm`, `queue` | helpers for all stages |
 //!
 //! The node fails if the log or the state store fails, a disk hangs, or a stage panics.
@@ -32,6 +33,7 @@ mod apply;
 mod combining;
 mod log_read;
 mod log_write;
+mod postponed;
 mod pressure;
 mod queue;
 mod store_sync;
@@ -54,6 +56,7 @@ use self::apply::Apply;
 use self::log_read::LogRead;
 pub use self::log_read::raft_entry;
 use self::log_write::{LogWork, LogWrite};
+use self::postponed::Postponed;
 use self::pressure::Pressure;
 use self::store_sync::StoreSync;
 pub use self::worker_stage::Transport;
@@ -146,12 +149,16 @@ impl Runtime {
             let worker_stage = WorkerStage {
                 number,
                 pressure: Pressure::default(),
-                worker: Worker::new(parts.node, parts.tuning.clone()),
+                postponed: Postponed::default(),
+                worker: Worker::new(parts.node, parts.tuning.of_one_worker()),
                 clock: parts.environment.clock.clone(),
                 tick_millis: parts.tuning.tick_millis,
                 next_tick_millis: parts.environment.clock.now().monotonic_millis
                     + parts.tuning.tick_millis,
-                probe: parts.probe.clone(),
+                probe: parts
+                    .probe
+                    .as_ref()
+                    .map(|it| it.for_one_worker().unwrap_or_else(|| it.clone())),
                 readers: parts.readers.clone(),
                 workers: workers.clone(),
                 log: log.clone(),
@@ -196,6 +203,18 @@ impl Runtime {
         let _ = self.log.send(None);
         // The queues of the log reader and the store's sync ended with the workers.
         join(running.others);
+    }
+}
+
+impl Drop for Runtime {
+    /// Lets the stages end if nobody stopped them, without waiting. Otherwise a node whose tasks
+    /// were dropped would go on ticking for as long as the process lives.
+    fn drop(&mut self) {
+        for slot in self.workers.slots.iter() {
+            slot.worker.end();
+            slot.applier.end();
+        }
+        let _ = self.log.send(None);
     }
 }
 

@@ -20,6 +20,7 @@ use api::internal::{
 use environment::{Clock, Network, Offload};
 use futures::{Stream, StreamExt};
 use model::{NodeId, TableId};
+use rpc::local::{Answers, LocalNode, Operations};
 use storage::state::StateStore;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
@@ -163,6 +164,17 @@ impl DataNode for Service {
         Ok(Response::new(
             self.describe_stored(request.into_inner()).await,
         ))
+    }
+}
+
+impl LocalNode for Service {
+    fn operate(&self, answers: Answers) -> Operations {
+        self.operate_directly(answers)
+    }
+
+    fn raft(&self, frame: PeerFrame) {
+        // The sender has found this node by its id, so the frame is for it.
+        let _ = self.take_frame(frame);
     }
 }
 

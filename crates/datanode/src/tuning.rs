@@ -102,6 +102,16 @@ impl Default for Tuning {
 }
 
 impl Tuning {
+    /// Each worker gets an equal share of the node's limits.
+    pub(crate) fn of_one_worker(&self) -> Self {
+        let workers = self.workers.max(1);
+        Self {
+            log_budget_bytes: self.log_budget_bytes / workers as u64,
+            max_backlog_bytes: self.max_backlog_bytes / workers,
+            ..self.clone()
+        }
+    }
+
     /// The Raft configuration for a new replica. A restored one may also have to keep earlier lease
     /// promises.
     pub(crate) fn raft(&self, id: ReplicaId, membership: Membership, shard: ShardId) -> Config {

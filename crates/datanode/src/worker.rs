@@ -362,7 +362,8 @@ impl Worker {
 
     /// How many bytes each group may keep in memory for slow followers.
     fn tail_bytes(&self) -> usize {
-        (TAIL_BYTES / self.groups.len().max(1)).clamp(MIN_TAIL_BYTES, MAX_TAIL_BYTES)
+        (TAIL_BYTES / (self.groups.len() * self.tuning.workers).max(1))
+            .clamp(MIN_TAIL_BYTES, MAX_TAIL_BYTES)
     }
 
     fn close_batch(&mut self, turn: &mut Turn) {

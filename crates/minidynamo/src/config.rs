@@ -22,6 +22,7 @@ pub mod dynamodb;
 pub mod file;
 pub mod local;
 pub mod log;
+pub(crate) mod machine;
 pub mod router;
 pub mod security;
 pub mod server;

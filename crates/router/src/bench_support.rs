@@ -28,7 +28,10 @@ impl Routing {
     pub fn new(tables: impl IntoIterator<Item = Table>) -> Self {
         let routing = Self {
             directory: Directory::new(),
-            data_nodes: DataNodes::new(Environment::default().network, &Timing::default(), None),
+            data_nodes: DataNodes::new(
+                rpc::ConnectionPool::new(Environment::default().network, rpc::Timing::default()),
+                &Timing::default(),
+            ),
         };
         let mut snapshot = Snapshot::default();
         let mut members = BTreeSet::new();

@@ -30,10 +30,7 @@ pub(crate) mod policy;
 pub(crate) mod replicas;
 pub(crate) mod run;
 
-use std::sync::Arc;
-
 use api::{Error, Reason};
-use environment::{Memory, Network};
 use model::NodeId;
 use rpc::ConnectionPool;
 
@@ -49,18 +46,10 @@ pub(crate) struct DataNodes {
 }
 
 impl DataNodes {
-    /// Opens no connections yet. Responses count towards `memory`.
-    pub(crate) fn new(
-        network: Arc<dyn Network>,
-        timing: &Timing,
-        memory: Option<&Arc<Memory>>,
-    ) -> Self {
-        let pool = ConnectionPool::new(network, timing.connections.clone());
+    /// Opens no connections yet.
+    pub(crate) fn new(pool: ConnectionPool, timing: &Timing) -> Self {
         Self {
-            pool: match memory {
-                Some(memory) => pool.counting(Arc::clone(memory)),
-                None => pool,
-            },
+            pool,
             leaders: Leaders::default(),
             timing: timing.clone(),
         }

@@ -28,6 +28,7 @@ use ::dynamodb::access::Right;
 use api::Error;
 use environment::Memory;
 use model::{Consistency, Table, TableState};
+use rpc::ConnectionPool;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -72,7 +73,10 @@ impl Database {
         let memory = Memory::new(options.request_memory);
         let directory = Arc::new(Directory::new());
         let network = Arc::clone(&options.environment.network);
-        let data_nodes = Arc::new(DataNodes::new(network, &options.timing, Some(&memory)));
+        let pool = ConnectionPool::new(network, options.timing.connections.clone())
+            .counting(Arc::clone(&memory))
+            .with_local(options.local_nodes.clone());
+        let data_nodes = Arc::new(DataNodes::new(pool, &options.timing));
         let sessions = Arc::new(Sessions::default());
         let clock = Arc::clone(&options.environment.clock);
         let own_writes = Arc::new(OwnWrites::new(Arc::clone(&clock), options.recent_writes));

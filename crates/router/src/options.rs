@@ -87,6 +87,9 @@ pub struct Options {
     /// The buckets that exports may write and imports may read, by the names that clients use. All
     /// routers of a cluster need the same.
     pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
+    /// The data nodes of this process. The router calls them directly, and prefers them for eventual
+    /// reads.
+    pub local_nodes: rpc::local::LocalNodes,
     pub timing: Timing,
     /// Clock and network. The router reads wall-clock time only for values that other processes
     /// see: when a write was issued and when a table was created.
@@ -109,6 +112,7 @@ impl Options {
             request_memory: DEFAULT_REQUEST_MEMORY,
             backup_store: None,
             export_buckets: BTreeMap::new(),
+            local_nodes: rpc::local::LocalNodes::default(),
             timing: Timing::default(),
             environment: Environment::default(),
         }

@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::multiplexer::Multiplexer;
+use api::internal::Operation;
+use arc_swap::ArcSwapOption;
 use environment::{Memory, Network};
+use futures::StreamExt as _;
 use model::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -12,9 +15,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use crate::Timing;
 use crate::connect::{Client, channel, client_of, connect};
+use crate::local::{LocalNode, LocalNodes, Operations};
 use crate::operate::{BOUNDS, Operate, count_responses};
+use crate::{NotSent, Timing, Waiting};
 
 /// The connection to one node, for as long as the node is a member.
 #[derive(Debug)]
@@ -22,6 +26,9 @@ pub(crate) struct Connection {
     node: NodeId,
     pub(crate) multiplexer: Arc<Multiplexer<Operate>>,
     network: Arc<dyn Network>,
+    local: LocalNodes,
+    /// Set while the node is called directly.
+    direct: ArcSwapOption<Direct>,
     /// Counts the memory of the values in the node's answers.
     memory: Option<Arc<Memory>>,
     address: watch::Sender<String>,
@@ -29,10 +36,19 @@ pub(crate) struct Connection {
     stop: CancellationToken,
 }
 
+struct Direct(Operations);
+
+impl std::fmt::Debug for Direct {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Direct")
+    }
+}
+
 impl Connection {
     /// Starts the task that keeps the connection open.
     pub(crate) fn start(
         network: Arc<dyn Network>,
+        local: LocalNodes,
         node: NodeId,
         address: String,
         timing: Timing,
@@ -43,6 +59,8 @@ impl Connection {
             node,
             multiplexer,
             network,
+            local,
+            direct: ArcSwapOption::empty(),
             memory,
             address: watch::Sender::new(address),
             client: Mutex::new(None),
@@ -51,6 +69,23 @@ impl Connection {
         let run = Arc::clone(&connection).run(timing);
         tokio::spawn(connection.stop.clone().run_until_cancelled_owned(run));
         connection
+    }
+
+    pub(crate) fn is_direct(&self) -> bool {
+        self.direct.load().is_some()
+    }
+
+    pub(crate) fn submit(
+        &self,
+        operation: Operation,
+        deadline: Instant,
+    ) -> Result<Waiting, NotSent> {
+        let Some(direct) = &*self.direct.load() else {
+            return self.multiplexer.submit(operation, deadline);
+        };
+        let (frame, waiting) = self.multiplexer.submit_in_own_frame(operation, deadline)?;
+        direct.0(frame);
+        Ok(waiting)
     }
 
     /// Sets the node's new address.
@@ -67,6 +102,7 @@ impl Connection {
     /// Ends the connection and the task. Further operations are refused.
     pub(crate) fn stop(&self) {
         self.stop.cancel();
+        self.direct.store(None);
         self.multiplexer.close();
         *self.client.lock() = None;
     }
@@ -87,16 +123,29 @@ impl Connection {
         loop {
             let target = address.borrow_and_update().clone();
             let begin = Instant::now();
-            let failure = match connect(&self.network, &target, &timing).await {
-                Ok(channel) => tokio::select! {
-                    biased;
-                    _ = address.changed() => Some("it has a new address".to_owned()),
-                    failure = self.carry(client_of(channel)) => failure,
-                },
-                Err(error) => Some(deepest(&error)),
+            let local = self.local.get(self.node, &target);
+            let carry = async {
+                if let Some(node) = &local {
+                    return self.carry_directly(&**node, &target, &timing).await;
+                }
+                match connect(&self.network, &target, &timing).await {
+                    Ok(channel) => self.carry(client_of(channel)).await,
+                    Err(error) => Some(deepest(&error)),
+                }
             };
+            let failure = tokio::select! {
+                biased;
+                _ = address.changed() => Some("it has a new address".to_owned()),
+                () = self.local.changed(self.node, &target, local.as_ref()) => None,
+                failure = carry => failure,
+            };
+            drop(local);
+            self.direct.store(None);
             *self.client.lock() = None;
             self.multiplexer.close();
+            if self.local.get(self.node, &address.borrow()).is_some() {
+                continue;
+            }
             // The last connection worked for a while, so this is not a series of failures.
             if begin.elapsed() > max_backoff + timing.connect_timeout {
                 backoff = first_backoff;
@@ -124,9 +173,37 @@ impl Connection {
             tokio::select! {
                 biased;
                 _ = address.changed() => {}
+                () = self.local.changed(self.node, &target, None) => {}
                 () = tokio::time::sleep(wait) => {}
             }
         }
+    }
+
+    /// Lets callers hand their operations to the node. Only cancellations, and what was queued
+    /// before, pass through this task.
+    async fn carry_directly(
+        &self,
+        node: &dyn LocalNode,
+        address: &str,
+        timing: &Timing,
+    ) -> Option<String> {
+        *self.client.lock() = channel(&self.network, address, timing).ok().map(client_of);
+        let (multiplexer, memory) = (Arc::clone(&self.multiplexer), self.memory.clone());
+        let operations = node.operate(Box::new(move |result| {
+            let mut results = vec![result];
+            if let Some(memory) = &memory {
+                count_responses(memory, &mut results);
+            }
+            multiplexer.complete(results);
+        }));
+        let mut outgoing = self.multiplexer.outgoing();
+        self.direct
+            .store(Some(Arc::new(Direct(Arc::clone(&operations)))));
+        while let Some(frame) = outgoing.next().await {
+            operations(frame);
+        }
+        // Only `stop` closes the multiplexer, and it ends this task.
+        std::future::pending().await
     }
 
     /// Carries operations and answers until the connection ends. Returns the error that ended it,

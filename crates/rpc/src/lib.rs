@@ -4,6 +4,7 @@
 //! * [`multiplexer`] is the sender's half of such a stream, without the network. A unary gRPC call
 //!   costs 27 µs of CPU, counting both ends. An operation in a stream's frame costs about 1 µs.
 //! * [`ConnectionPool`] has one connection with one `Operate` stream to each data node.
+//! * [`local`] replaces that connection by direct calls if the node is in the same process.
 //!
 //! Dropping an operation's [`Waiting`] cancels the operation. If it was not sent yet, it is never
 //! sent. Otherwise the data node is notified, and drops the operation unless it has started it. A
@@ -22,6 +23,7 @@ mod answer;
 pub mod bench_support;
 mod connect;
 mod connection;
+pub mod local;
 pub mod multiplexer;
 mod operate;
 mod pool;

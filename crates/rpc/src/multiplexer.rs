@@ -130,17 +130,8 @@ impl<P: Protocol> Multiplexer<P> {
     ) -> Result<Waiting<P>, NotSent> {
         let bytes = P::bytes(&operation);
         let mut state = self.state.lock();
-        if !state.open || state.retired {
-            return Err(NotSent::Unreachable);
-        }
-        let operations = state.queued.len() + state.in_flight.len();
-        if operations >= self.bounds.operations || state.bytes + bytes > self.bounds.bytes {
-            return Err(NotSent::Overloaded);
-        }
+        let correlation = state.accept(bytes, self.bounds)?;
         let (reply, outcome) = oneshot::channel();
-        state.next_correlation += 1;
-        let correlation = state.next_correlation;
-        state.bytes += bytes;
         state.queued.push_back(Queued {
             operation,
             correlation,
@@ -150,6 +141,27 @@ impl<P: Protocol> Multiplexer<P> {
         });
         wake(state);
         Ok(Waiting::new(outcome, correlation, Arc::clone(self)))
+    }
+
+    /// Like [`submit`](Self::submit), for a caller that delivers the operation's frame itself.
+    pub fn submit_in_own_frame(
+        self: &Arc<Self>,
+        mut operation: P::Operation,
+        deadline: Instant,
+    ) -> Result<(P::Frame, Waiting<P>), NotSent> {
+        let (bytes, now) = (P::bytes(&operation), Instant::now());
+        let timeout_millis = millis_left(deadline, now).ok_or(NotSent::TooLate)?;
+        let (reply, outcome) = oneshot::channel();
+        let mut state = self.state.lock();
+        let correlation = state.accept(bytes, self.bounds)?;
+        state
+            .in_flight
+            .insert(correlation, InFlight { bytes, reply });
+        state.silent_since.get_or_insert(now);
+        drop(state);
+        P::stamp(&mut operation, correlation, timeout_millis);
+        let waiting = Waiting::new(outcome, correlation, Arc::clone(self));
+        Ok((P::frame(vec![operation], Vec::new()), waiting))
     }
 
     /// Called when the operation's receiver is closed. If the operation is in flight, the next
@@ -308,7 +320,27 @@ impl<P: Protocol> Stream for Outgoing<P> {
     }
 }
 
+/// `None` if less than a millisecond is left.
+fn millis_left(deadline: Instant, now: Instant) -> Option<u32> {
+    let left = deadline.saturating_duration_since(now).as_millis();
+    (left > 0).then(|| u32::try_from(left).unwrap_or(u32::MAX))
+}
+
 impl<P: Protocol> State<P> {
+    /// Counts a new operation of this size, and returns its correlation id.
+    fn accept(&mut self, bytes: usize, bounds: Bounds) -> Result<u64, NotSent> {
+        if !self.open || self.retired {
+            return Err(NotSent::Unreachable);
+        }
+        let operations = self.queued.len() + self.in_flight.len();
+        if operations >= bounds.operations || self.bytes + bytes > bounds.bytes {
+            return Err(NotSent::Overloaded);
+        }
+        self.next_correlation += 1;
+        self.bytes += bytes;
+        Ok(self.next_correlation)
+    }
+
     /// Moves operations from the queue to the operations in flight until the frame is full. Adds
     /// all cancellations, which are never more than the operations in flight.
     fn next_frame(
@@ -332,13 +364,11 @@ impl<P: Protocol> State<P> {
                 self.bytes -= next.bytes;
                 continue;
             }
-            let left = next.deadline.saturating_duration_since(now).as_millis();
-            if left == 0 {
+            let Some(timeout_millis) = millis_left(next.deadline, now) else {
                 self.bytes -= next.bytes;
                 late.push(next.reply);
                 continue;
-            }
-            let timeout_millis = u32::try_from(left).unwrap_or(u32::MAX);
+            };
             P::stamp(&mut next.operation, next.correlation, timeout_millis);
             frame_bytes += next.bytes;
             let entry = InFlight {

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::connection::Connection;
+use crate::local::LocalNodes;
 use crate::{Client, NotSent, Timing, Waiting};
 
 /// The connections to all members, by node.
@@ -21,6 +22,7 @@ pub struct ConnectionPool {
     /// Held while the set of connections changes.
     changing: Mutex<()>,
     network: Arc<dyn Network>,
+    local: LocalNodes,
     timing: Timing,
     /// Counts the memory of the values in answers.
     memory: Option<Arc<Memory>>,
@@ -32,6 +34,7 @@ impl ConnectionPool {
             connections: ArcSwap::default(),
             changing: Mutex::new(()),
             network,
+            local: LocalNodes::default(),
             timing,
             memory: None,
         }
@@ -43,6 +46,19 @@ impl ConnectionPool {
     pub fn counting(mut self, memory: Arc<Memory>) -> Self {
         self.memory = Some(memory);
         self
+    }
+
+    /// Calls these nodes directly.
+    #[must_use]
+    pub fn with_local(mut self, local: LocalNodes) -> Self {
+        self.local = local;
+        self
+    }
+
+    /// Whether the node is called directly.
+    pub fn is_local(&self, node: NodeId) -> bool {
+        let connections = self.connections.load();
+        connections.get(&node).is_some_and(|it| it.is_direct())
     }
 
     /// Updates the connections to match these members: connects to new ones, disconnects from
@@ -60,6 +76,7 @@ impl ConnectionPool {
                 let network = Arc::clone(&self.network);
                 Connection::start(
                     network,
+                    self.local.clone(),
                     node,
                     address.to_owned(),
                     self.timing.clone(),
@@ -84,7 +101,7 @@ impl ConnectionPool {
         deadline: Instant,
     ) -> Result<Waiting, NotSent> {
         match self.connections.load().get(&node) {
-            Some(connection) => connection.multiplexer.submit(operation, deadline),
+            Some(connection) => connection.submit(operation, deadline),
             None => Err(NotSent::Unreachable),
         }
     }

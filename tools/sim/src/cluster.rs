@@ -245,6 +245,8 @@ impl Cluster {
         host.start(&self.network, move |environment, exit| {
             let mut options = datanode::Options::new(coordination, "/data".into(), id.at(PORT));
             options.tuning = tuning;
+            // A node may have another number of workers after each restart.
+            options.tuning.workers = [1, 1, 2, 3][process as usize % 4];
             options.log = log_options();
             options.min_free_bytes = Some(0);
             options.environment = environment;

@@ -124,6 +124,7 @@ impl Leaders {
 }
 
 /// The probe of one process.
+#[derive(Clone)]
 pub struct Probe {
     host: HostId,
     process: u64,
@@ -269,6 +270,14 @@ impl Probe {
 }
 
 impl datanode::Probe for Probe {
+    /// A request that is held back must return to its own worker.
+    fn for_one_worker(&self) -> Option<Arc<dyn datanode::Probe>> {
+        Some(Arc::new(Self {
+            held: Arc::default(),
+            ..self.clone()
+        }))
+    }
+
     fn receives(&self, inputs: &mut Vec<Input>) {
         let mut held = self.held.lock();
         let Held { turn, requests, .. } = &mut *held;

@@ -10,6 +10,7 @@ use raft::{Fetch, Index};
 
 use super::combining::{Turned, Work};
 use super::log_write::LogWork;
+use super::postponed::Postponed;
 use super::pressure::Pressure;
 use super::workers::Workers;
 use crate::failure::{Failed, Failure};
@@ -33,6 +34,7 @@ pub(super) struct WorkerStage {
     pub(super) number: usize,
     pub(super) worker: Worker,
     pub(super) pressure: Pressure,
+    pub(super) postponed: Postponed,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) tick_millis: u64,
     pub(super) next_tick_millis: u64,
@@ -60,7 +62,11 @@ impl Work<Input> for WorkerStage {
             // for.
             self.next_tick_millis = now.monotonic_millis + self.tick_millis;
         }
-        if inputs.is_empty() {
+        let is_due = self
+            .postponed
+            .due_millis()
+            .is_some_and(|due| due <= now.monotonic_millis);
+        if inputs.is_empty() && !is_due {
             return Turned::Idle;
         }
         if let Some(probe) = &self.probe {
@@ -70,12 +76,16 @@ impl Work<Input> for WorkerStage {
         if let Some(probe) = &self.probe {
             probe.turned(&self.worker, &mut outputs);
         }
+        outputs.apply =
+            self.postponed
+                .pass(outputs.apply, self.worker.node(), now.monotonic_millis);
         self.carry_out(outputs)
     }
 
     fn due_in(&self) -> Option<Duration> {
         let now = self.clock.now().monotonic_millis;
-        let left = self.next_tick_millis.saturating_sub(now);
+        let due = self.postponed.due_millis().unwrap_or(u64::MAX);
+        let left = self.next_tick_millis.min(due).saturating_sub(now);
         Some(Duration::from_millis(left))
     }
 
@@ -117,14 +127,15 @@ impl WorkerStage {
         if let Some(points) = outputs.persist_store {
             let _ = self.syncs.send(points);
         }
-        if let Some(until) = outputs.ages_hold_until {
-            self.readers.ages_hold_until(until);
-        }
         for (shard, age) in outputs.ages {
             self.readers.set_age(shard, age);
         }
+        if let Some(until) = outputs.ages_hold_until {
+            self.readers.ages_of_worker_hold_until(self.number, until);
+        }
         if let Some(trouble) = outputs.trouble {
-            self.readers.set_trouble("disks", trouble);
+            self.readers
+                .set_trouble_of_worker("disks", self.number, trouble);
         }
         for (shard, detail) in outputs.stopped {
             crate::applier::show_stopped(&self.readers, shard, &detail);

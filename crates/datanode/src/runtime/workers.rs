@@ -48,6 +48,9 @@ impl Workers {
 
     /// The number of the worker that a shard belongs to.
     pub fn slot_of(&self, shard: ShardId) -> usize {
+        if self.slots.len() == 1 {
+            return 0;
+        }
         let mut hasher = std::hash::DefaultHasher::new();
         shard.hash(&mut hasher);
         (hasher.finish() % self.slots.len() as u64) as usize

@@ -15,6 +15,7 @@
 //! operations in flight on this node. If the operation was forwarded, the next node is told to
 //! cancel it, too. A proposed write can't be cancelled and ends normally.
 
+use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -27,6 +28,7 @@ use environment::{Clock, Offload};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use model::{Consistency, Key, NodeId, Operation, Read, ShardId, limits};
+use rpc::local::{Answers, Operations};
 use shard::ReadHandle;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
@@ -56,15 +58,7 @@ impl Service {
     ) -> <Self as internal::data_node_server::DataNode>::OperateStream {
         let (sender, results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
-        let intake = Intake {
-            clock: self.clock.clone(),
-            offload: self.offload,
-            admission: self.admission.clone(),
-            readers: self.readers.clone(),
-            workers: self.workers.clone(),
-            sink: Arc::new(Sink::new(sender, backlog.clone(), self.offload)),
-            backlog: backlog.clone(),
-        };
+        let intake = self.intake(backlog.queue(sender), backlog.clone());
         let stopped = self.stopped();
         tokio::spawn(async move {
             tokio::select! {
@@ -79,6 +73,24 @@ impl Service {
             kept: None,
             backlog,
         })
+    }
+
+    /// A stream for a caller in this process. Its answers need no queue, so it has no backlog.
+    pub(super) fn operate_directly(&self, answers: Answers) -> Operations {
+        let intake = self.intake(answers, Arc::default());
+        Arc::new(move |batch| intake.take_directly(batch))
+    }
+
+    fn intake(&self, answers: Answers, backlog: Arc<Backlog>) -> Intake {
+        Intake {
+            clock: self.clock.clone(),
+            offload: self.offload,
+            admission: self.admission.clone(),
+            readers: self.readers.clone(),
+            workers: self.workers.clone(),
+            sink: Arc::new(Sink::new(answers, backlog.clone(), self.offload)),
+            backlog,
+        }
     }
 }
 
@@ -95,18 +107,17 @@ struct Intake {
 }
 
 /// The admitted operations of a frame that are not answered yet.
+#[derive(Default)]
 struct Admitted {
-    /// For each worker.
-    requests: Vec<Vec<Request>>,
+    /// By the number of their worker.
+    requests: BTreeMap<usize, Vec<Request>>,
     /// Eventual reads that need the disk, with their correlation ids.
     disk_reads: Vec<(u64, ReadHandle, Key)>,
 }
 
-/// The queue of answers. It is unbounded, because the threads that answer must not wait. Its size
-/// is still limited: operations in flight are limited, and the stream accepts no more while there
-/// is a backlog.
+/// Where the answers of a stream go.
 struct Sink {
-    results: mpsc::UnboundedSender<OperationResult>,
+    answers: Answers,
     backlog: Arc<Backlog>,
     cancelled: Cancelled,
     offload: Offload,
@@ -123,8 +134,18 @@ struct Backlog {
 }
 
 impl Backlog {
-    fn grow(&self, bytes: usize) {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+    /// Queues answers. The queue is unbounded, because the threads that answer must not wait. Its
+    /// size is still limited: operations in flight are limited, and the stream accepts no more while
+    /// there is a backlog.
+    fn queue(self: &Arc<Self>, sender: mpsc::UnboundedSender<OperationResult>) -> Answers {
+        let backlog = Arc::clone(self);
+        Box::new(move |result| {
+            backlog
+                .bytes
+                .fetch_add(result_bytes(&result), Ordering::Relaxed);
+            // Fails if the caller has disconnected. It learns the outcome from the end of the stream.
+            let _ = sender.send(result);
+        })
     }
 
     fn shrink(&self, bytes: usize) {
@@ -154,13 +175,9 @@ impl Backlog {
 
 impl Sink {
     /// Must be called within a runtime.
-    fn new(
-        results: mpsc::UnboundedSender<OperationResult>,
-        backlog: Arc<Backlog>,
-        offload: Offload,
-    ) -> Self {
+    fn new(answers: Answers, backlog: Arc<Backlog>, offload: Offload) -> Self {
         Self {
-            results,
+            answers,
             backlog,
             cancelled: Cancelled::default(),
             offload,
@@ -172,10 +189,7 @@ impl Sink {
 impl ReplySink for Sink {
     fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult) {
         self.cancelled.remove(correlation);
-        let result = convert::result_message(correlation, leader, answer);
-        self.backlog.grow(result_bytes(&result));
-        // Fails if the caller has disconnected. It learns the outcome from the end of the stream.
-        let _ = self.results.send(result);
+        (self.answers)(convert::result_message(correlation, leader, answer));
     }
 
     fn run(&self, work: Box<dyn FnOnce() + Send>) {
@@ -210,10 +224,7 @@ impl Intake {
     async fn take(&self, batch: OperationBatch) -> bool {
         self.sink.cancelled.add(batch.cancelled);
         let now = self.clock.now().monotonic_millis;
-        let mut admitted = Admitted {
-            requests: (0..self.workers.count()).map(|_| Vec::new()).collect(),
-            disk_reads: Vec::new(),
-        };
+        let mut admitted = Admitted::default();
         for (number, operation) in batch.operations.into_iter().enumerate() {
             if number % AT_ONCE == AT_ONCE - 1 {
                 if !admitted.disk_reads.is_empty() {
@@ -236,11 +247,28 @@ impl Intake {
         true
     }
 
+    /// Accepts a batch on its caller's thread. That thread never reads from disk: if the disk hangs,
+    /// the caller must be free to ask another node.
+    fn take_directly(&self, batch: OperationBatch) {
+        self.sink.cancelled.add(batch.cancelled);
+        let now = self.clock.now().monotonic_millis;
+        let mut admitted = Admitted::default();
+        for operation in batch.operations {
+            let correlation = operation.correlation;
+            if let Err(error) = self.admit(operation, now, &mut admitted) {
+                self.sink.answer(correlation, None, Err(error));
+            }
+        }
+        for (correlation, reader, key) in admitted.disk_reads.drain(..) {
+            let reply = Reply::new(self.sink.clone(), correlation, false, None);
+            reply.answer_later(None, move || replica_readers::get(&reader, &key));
+        }
+        self.hand_in(&mut admitted);
+    }
+
     /// Sends the requests to the workers, and answers the reads that need the disk.
     fn hand_in(&self, admitted: &mut Admitted) {
-        let slots = admitted.requests.iter_mut().enumerate();
-        for (slot, requests) in slots.filter(|(_, requests)| !requests.is_empty()) {
-            let requests = std::mem::take(requests);
+        for (slot, requests) in std::mem::take(&mut admitted.requests) {
             self.workers.send_to(slot, Input::Requests(requests));
         }
         if admitted.disk_reads.is_empty() {
@@ -306,15 +334,14 @@ impl Intake {
             decoded.is_write(),
             Some(permit),
         );
-        if let Some(requests) = admitted.requests.get_mut(self.workers.slot_of(shard)) {
-            requests.push(Request {
-                shard,
-                operation: decoded,
-                deadline_millis: now + timeout,
-                forwarded: operation.forwarded,
-                reply,
-            });
-        }
+        let requests = admitted.requests.entry(self.workers.slot_of(shard));
+        requests.or_default().push(Request {
+            shard,
+            operation: decoded,
+            deadline_millis: now + timeout,
+            forwarded: operation.forwarded,
+            reply,
+        });
         Ok(())
     }
 }
@@ -393,7 +420,11 @@ mod tests {
         let (sender, mut results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
         let workers = Workers::new(&crate::tuning::Tuning::default());
-        let sink = Arc::new(Sink::new(sender, backlog.clone(), Offload::Threads));
+        let sink = Arc::new(Sink::new(
+            backlog.queue(sender),
+            backlog.clone(),
+            Offload::Threads,
+        ));
         let intake = Intake {
             clock: Arc::new(environment::SystemClock::default()),
             offload: Offload::Threads,
@@ -431,7 +462,7 @@ mod tests {
     async fn a_caller_that_does_not_fetch_is_listened_to_again_once_it_does() {
         let (sender, results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
-        let sink = Sink::new(sender, backlog.clone(), Offload::Threads);
+        let sink = Sink::new(backlog.queue(sender), backlog.clone(), Offload::Threads);
         let mut fetched = Results {
             queue: results,
             kept: None,
@@ -477,7 +508,11 @@ mod tests {
             admission: Admission::new(10, 1000),
             readers: ReplicaReaders::default(),
             workers: Workers::new(&crate::tuning::Tuning::default()),
-            sink: Arc::new(Sink::new(sender, backlog.clone(), Offload::Threads)),
+            sink: Arc::new(Sink::new(
+                backlog.queue(sender),
+                backlog.clone(),
+                Offload::Threads,
+            )),
             backlog,
         };
         intake.readers.serve(machine.reader());

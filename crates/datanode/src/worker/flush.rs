@@ -6,7 +6,7 @@
 
 use api::Error;
 use bytes::Bytes;
-use model::{Command, Level, limits};
+use model::{Command, limits};
 use raft::{ReadToken, Refusal};
 
 use super::group::{Proposal, Running, Waiter, no_leader};
@@ -61,12 +61,7 @@ impl Running {
                 commands.push(command);
                 waiters.push(waiter);
             }
-            let members = self.replica.membership().members();
-            let level = if levels.check(Level::WIDER_LIMITS, members).is_ok() {
-                Level::WIDER_LIMITS
-            } else {
-                Level::FIRST
-            };
+            let level = levels.common(self.replica.membership().members());
             let payload = CommandBatch::encode_for(level, now.wall_millis, &commands);
             self.propose(payload, waiters);
         }

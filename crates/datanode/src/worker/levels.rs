@@ -15,6 +15,13 @@ impl Levels {
         self.0.get(&NodeId(member.node)).copied()
     }
 
+    /// The highest level that all these members know.
+    pub(super) fn common(&self, members: impl Iterator<Item = Member>) -> Level {
+        let levels = members.map(|member| self.of(member).unwrap_or_default());
+        let lowest = levels.min().filter(|_| !mutant!(LevelUnchecked));
+        lowest.unwrap_or(Level::CURRENT)
+    }
+
     /// Fails with the reason unless all these members know a level.
     pub(super) fn check(
         &self,

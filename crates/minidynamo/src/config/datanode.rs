@@ -7,10 +7,11 @@ use std::time::Duration;
 use ::datanode::Tuning;
 use serde::{Deserialize, Serialize};
 
+use super::machine::Machine;
 use super::{Common, address, log, security, timing, zookeeper};
-use crate::duration;
 use crate::failure::Failure;
 use crate::size::Size;
+use crate::{duration, number};
 
 /// Room for a few of the largest log entries.
 const LEAST_BACKLOG_MEMORY: Size = Size(16 << 20);
@@ -119,6 +120,21 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change_log_space: Option<Size>,
+    /// Memory for cached items and blocks [default: 40MiB, and an eighth of the machine's memory
+    /// above 1GiB]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        env = "MINIDYNAMO_CACHE_MEMORY",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_memory: Option<Size>,
+    /// Number of workers, each with an applier [default: one for four cores, at most 8]
+    #[arg(long, value_name = "N", env = "MINIDYNAMO_WORKERS", hide_env = true,
+        value_parser = number::any::<u32>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workers: Option<u32>,
     /// Memory for writes that wait for the disk. Beyond it, writes are refused [default: 128MiB]
     #[arg(
         long,
@@ -147,6 +163,8 @@ impl Settings {
             zone: None,
             min_free_space: None,
             change_log_space: None,
+            cache_memory: None,
+            workers: None,
             backlog_memory: Some(Size(Tuning::default().max_backlog_bytes as u64)),
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
         }
@@ -155,6 +173,7 @@ impl Settings {
     /// The timing of `raft` with the limits of these settings.
     pub fn tuning(&self, raft: &timing::Raft) -> Result<Tuning, Failure> {
         let mut tuning = raft.tuning()?;
+        tuning.workers = Machine::this().workers(self.workers)?;
         if let Some(Size(bytes)) = self.change_log_space {
             tuning.change_log_bytes = bytes;
         }

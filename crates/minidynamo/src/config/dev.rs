@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Common, address, backup, dynamodb, log, security, timing, zookeeper};
 use crate::number;
+use crate::size::Size;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = super::AFTER_HELP)]
@@ -57,6 +58,20 @@ pub struct Settings {
         value_parser = number::within::<u32>(1..=99))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routers: Option<u32>,
+    /// Memory for cached items and blocks of each data node [default: by its share of the machine]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        env = "MINIDYNAMO_CACHE_MEMORY",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_memory: Option<Size>,
+    /// Number of workers of each data node, each with an applier [default: by its share of the machine]
+    #[arg(long, value_name = "N", env = "MINIDYNAMO_WORKERS", hide_env = true,
+        value_parser = number::any::<u32>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workers: Option<u32>,
     /// Directory for all data. Created if missing [default: a temporary one, removed at the end]
     #[arg(long, value_name = "DIR", env = "MINIDYNAMO_DATA_DIR", hide_env = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -105,6 +120,8 @@ impl Settings {
             port: None,
             nodes: Some(3),
             routers: Some(1),
+            cache_memory: None,
+            workers: None,
             data_dir: None,
             seed: None,
             zookeeper: None,

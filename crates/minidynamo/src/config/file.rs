@@ -128,6 +128,8 @@ mod tests {
                 zone: Some(String::new()),
                 min_free_space: Some(Size(1)),
                 change_log_space: Some(Size(1)),
+                cache_memory: Some(Size(1)),
+                workers: Some(1),
                 ..server::Settings::defaults()
             },
             security: security::Settings {
@@ -146,10 +148,14 @@ mod tests {
                 zone: Some(String::new()),
                 min_free_space: Some(Size(1)),
                 change_log_space: Some(Size(1)),
+                cache_memory: Some(Size(1)),
+                workers: Some(1),
                 ..datanode::Settings::defaults()
             },
             dev: dev::Settings {
                 port: Some(1),
+                cache_memory: Some(Size(1)),
+                workers: Some(1),
                 seed: Some(Vec::new()),
                 data_dir: Some("x".into()),
                 zookeeper: Some(String::new()),

@@ -118,6 +118,21 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change_log_space: Option<Size>,
+    /// Memory for cached items and blocks [default: 40MiB, and an eighth of the machine's memory
+    /// above 1GiB]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        env = "MINIDYNAMO_CACHE_MEMORY",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_memory: Option<Size>,
+    /// Number of workers, each with an applier [default: one for four cores, at most 8]
+    #[arg(long, value_name = "N", env = "MINIDYNAMO_WORKERS", hide_env = true,
+        value_parser = number::any::<u32>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workers: Option<u32>,
     /// Memory for writes that wait for the disk [default: 128MiB]
     #[arg(
         long,
@@ -189,6 +204,13 @@ impl Settings {
             at(self.datanode_port, DATANODE_LISTEN),
             at(self.grpc_port, ROUTER_LISTEN),
         );
+        let protocol = dynamodb.listen == Some(dynamodb::Listen::At(grpc))
+            || dynamodb.listen == Some(dynamodb::Listen::At(node));
+        if grpc.port() != 0 && node.port() != 0 && (protocol || node == grpc) {
+            return Err(Failure::usage(
+                "--grpc-port, --datanode-port and --dynamodb-listen need three different ports",
+            ));
+        }
         let advertised = |listen: SocketAddr| {
             let host = self.advertise.as_deref();
             host.map(|host| with_port("--advertise", host, listen.port()))
@@ -203,6 +225,8 @@ impl Settings {
             zone: self.zone,
             min_free_space: self.min_free_space,
             change_log_space: self.change_log_space,
+            cache_memory: self.cache_memory,
+            workers: self.workers,
             backlog_memory: self.backlog_memory,
             session_timeout: self.session_timeout,
         };

@@ -16,6 +16,7 @@ use super::zookeeper::{Sessions, check_reachable};
 use crate::config::datanode::{Args, Settings};
 use crate::config::defaults::{DATANODE_ADMIN_LISTEN, DATANODE_LISTEN};
 use crate::config::file::File;
+use crate::config::machine::Machine;
 use crate::config::{self, dynamodb, timing};
 use crate::failure::Failure;
 use crate::size::Size;
@@ -84,6 +85,7 @@ pub(super) fn options(
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
     options.tuning = tuning;
+    options.storage = Machine::this().storage(settings.cache_memory);
     options.environment.network = security.network(Admits::Members);
     Ok(options)
 }

@@ -1,7 +1,7 @@
 //! `minidynamo dev`: a complete cluster in one process.
 //!
-//! It runs the same routers and data nodes as a real cluster. They communicate by gRPC over
-//! loopback. Only the coordination store is different, unless `--zookeeper` is given.
+//! It runs the same routers and data nodes as a real cluster. They call each other directly.
+//! Otherwise only the coordination store is different, unless `--zookeeper` is given.
 //! [`local`](super::local) runs the same code with another plan.
 //!
 //! | in the data directory | |
@@ -20,7 +20,7 @@ use ::backup::{MemoryStore, Store};
 use client::Client;
 use coordination::Connect;
 use coordination::embedded::Embedded;
-use datanode::{DataNodeService, MemoryStorage, RealStorage, Storage};
+use datanode::{DataNodeService, LocalNodes, MemoryStorage, Storage};
 use futures::future::{join_all, select_all, try_join_all};
 use router::{DynamoDb, RouterService};
 use tls::Admits;
@@ -39,6 +39,7 @@ use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN, R
 use crate::config::dev::{Args, Settings};
 use crate::config::dynamodb::Listen;
 use crate::config::file::File;
+use crate::config::machine::Machine;
 use crate::config::{self, backup, dynamodb, log, timing, zookeeper};
 use crate::failure::Failure;
 
@@ -204,8 +205,10 @@ impl Plan {
         };
         let hosts = settings.zookeeper.as_deref();
         let sessions = |hosts| Sessions::new(hosts, None, zookeeper, &security);
+        let nodes = count(settings.nodes, defaults.nodes);
+        let machine = Machine::this().shared_by(nodes);
         let plan = Self {
-            nodes: count(settings.nodes, defaults.nodes),
+            nodes,
             routers: count(settings.routers, defaults.routers),
             data: settings.data_dir.clone().map_or(Data::Temporary, directory),
             seed: settings.seed.clone().unwrap_or_default(),
@@ -216,10 +219,13 @@ impl Plan {
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             stores: backup::Stores::default(),
             recent_writes: None,
-            storage: Arc::new(RealStorage),
+            storage: machine.storage(settings.cache_memory),
             segment_bytes: SEGMENT_BYTES,
             min_free_bytes: None,
-            tuning: raft.tuning()?,
+            tuning: datanode::Tuning {
+                workers: machine.workers(settings.workers)?,
+                ..raft.tuning()?
+            },
         };
         if plan.nodes == 0 || plan.routers == 0 {
             return Err(Failure::usage(
@@ -282,7 +288,7 @@ impl Dev {
             .backups
             .get_or_insert_with(|| default_backup_store(path));
         // Start the routers first, so that a port conflict is found before any data is touched.
-        let mut routers = Vec::new();
+        let (mut routers, local_nodes) = (Vec::new(), LocalNodes::default());
         let mut dynamodb = plan.dynamodb.clone();
         if let Some(dynamodb) = &mut dynamodb {
             // Test runners take the first answer for the sign that they can create tables.
@@ -297,6 +303,7 @@ impl Dev {
             }
             stores.clone().give_to(&mut options);
             plan.security.give_to(&mut options);
+            options.local_nodes = local_nodes.clone();
             options.allow_single_replica = plan.nodes == 1;
             if plan.zookeeper.is_none() {
                 // At the first start, a router tries again until a node has created the cluster.
@@ -317,6 +324,7 @@ impl Dev {
                 None => Arc::new(MemoryStorage::default()),
             };
             options.environment.network = plan.security.network(Admits::Members);
+            options.local_nodes = local_nodes.clone();
             options.tuning = plan.tuning.clone();
             options.log.segment_bytes = plan.segment_bytes;
             options.min_free_bytes = plan.min_free_bytes;

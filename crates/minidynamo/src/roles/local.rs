@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use datanode::{SmallStorage, Tuning};
+use datanode::{SizedStorage, Tuning};
 use router::{DynamoDb, Sources};
 
 use super::dev::{self, Data, Plan};
@@ -54,7 +54,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         stores: args.backup.open()?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
-        storage: Arc::new(SmallStorage),
+        storage: Arc::new(SizedStorage::small()),
         segment_bytes: MIB / 2,
         // A laptop's disk is often fuller than a server's should be.
         min_free_bytes: Some(64 * MIB),

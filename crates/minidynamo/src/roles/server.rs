@@ -1,6 +1,7 @@
 //! `minidynamo server`: a data node and a router in one process.
 //!
 //! To the rest of the cluster they are two processes, each with its port and its ZooKeeper session.
+//! The router calls its own data node directly.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -50,12 +51,19 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;
     node.moved = args.moved_data_dir;
     let mut router = router_role::options(router, &dynamodb, &backup, &sessions, &security)?;
+    router.local_nodes = node.local_nodes.clone();
     router.also_listen = for_own_commands(router.listen);
     process::run(&log, admin_listen, &security, async {
         // The router comes first, so that a port conflict is found before any data is touched.
         let service = router_role::start(router, "--grpc-port").await?;
         let advertised = node.advertise.clone();
-        let node = node_role::start(node).await?;
+        let node = node_role::start(node).await.map_err(|failure| {
+            Failure::new(
+                failure
+                    .message
+                    .replace("another --listen", "another --datanode-port"),
+            )
+        })?;
         let advertised = advertised.unwrap_or_else(|| node.address().to_string());
         check_reachable("SERVER", advertised, &hosts, "--address IP");
         let security = Arc::clone(&security);

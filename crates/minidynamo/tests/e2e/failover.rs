@@ -71,9 +71,20 @@ async fn a_killed_leader_costs_no_confirmed_write_and_three_seconds_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_processes_killed_under_load_lose_nothing_confirmed() {
     let rounds = Scale::from_environment().count(2, 50);
-    let mut cluster = ClusterOptions::new(3, 2).start().await;
+    let mut cluster = ClusterOptions::new(3, 2).prepare().await;
+    // Each node has several workers, and another number after each restart.
+    let set_workers = |cluster: &mut Cluster, round: usize| {
+        for (number, node) in cluster.nodes.iter_mut().enumerate() {
+            node.set_variable(
+                "MINIDYNAMO_WORKERS",
+                &(2 + (number + round) % 3).to_string(),
+            );
+        }
+    };
+    set_workers(&mut cluster, 0);
+    cluster.start_all().await;
     create_tables(&cluster).await;
-    for _ in 0..rounds {
+    for round in 1..=rounds {
         let mut workload = Workload::start(options(usize::MAX), cluster.router_addresses());
         workload.reach(1_500, Duration::from_secs(60)).await;
         for process in cluster.nodes.iter_mut().chain(&mut cluster.routers) {
@@ -82,6 +93,7 @@ async fn all_processes_killed_under_load_lose_nothing_confirmed() {
         cluster.zookeeper.kill();
         let history = workload.stop().await;
         cluster.zookeeper.start_again().await;
+        set_workers(&mut cluster, round);
         cluster.start_all().await;
         history.assert_kept(&cluster.kv(0)).await;
     }

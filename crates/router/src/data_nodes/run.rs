@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use api::Error;
 use api::internal;
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use model::{NodeId, Operation, Response, ShardId};
 use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep_until};
@@ -96,7 +96,15 @@ impl DataNodes {
                 }
                 Step::Send(node, until) | Step::SendEvenIfBehind(node, until) => {
                     match self.submit(node, &request, even_if_behind) {
-                        Ok(outcome) => {
+                        Ok(mut outcome) => {
+                            // A node in this process may have answered already. That needs no timer.
+                            if self.pool.is_local(node)
+                                && let Some(outcome) = (&mut outcome).now_or_never()
+                            {
+                                self.learn(&request, node, &outcome);
+                                event = Event::Ended(node, outcome);
+                                continue;
+                            }
                             asked = Some(node);
                             attempts.push(async move { (node, outcome.await) });
                             alarm.as_mut().reset(begin + until);
@@ -139,7 +147,8 @@ impl DataNodes {
     }
 
     /// The order in which to ask the replicas: the leader first if it is needed and known, then the
-    /// others in random order. Replicas that seem to be unreachable come last.
+    /// others in random order. An eventual read begins with the replicas in this process, and among
+    /// them with the leader, whose data is newest. Replicas that seem to be unreachable come last.
     pub(crate) fn in_order(&self, request: &Request<'_>) -> Vec<(NodeId, bool)> {
         let patience = match request.kind() {
             // Another replica can answer as well, so a silent node moves to the end sooner.
@@ -149,11 +158,13 @@ impl DataNodes {
         let suspected = |&node: &NodeId| (node, self.pool.is_suspect(node, patience));
         let mut replicas: Vec<_> = request.replicas.iter().map(suspected).collect();
         replicas.shuffle(&mut rand::rng());
-        let leader = match request.kind() {
-            Kind::EventualRead => None,
-            Kind::ConsistentRead | Kind::Write => self.leaders.get(request.shard),
-        };
-        replicas.sort_by_key(|&(node, suspect)| (suspect, Some(node) != leader));
+        let leader = self.leaders.get(request.shard);
+        let is_eventual = request.kind() == Kind::EventualRead;
+        replicas.sort_by_key(|&(node, suspect)| {
+            let is_near = is_eventual && self.pool.is_local(node);
+            let leads = Some(node) == leader && (is_near || !is_eventual);
+            (suspect, !is_near, !leads)
+        });
         replicas
     }
 

@@ -10,6 +10,7 @@
 
 mod damage;
 mod data;
+mod direct;
 mod features;
 mod jobs;
 mod life;

@@ -218,6 +218,11 @@ impl Node {
         self.running = Some(node);
     }
 
+    /// Lets a router call this node directly.
+    pub fn share_process_with(&self, router: &mut Options) {
+        router.local_nodes = self.options.local_nodes.clone();
+    }
+
     pub async fn stop(&mut self) {
         self.running.take().unwrap().shutdown().await;
     }

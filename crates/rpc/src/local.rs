@@ -1,0 +1,82 @@
+//! Direct calls to the data nodes of this process.
+//!
+//! Operations and Raft's messages skip gRPC and the socket. They are the same messages, with the same
+//! limits and outcomes, and the caller's thread hands them to the node. Rare calls, such as those
+//! for snapshots, still use the node's port.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use api::internal::{OperationBatch, OperationResult, PeerFrame};
+use model::NodeId;
+use tokio::sync::watch;
+
+/// Gets the answers of a stream, on any thread. It must not block.
+pub type Answers = Box<dyn Fn(OperationResult) + Send + Sync>;
+/// Takes the frames of a stream, and never blocks.
+pub type Operations = Arc<dyn Fn(OperationBatch) + Send + Sync>;
+
+/// A running data node. Its callers must hold no lock that an answer needs, because the node may
+/// answer during the call.
+pub trait LocalNode: Send + Sync {
+    /// Opens a stream like `DataNode.Operate`. Must be called within a runtime.
+    fn operate(&self, answers: Answers) -> Operations;
+
+    /// Takes a frame like `DataNode.Raft`.
+    fn raft(&self, frame: PeerFrame);
+}
+
+/// The nodes with their advertised addresses.
+type Nodes = BTreeMap<NodeId, (String, Arc<dyn LocalNode>)>;
+
+/// The running data nodes of a process. Clones share them.
+#[derive(Clone, Default)]
+pub struct LocalNodes(watch::Sender<Nodes>);
+
+impl LocalNodes {
+    /// Offers a node until the result is dropped.
+    pub fn offer(&self, id: NodeId, address: String, node: Arc<dyn LocalNode>) -> Offer {
+        self.0
+            .send_modify(|nodes| drop(nodes.insert(id, (address, node))));
+        Offer(self.clone(), id)
+    }
+
+    /// The member with this id and address, if it runs here. The id alone could belong to a process
+    /// on a copy of the member's directory.
+    pub fn get(&self, id: NodeId, address: &str) -> Option<Arc<dyn LocalNode>> {
+        let nodes = self.0.borrow();
+        let (_, node) = nodes.get(&id).filter(|(own, _)| own == address)?;
+        Some(Arc::clone(node))
+    }
+
+    /// Returns when [`get`](Self::get) returns something other than `known`.
+    pub(crate) async fn changed(
+        &self,
+        id: NodeId,
+        address: &str,
+        known: Option<&Arc<dyn LocalNode>>,
+    ) {
+        let identity = |node: &Arc<dyn LocalNode>| Arc::as_ptr(node).cast::<()>().addr();
+        let mut changes = self.0.subscribe();
+        while self.get(id, address).as_ref().map(identity) == known.map(identity) {
+            // The sender is `self`, so this never fails.
+            let _ = changes.changed().await;
+        }
+    }
+}
+
+impl fmt::Debug for LocalNodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("LocalNodes")
+    }
+}
+
+/// Dropping it ends the node's direct streams, like broken connections.
+pub struct Offer(LocalNodes, NodeId);
+
+impl Drop for Offer {
+    fn drop(&mut self) {
+        self.0.0.send_modify(|nodes| drop(nodes.remove(&self.1)));
+    }
+}
