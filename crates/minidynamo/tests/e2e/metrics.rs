@@ -15,7 +15,7 @@ const DOCUMENTS: [&str; 2] = [
 ];
 
 /// Only a process with `--certs` has this metric, so the tests of security look for it.
-pub const CERTIFICATE_EXPIRY: &str = "minidynamo_certificate_expiry_timestamp_seconds";
+pub(crate) const CERTIFICATE_EXPIRY: &str = "minidynamo_certificate_expiry_timestamp_seconds";
 
 /// The value of a sample.
 #[track_caller]
