@@ -127,7 +127,7 @@ mod tests {
         let batch = CommandBatch {
             now_millis: 300,
             commands: commands.into(),
-            level: Level::WIDER_LIMITS,
+            level: Level::CHEAP_TOKENS,
         };
         assert_eq!(CommandBatch::decode(&payload), Ok(batch));
         for end in 0..payload.len() {
@@ -138,10 +138,12 @@ mod tests {
     #[test]
     fn a_batch_for_older_replicas_differs_only_by_its_format() {
         let commands: [EncodedCommand; 1] = [put("v").into()];
-        let old = CommandBatch::encode_for(Level::FEATURES, 300, &commands);
-        let new = CommandBatch::encode_for(Level::WIDER_LIMITS, 300, &commands);
-        assert_eq!((old[0], new[0]), (4, 5));
-        assert_eq!(old.slice(1..), new.slice(1..));
+        let newest = CommandBatch::encode(300, &commands);
+        for (level, format) in [(Level::FEATURES, 4), (Level::WIDER_LIMITS, 5)] {
+            let older = CommandBatch::encode_for(level, 300, &commands);
+            assert_eq!((older[0], older.slice(1..)), (format, newest.slice(1..)));
+            assert_eq!(CommandBatch::decode(&older).unwrap().level, level);
+        }
     }
 
     #[test]
