@@ -54,9 +54,10 @@
 //! copy doesn't matter: it only states what was already true when it was written, and the records
 //! that invalidate it come later.
 //!
-//! Segments are preallocated, and their blocks are filled with zeros shortly before their first
-//! use, so that a sync has no metadata to write. Released segments are reused. Checksums are seeded
-//! with the segment's number, so data from an earlier use is never mistaken for new data.
+//! Segments are preallocated. While batches are small, blocks are filled with zeros shortly before
+//! their first use, so that a sync has no metadata to write. Released segments are reused.
+//! Checksums are seeded with the segment's number, so data from an earlier use is never mistaken
+//! for new data.
 //!
 //! # Caveats
 //!

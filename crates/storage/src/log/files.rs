@@ -15,6 +15,9 @@ use crate::disk::Disk;
 /// only reserved also changes metadata, which makes it about 40 % slower. With zeros written ahead,
 /// only one sync in sixty pays for this.
 const ZERO_AHEAD: usize = 1 << 20;
+/// Zeros double the bytes that are written. From batches of this size on, that costs more than the
+/// metadata.
+const LARGE_BATCH: u64 = 64 << 10;
 /// If there is no space for a full segment, a smaller one gets room for the current batch, plus the
 /// normal size divided by this.
 const SMALL: u64 = 16;
@@ -27,6 +30,8 @@ pub(super) struct Active {
     pub(super) end: u64,
     /// Blocks below this offset were written at least once.
     pub(super) written: u64,
+    /// The size of the largest recent batch. It fades with each smaller one.
+    pub(super) peak: u64,
 }
 
 impl Active {
@@ -39,8 +44,14 @@ impl Active {
     pub(super) fn write(&mut self, bytes: &[u8], stride: u64) -> Result<(), LogError> {
         let file = &self.segment.file;
         let page_end = self.end + bytes.len() as u64;
+        self.peak = stride.max(self.peak - self.peak / 8);
         if page_end > self.written {
-            let until = (page_end + ZERO_AHEAD as u64).min(self.segment.capacity);
+            let ahead = if self.peak < LARGE_BATCH {
+                ZERO_AHEAD
+            } else {
+                0
+            };
+            let until = (page_end + ahead as u64).min(self.segment.capacity);
             let zeros = &ZEROS[..until.saturating_sub(page_end) as usize];
             if !zeros.is_empty() {
                 file.write_all_at(zeros, page_end)
@@ -164,6 +175,7 @@ impl Files {
             }),
             end: DATA_START,
             written: written.clamp(DATA_START, capacity),
+            peak: 0,
         };
         prepare(&mut active)?;
         if !mutant!(SegmentNamedBeforeSync) {

@@ -276,6 +276,7 @@ impl Recovery {
             segment: last,
             end: DATA_START,
             written: DATA_START,
+            peak: 0,
         };
         // Its header may also exist only in the page cache.
         active.sync()?;

@@ -1,9 +1,11 @@
 //! Reuse of segments, and the disk space that an idle or lagging group may use.
 
-use storage::disk::SimDisk;
-use storage::log::{Log, LogStats, Record};
+use std::sync::Arc;
 
-use super::harness::{open, small};
+use storage::disk::SimDisk;
+use storage::log::{Log, LogOptions, LogStats, Record};
+
+use super::harness::{dir, open, small};
 use super::model::{Model, append, group};
 
 /// A busy group that appends entries and purges those that it no longer needs.
@@ -197,4 +199,20 @@ fn a_batch_larger_than_a_segment_gets_one_of_its_size() {
     run_busy(&mut log, &mut model, 100, |_| {});
     assert!(log.stats().disk_bytes <= 6 * small().segment_bytes);
     assert_eq!(open(&disk).unwrap().1, model);
+}
+
+#[test]
+fn only_small_batches_have_zeros_written_ahead() {
+    let writes = |payload_bytes: usize| {
+        let disk = SimDisk::new();
+        let (mut log, _) = Log::open(Arc::new(disk.clone()), dir(), LogOptions::default()).unwrap();
+        let before = disk.changes();
+        for index in 1..=100 {
+            let record = append(group(0), index, 1, 1, &vec![7; payload_bytes]);
+            log.write(&[record]).unwrap();
+        }
+        disk.changes() - before
+    };
+    assert_eq!(writes(100_000), 100);
+    assert!(writes(30_000) > 100);
 }
