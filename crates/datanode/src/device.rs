@@ -236,12 +236,17 @@ impl SizedStorage {
     }
 
     /// Its caches have this many bytes together. Most are for items, because the page cache of the
-    /// system also keeps blocks.
+    /// system also keeps blocks. Large caches come with larger memtables, with which compactions
+    /// rewrite the same data less often.
     pub fn with_caches(bytes: u64) -> Self {
+        let defaults = FjallOptions::default();
+        let memtable_bytes = (bytes / 16).clamp(defaults.memtable_bytes, 64 << 20);
         Self(FjallOptions {
             cache_bytes: bytes / 5,
             recent_bytes: bytes / 5 * 4,
-            ..FjallOptions::default()
+            memtable_bytes,
+            journal_bytes: defaults.journal_bytes.max(4 * memtable_bytes),
+            ..defaults
         })
     }
 }

@@ -26,8 +26,8 @@
 //! * Background work still needs CPU time. On a fully loaded machine it delays writes.
 //! * The thread accesses the memtables through public but undocumented parts of fjall. If a release
 //!   changes them, this code no longer compiles.
-//! * fjall keeps the memtable limit with which a store was created. A store created with a smaller
-//!   limit ends a memtable there if a larger size was drawn.
+//! * fjall keeps the memtable limit with which a store was created. If that is smaller than the
+//!   thread's, the thread learns it from the first memtable that fjall ends.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -60,6 +60,10 @@ const MAX_HELD_FILES: usize = 256;
 /// The number of checks after the last sync before the thread waits for the next one. Compaction
 /// continues for a while after the last write.
 const QUIET_LOOKS: u32 = 200;
+
+/// A smaller memtable that ends early says nothing about fjall's limit, because discarded ranges end
+/// memtables too. This is the limit of stores that were created with the defaults.
+const LEAST_LEARNED_LIMIT: u64 = 16 << 20;
 
 /// The background thread. It stops when this is dropped.
 pub(super) struct Maintenance {
@@ -130,13 +134,19 @@ impl Maintenance {
     }
 }
 
+/// The size of the next memtable in bytes, accurate to [`SYNC_EVERY`].
+fn draw(limit: u64) -> u64 {
+    rand::random_range(limit / 2..=limit)
+}
+
 impl Shared {
     fn run(&self, database: &Database, keyspace: &Keyspace) {
         let tables = keyspace.path().join("tables");
         let mut files = HeldFiles::default();
         // Memtables that are also owned by fjall. The newest one is in use.
         let mut memtables = vec![keyspace.tree.active_memtable()];
-        let mut enough = self.draw();
+        let mut limit = self.memtable_bytes;
+        let mut enough = draw(limit);
         let mut quiet = 0;
         while let Some(sync) = self.wait(quiet < QUIET_LOOKS) {
             quiet += 1;
@@ -153,9 +163,12 @@ impl Shared {
                     .last()
                     .is_none_or(|last| !Arc::ptr_eq(last, &active))
                 {
+                    let ended = memtables.last().map_or(0, |last| last.size());
+                    if (LEAST_LEARNED_LIMIT..enough).contains(&ended) {
+                        limit = ended;
+                    }
                     memtables.push(active);
-                    // This also applies if fjall has ended the previous one.
-                    enough = self.draw();
+                    enough = draw(limit);
                 }
             }
             if !sync && let Err(error) = release::old_versions(database, keyspace) {
@@ -172,11 +185,6 @@ impl Shared {
                 files = HeldFiles::default();
             }
         }
-    }
-
-    /// The size of the next memtable in bytes, accurate to [`SYNC_EVERY`].
-    fn draw(&self) -> u64 {
-        rand::random_range(self.memtable_bytes / 2..=self.memtable_bytes)
     }
 
     fn rotate(&self, keyspace: &Keyspace) {
@@ -278,11 +286,13 @@ mod tests {
     #[test]
     fn memtables_end_at_different_sizes() {
         let dir = tempfile::tempdir().unwrap();
-        let store = open(dir.path(), 4 << 20);
+        // The store keeps the smaller limit, with which it was created.
+        drop(open(dir.path(), 16 << 20));
+        let store = open(dir.path(), 64 << 20);
         let active = || store.keyspace.tree.active_memtable();
         let mut current = active();
         let mut sizes = Vec::new();
-        for number in 0u32..4_000 {
+        for number in 0u32..6_000 {
             let mut batch = Batch::new();
             batch.put(number.to_be_bytes().to_vec(), vec![7; 32 << 10]);
             store.write(batch).unwrap();
@@ -292,8 +302,8 @@ mod tests {
             }
         }
         let (smallest, largest) = (sizes.iter().min(), sizes.iter().max());
-        // fjall itself would end each memtable at 4 MiB.
-        assert!(smallest < Some(&4) && smallest < largest, "MiB: {sizes:?}");
+        // fjall itself would end each memtable at 16 MiB.
+        assert!(smallest < Some(&16) && smallest < largest, "MiB: {sizes:?}");
     }
 
     #[test]
