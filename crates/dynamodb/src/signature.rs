@@ -125,14 +125,12 @@ impl Verifier {
             ));
         }
         // Otherwise, a short request could sign the same long header many thousand times.
-        let mut names = HashSet::new();
-        let mut signed = signed_headers.split(';').map(str::to_ascii_lowercase);
-        if !signed.all(|name| names.insert(name)) {
+        if has_repetitions(&signed_headers) {
             return Err(invalid("'SignedHeaders' names a header more than once."));
         }
         let (id, scope) = credential.split_once('/').unwrap_or_default();
         let region = scope.split('/').nth(1).unwrap_or_default();
-        let expected = format!("{}/{region}/dynamodb/aws4_request", &date[..8]);
+        let expected = [&date[..8], "/", region, "/dynamodb/aws4_request"].concat();
         if scope != expected {
             let message = format!("Credential should be scoped to '{expected}', not '{scope}'.");
             return Err(invalid(message));
@@ -145,13 +143,23 @@ impl Verifier {
         let cached = self.signing_keys.get(&*credential);
         let is_cached = cached.is_some();
         let signing_key = cached.unwrap_or_else(|| signing_key(key.secret(), scope));
-        let is_signed = |payload: &str| {
-            let canonical = canonical_request(request, &query, &signed_headers, payload);
-            let signed = format!("{ALGORITHM}\n{date}\n{scope}\n{}", hash(&canonical));
-            hmac::verify(&signing_key, signed.as_bytes(), &signature).is_ok()
+        let is_signed = |payload: &[u8]| {
+            let canonical = hash(&canonical_request(
+                request,
+                &query,
+                &signed_headers,
+                payload,
+            ));
+            let lines = [
+                ALGORITHM.as_bytes(),
+                date.as_bytes(),
+                scope.as_bytes(),
+                &canonical,
+            ];
+            hmac::verify(&signing_key, &lines.join(&b'\n'), &signature).is_ok()
         };
         // A presigned URL may be valid for any body.
-        let valid = is_signed(&hash(request.body)) || presigned && is_signed("UNSIGNED-PAYLOAD");
+        let valid = is_signed(&hash(request.body)) || presigned && is_signed(b"UNSIGNED-PAYLOAD");
         if !valid {
             return Err(invalid(
                 "The request signature we calculated does not match the signature you provided. \
@@ -178,9 +186,25 @@ pub fn named_key(headers: &HeaderMap) -> Option<&str> {
     credential.split('/').next()
 }
 
+/// Whether a list of headers names one twice.
+fn has_repetitions(names: &str) -> bool {
+    // SDKs sort the names, and write them in lower case.
+    let is_lower_case = !names.bytes().any(|byte| byte.is_ascii_uppercase());
+    if is_lower_case && names.split(';').is_sorted_by(|one, next| one < next) {
+        return false;
+    }
+    let mut seen = HashSet::new();
+    !names
+        .split(';')
+        .all(|name| seen.insert(name.to_ascii_lowercase()))
+}
+
 /// `lifetime` is for how many seconds after `date` the signature is valid.
 fn check_time(date: &str, lifetime: u64, now: u64) -> Result<(), Error> {
-    if date.replace(|c: char| c.is_ascii_digit(), "0") != "00000000T000000Z" {
+    let shape = date
+        .bytes()
+        .map(|it| if it.is_ascii_digit() { b'0' } else { it });
+    if !shape.eq(*b"00000000T000000Z") {
         let message = format!("Date must be in ISO-8601 'basic format'. Got '{date}'.");
         return Err(Error::new(Exception::IncompleteSignature, message));
     }
@@ -207,14 +231,18 @@ fn canonical_request(
     request: &SignedRequest<'_>,
     query: &[(String, String)],
     signed_headers: &str,
-    payload: &str,
+    payload: &[u8],
 ) -> Vec<u8> {
     let query = query.iter().filter(|(name, _)| name != "X-Amz-Signature");
     let query: Vec<_> = query
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
     let (path, query) = (normalize_path(request.path), query.join("&"));
-    let mut canonical = format!("{}\n{path}\n{query}\n", request.method).into_bytes();
+    let mut canonical = Vec::with_capacity(512);
+    for line in [request.method, &path, &query] {
+        canonical.extend_from_slice(line.as_bytes());
+        canonical.push(b'\n');
+    }
     for name in signed_headers.split(';') {
         canonical.extend_from_slice(name.as_bytes());
         let values = request
@@ -234,7 +262,10 @@ fn canonical_request(
         }
         canonical.push(b'\n');
     }
-    canonical.extend(format!("\n{signed_headers}\n{payload}").into_bytes());
+    for line in [signed_headers.as_bytes(), payload] {
+        canonical.push(b'\n');
+        canonical.extend_from_slice(line);
+    }
     canonical
 }
 
@@ -276,7 +307,7 @@ fn normalize_path(path: &str) -> String {
         [_, ..] if path.ends_with('/') => "/",
         _ => "",
     };
-    format!("/{}{end}", segments.join("/"))
+    ["/", &segments.join("/"), end].concat()
 }
 
 fn encode(text: &[u8]) -> String {
@@ -284,19 +315,30 @@ fn encode(text: &[u8]) -> String {
 }
 
 /// SHA-256 in hexadecimal.
-fn hash(data: &[u8]) -> String {
+fn hash(data: &[u8]) -> [u8; 64] {
     let hash = digest::digest(&digest::SHA256, data);
-    let digits = hash.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits
-        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
-        .collect()
+    std::array::from_fn(|position| {
+        let byte = hash.as_ref()[position / 2];
+        let digit = if position % 2 == 0 {
+            byte >> 4
+        } else {
+            byte & 15
+        };
+        b"0123456789abcdef"[usize::from(digit)]
+    })
 }
 
 /// A text that is not hexadecimal becomes empty, which is no valid signature.
 fn decode_hex(text: &str) -> Vec<u8> {
-    let pairs = text.as_bytes().chunks(2);
-    let bytes = pairs.map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok());
-    bytes.collect::<Option<_>>().unwrap_or_default()
+    let mut bytes = Vec::with_capacity(32);
+    for pair in text.as_bytes().chunks(2) {
+        let digit = |position: usize| char::from(*pair.get(position)?).to_digit(16);
+        let (Some(high), Some(low)) = (digit(0), digit(1)) else {
+            return Vec::new();
+        };
+        bytes.push((high << 4 | low) as u8);
+    }
+    bytes
 }
 
 /// Seconds since the Unix epoch like `20150830T123600Z`.

@@ -24,7 +24,20 @@ pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> Strin
     let year = era * 400 + year + month / 10;
     let month = (month + 2) % 12 + 1;
     let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    format!(
-        "{year:04}{dash}{month:02}{dash}{day:02}T{hour:02}{colon}{minute:02}{colon}{second:02}{end}"
-    )
+    // Each signature needs two of these, and `format!` takes several times as long.
+    let mut text = String::with_capacity(32);
+    text.push_str(&(year / 100).to_string());
+    let parts = [
+        (year % 100, dash),
+        (month, dash),
+        (day, "T"),
+        (hour, colon),
+        (minute, colon),
+        (second, end),
+    ];
+    for (number, after) in parts {
+        text.extend([number / 10, number % 10].map(|digit| char::from(b'0' + digit as u8)));
+        text.push_str(after);
+    }
+    text
 }
