@@ -29,6 +29,8 @@ const REST_BYTES: u64 = 1 << 20;
 const REST_DEADLINE: Duration = Duration::from_secs(120);
 /// Puts of large items run so many times as long, so that they cause flushes and compactions.
 const LARGE_PUTS_FACTOR: u32 = 3;
+/// Under its first transactions, ZooKeeper's compiler takes a fifth of the machine.
+const ZOOKEEPER_WARMUP: Duration = Duration::from_secs(45);
 
 /// The scenes that have any chosen ratios, with these.
 pub(crate) fn chosen(options: &Options) -> Result<Vec<(Scene, Vec<Ratio>)>, Failure> {
@@ -65,6 +67,27 @@ pub(crate) async fn run(options: &Options, comparison: &mut Comparison) -> Resul
             if started.iter().all(|one| one.system != system) {
                 started.push(Started::new(options, scene, system, directory.path()).await?);
             }
+        }
+        let transactions = points.iter().find(|(point, systems)| {
+            point.work == Work::TransactWriteItems && systems.contains(&System::Servers)
+        });
+        let servers = started.iter().find(|one| one.system == System::Servers);
+        if let Some(((point, _), servers)) = transactions.zip(servers) {
+            eprintln!("warming ZooKeeper up");
+            let duration = ZOOKEEPER_WARMUP / if options.quick { 3 } else { 1 };
+            let options = Options {
+                duration,
+                ..options.clone()
+            };
+            servers
+                .run(
+                    &options,
+                    Point {
+                        clients: 64,
+                        ..*point
+                    },
+                )
+                .await?;
         }
         for round in 1..=options.rounds {
             for (point, systems) in &points {
