@@ -124,7 +124,7 @@ fn published_examples() {
         let canonical = canonical_request(&parts, &query, &names.join(";"), &hash(parts.body));
         let signed = format!(
             "{ALGORITHM}\n20150830T123600Z\n{scope}\n{}",
-            hash(&canonical)
+            hash(&canonical).escape_ascii()
         );
         let (key, signature) = (signing_key(SECRET, scope), decode_hex(signature));
         let verified = hmac::verify(&key, signed.as_bytes(), &signature);
@@ -198,10 +198,11 @@ fn published_examples() {
         "acc3ed3afb60bb290fc8d2dd0098b9911fcaa05412b367055dee359757a9c736",
     );
     let body = "Param1=value1";
+    let body_hash = hash(body.as_bytes()).escape_ascii().to_string();
     let form = [
         ("content-type", "application/x-www-form-urlencoded"),
         ("content-length", "13"),
-        ("x-amz-content-sha256", &hash(body.as_bytes())),
+        ("x-amz-content-sha256", &body_hash),
     ];
     check(
         Request::new("POST", "/", &form, body),
