@@ -501,6 +501,12 @@ pub struct ShardDescription {
     /// Only set with `verify`.
     #[prost(message, optional, tag = "7")]
     pub verification: ::core::option::Option<Verification>,
+    /// The id of a node that is getting a new replica. Empty if there is none.
+    #[prost(string, tag = "8")]
+    pub incoming: ::prost::alloc::string::String,
+    /// The id of the node whose replica the new one will replace. Empty if it replaces a lost one.
+    #[prost(string, tag = "9")]
+    pub leaving: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicaDescription {
@@ -679,6 +685,14 @@ pub struct NodeStatus {
     /// A problem of the node although it answers, for example a full disk. Empty if there is none.
     #[prost(string, tag = "11")]
     pub trouble: ::prost::alloc::string::String,
+    /// The size and the free space of the node's disk. 0 if they are not known.
+    #[prost(uint64, tag = "12")]
+    pub disk_size_bytes: u64,
+    #[prost(uint64, tag = "13")]
+    pub disk_free_bytes: u64,
+    /// The node's replicas are moving to other nodes, and it gets no new ones.
+    #[prost(bool, tag = "14")]
+    pub draining: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardProblem {

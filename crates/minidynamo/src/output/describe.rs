@@ -270,7 +270,7 @@ pub(super) mod tests {
                     ],
                     leader: "b".to_owned(),
                     term: 3,
-                    verification: None,
+                    ..ShardDescription::default()
                 },
                 ShardDescription {
                     index: 1,
@@ -282,7 +282,7 @@ pub(super) mod tests {
                     }],
                     leader: String::new(),
                     term: 0,
-                    verification: None,
+                    ..ShardDescription::default()
                 },
             ],
             progress: None,

@@ -357,6 +357,10 @@ struct Shard<'a> {
     replicas: Vec<Replica<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     verification: Option<Verification>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    incoming: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    leaving: &'a str,
 }
 
 #[derive(Serialize)]
@@ -378,6 +382,8 @@ impl<'a> From<&'a v1::ShardDescription> for Shard<'a> {
                 index: result.index,
                 equal: result.equal,
             }),
+            incoming: &shard.incoming,
+            leaving: &shard.leaving,
         }
     }
 }
@@ -436,10 +442,17 @@ struct Node<'a> {
     quarantined: u32,
     #[serde(skip_serializing_if = "str::is_empty")]
     trouble: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk_size_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk_free_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    draining: bool,
 }
 
 impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
     fn from(node: &'a v1::NodeStatus) -> Self {
+        let has_disk = node.disk_size_bytes > 0;
         Self {
             id: &node.id,
             address: &node.address,
@@ -452,6 +465,9 @@ impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
             bytes: node.bytes,
             quarantined: node.quarantined,
             trouble: &node.trouble,
+            disk_size_bytes: has_disk.then_some(node.disk_size_bytes),
+            disk_free_bytes: has_disk.then_some(node.disk_free_bytes),
+            draining: node.draining,
         }
     }
 }

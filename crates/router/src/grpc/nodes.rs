@@ -40,6 +40,7 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         zone: node.member.zone.clone().unwrap_or_default(),
         live: node.is_live,
         reachable: node.answer.is_some(),
+        draining: node.member.draining,
         ..NodeStatus::default()
     };
     let Some(answer) = &node.answer else {
@@ -52,6 +53,8 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         bytes: answer.bytes,
         quarantined: answer.quarantined,
         trouble: answer.trouble.clone(),
+        disk_size_bytes: answer.disk.map_or(0, |disk| disk.size_bytes),
+        disk_free_bytes: answer.disk.map_or(0, |disk| disk.free_bytes),
         ..status
     }
 }
