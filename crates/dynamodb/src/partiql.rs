@@ -28,5 +28,5 @@ pub use batch::{BatchExecuteStatement, ItemPlan, Outcome};
 pub use execute::ExecuteStatement;
 pub use item::Lookup;
 pub use select::{Read, Selection};
-pub use statement::Statement;
+pub use statement::{Statement, error_place};
 pub use transaction::ExecuteTransaction;

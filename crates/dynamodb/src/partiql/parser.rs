@@ -1,5 +1,6 @@
 //! What all parts of the grammar use: the current token, names, paths, nesting and errors.
 
+use std::cell::Cell;
 use std::vec;
 
 use items::{Kind, Path, Step, Value, limits};
@@ -79,8 +80,10 @@ pub(super) struct Parser<'a> {
     /// One for each `?` that is still to come.
     pub(super) parameters: vec::IntoIter<Value>,
     nesting: usize,
-    /// The first rule that the statement breaks.
-    refused: Option<Error>,
+    /// The first rule that the statement breaks, and the number of the token at which it does.
+    refused: Option<(Error, usize)>,
+    /// The number of the token that was looked at last. After an error, it is the one to blame.
+    pub(super) seen: Cell<usize>,
 }
 
 impl<'a> Parser<'a> {
@@ -98,19 +101,25 @@ impl<'a> Parser<'a> {
             parameters: parameters.into_iter(),
             nesting: 0,
             refused: None,
+            seen: Cell::new(0),
         })
     }
 
     /// Succeeds if the statement ends here and breaks no rule.
-    pub(super) fn finish(mut self) -> Result<(), Error> {
+    pub(super) fn finish(&mut self) -> Result<(), Error> {
         self.eat(";");
         if self.peek() != Token::End {
             return Err(malformed("Unexpected token after expression"));
         }
-        self.refused.map_or(Ok(()), Err)
+        let Some((error, position)) = self.refused.take() else {
+            return Ok(());
+        };
+        self.seen.set(position);
+        Err(error)
     }
 
     pub(super) fn peek(&self) -> Token<'a> {
+        self.seen.set(self.position);
         let token = self.tokens.get(self.position);
         token.copied().unwrap_or(Token::End)
     }
@@ -280,7 +289,8 @@ impl<'a> Parser<'a> {
         match result {
             Ok(value) => Some(value),
             Err(error) => {
-                self.refused.get_or_insert(error);
+                let last = self.position.saturating_sub(1);
+                self.refused.get_or_insert((error, last));
                 None
             }
         }

@@ -1,12 +1,14 @@
 //! Whole statements, and the members of a request that belong to one.
 
+use std::ops::Range;
+
 use items::{EncodedItem, Program, Value};
 use model::{Consistency, Image, TableName, limits};
 
 use super::columns::Columns;
 use super::condition::Condition;
 use super::parser::Parser;
-use super::token::malformed;
+use super::token::{self, malformed};
 use crate::access::Right;
 use crate::json::Json;
 use crate::{Error, Exception, attribute, member, table_name};
@@ -112,6 +114,24 @@ impl<'r> Members<'r> {
         }
         Ok(statement)
     }
+}
+
+/// The characters at which the statement of an `ExecuteStatement` breaks the grammar or one of its
+/// rules. `None` if it does not, or if the error has no place.
+pub fn error_place(request: &Json<'_>) -> Option<Range<usize>> {
+    let members = Members::parse(request).ok()?;
+    let text = members.text;
+    let bytes = match token::places(text) {
+        Ok(places) => {
+            let mut parser = Parser::new(text, members.parameters().ok()?).ok()?;
+            parser.statement().and_then(|_| parser.finish()).err()?;
+            let place = places.get(parser.seen.get()).cloned();
+            place.unwrap_or(text.trim_end().len()..text.trim_end().len())
+        }
+        Err(place) => place,
+    };
+    let characters = |end| Some(text.get(..end)?.chars().count());
+    Some(characters(bytes.start)?..characters(bytes.end)?)
 }
 
 impl Statement {

@@ -483,3 +483,27 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn an_error_has_its_place() {
+    // The place is between the bars.
+    for marked in [
+        "|SELEC| * FROM abc",
+        "SELECT * |FORM| abc",
+        "SELECT * FROM abc WHERE ||  ",
+        "SELECT * FROM abc WHERE a = 'ü😀' |b|",
+        "SELECT * FROM abc -- a\n WHERE |value| = 1",
+        "SELECT * FROM abc WHERE a = |'|open",
+        "SELECT * FROM abc WHERE a |§| 1",
+        "SELECT * FROM abc |/* open|",
+        "SELECT * FROM abc WHERE a = |1e999| AND b = 1",
+        "SELECT * FROM abc WHERE a = 1",
+    ] {
+        let body = json!({"Statement": marked.replace('|', "")}).to_string();
+        let bars = marked.chars().enumerate().filter(|(_, it)| *it == '|');
+        let bars: Vec<_> = bars.map(|(position, _)| position).collect();
+        let expected = bars.first().map(|start| *start..bars[1] - 1);
+        let request = Json::parse(body.as_bytes()).unwrap();
+        assert_eq!(error_place(&request), expected, "{marked}");
+    }
+}

@@ -1,5 +1,7 @@
 //! Splitting a statement into tokens.
 
+use std::ops::Range;
+
 use crate::Error;
 
 /// Those with two characters come first, so that the longest one matches.
@@ -40,6 +42,21 @@ pub(super) fn split(statement: &str) -> Result<Vec<Token<'_>>, Error> {
         rest = skip_blanks(after)?;
     }
     Ok(tokens)
+}
+
+/// Where each token of [`split`] is, in bytes. The error is the place of what is no token.
+pub(super) fn places(statement: &str) -> Result<Vec<Range<usize>>, Range<usize>> {
+    let offset = |rest: &str| statement.len() - rest.len();
+    let (mut places, mut rest) = (Vec::new(), statement);
+    loop {
+        rest = skip_blanks(rest).map_err(|_| offset(rest.trim_start())..statement.len())?;
+        let Some(character) = rest.chars().next() else {
+            return Ok(places);
+        };
+        let start = offset(rest);
+        (_, rest) = first(rest).map_err(|_| start..start + character.len_utf8())?;
+        places.push(start..offset(rest));
+    }
 }
 
 fn skip_blanks(mut text: &str) -> Result<&str, Error> {

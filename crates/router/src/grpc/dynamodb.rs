@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
-use ::dynamodb::{Exception, OperationName};
+use ::dynamodb::{Exception, OperationName, partiql};
 use api::v1::{DynamodbRequest, DynamodbResponse};
 use api::{Error, Reason};
 
@@ -27,8 +27,19 @@ pub(super) async fn dynamodb(
     let context = Context::tunnelled(call);
     let body = service.run(operation, &json, &context).await;
     let body = body.map_err(|failure| service.denial_first(operation, call, failure));
-    let body = body.map_err(|failure| ours(failure, operation.right()))?;
+    let body = body.map_err(|failure| ours(failure, operation.right()));
+    let body = body.map_err(|error| located(error, operation, &json))?;
     Ok(DynamodbResponse { body: body.into() })
+}
+
+/// Adds the place of a mistake in a statement: the details `start` and `end`, in characters.
+fn located(error: Error, operation: OperationName, request: &Json<'_>) -> Error {
+    let is_invalid_statement =
+        operation == OperationName::ExecuteStatement && error.reason == Reason::InvalidRequest;
+    match is_invalid_statement.then(|| partiql::error_place(request)) {
+        Some(Some(place)) => error.with("start", place.start).with("end", place.end),
+        _ => error,
+    }
 }
 
 /// DynamoDB's protocol has only a few errors for the state of the cluster. The database's own error
