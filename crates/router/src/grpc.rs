@@ -11,6 +11,7 @@ pub(crate) mod describe_table;
 mod dynamodb;
 pub(crate) mod get;
 mod ids;
+pub(crate) mod in_process;
 pub(crate) mod list_tables;
 mod nodes;
 mod operate;

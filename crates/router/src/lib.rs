@@ -78,6 +78,7 @@ pub use access::keyring::Keyring;
 pub use access::{Access, Demands};
 pub use backups::report::TableBackups;
 pub use dynamodb::sources::{Sources, WebPage};
+pub use grpc::in_process::{Channel, InProcess};
 pub use health::Health;
 pub use metrics::{Metrics, RequestMetrics};
 pub use options::{

@@ -18,6 +18,7 @@ use crate::access::keyring::Keyring;
 use crate::database::Database;
 use crate::dynamodb;
 use crate::grpc::Services;
+use crate::grpc::in_process::InProcess;
 use crate::grpc::server;
 use crate::health::{self, Health};
 use crate::metrics::Metrics;
@@ -34,6 +35,7 @@ pub struct RouterService {
     address: SocketAddr,
     dynamodb_address: Option<SocketAddr>,
     database: Arc<Database>,
+    services: Services,
     server: JoinHandle<()>,
     dynamodb: Option<JoinHandle<()>>,
     session: JoinHandle<()>,
@@ -97,16 +99,12 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     let database = Arc::new(Database::new(options, no_dynamodb));
     let [stop_server, stop_session] = [(); 2].map(|()| CancellationToken::new());
     let reporter = HealthReporter::new();
-    let serving = server::serve(
-        &Services {
-            database: Arc::clone(&database),
-            dynamodb: Arc::new(dynamodb::Service::new(Arc::clone(&database))),
-            closing: CancellationToken::new(),
-        },
-        incoming,
-        reporter.clone(),
-        stop_server.clone(),
-    )?;
+    let services = Services {
+        database: Arc::clone(&database),
+        dynamodb: Arc::new(dynamodb::Service::new(Arc::clone(&database))),
+        closing: CancellationToken::new(),
+    };
+    let serving = server::serve(&services, incoming, reporter.clone(), stop_server.clone())?;
     let (stop, stopping) = watch::channel(false);
     let (fail, failed) = watch::channel(None);
     let vital = |name| Vital::new(name, &stopping, &fail);
@@ -164,6 +162,7 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         address,
         dynamodb_address,
         database,
+        services,
         server,
         dynamodb,
         session,
@@ -241,6 +240,11 @@ impl RouterService {
     /// Where the router speaks DynamoDB's protocol.
     pub fn dynamodb_address(&self) -> Option<SocketAddr> {
         self.dynamodb_address
+    }
+
+    /// The router's gRPC services, for callers in this process.
+    pub fn in_process(&self) -> InProcess {
+        InProcess::new(&self.services)
     }
 
     /// Begins to accept DynamoDB's requests, see [`DynamoDb::opens_later`].

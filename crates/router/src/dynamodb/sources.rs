@@ -62,6 +62,11 @@ impl Refusal {
 }
 
 impl Sources {
+    /// Whether a request with this head is served.
+    pub fn admits(&self, headers: &HeaderMap, uri: &Uri) -> bool {
+        self.check(headers, uri).is_ok()
+    }
+
     pub(super) fn check(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
         if headers.contains_key(ORIGIN) && !self.pages.contains(&WebPage::Any) {

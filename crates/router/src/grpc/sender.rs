@@ -30,12 +30,17 @@ const NO_KEY: &str = "this router needs an access key: set MINIDYNAMO_KEY=ID:SEC
                       DIR, or send the header `authorization: Basic …`";
 const WRONG_KEY: &str = "the access key is unknown or revoked, or its secret is wrong";
 
+/// Marks a call that needs a key whenever the router has keys.
+#[derive(Clone, Copy)]
+pub(super) struct NeedsKey;
+
 /// What the head of a call says about its sender.
 pub(super) struct Sender {
     pub(super) route: http::Uri,
     connection: Arc<Connection>,
     /// Id and secret. Both are empty if the header is malformed.
     key: Option<(String, String)>,
+    needs_key: bool,
     /// Only a mutant uses it.
     first: Option<Holder>,
 }
@@ -47,6 +52,18 @@ pub(super) fn of<R>(request: &tonic::Request<R>) -> Result<Arc<Sender>, Status> 
 }
 
 impl Sender {
+    pub(super) fn new(request: &Request<Body>) -> Self {
+        let connection = request.extensions().get::<Arc<Connection>>();
+        let header = request.headers().get(AUTHORIZATION);
+        Self {
+            route: request.uri().clone(),
+            connection: connection.cloned().unwrap_or_default(),
+            key: header.map(|header| basic(header).unwrap_or_default()),
+            needs_key: request.extensions().get::<NeedsKey>().is_some(),
+            first: None,
+        }
+    }
+
     /// Begins an operation. A stream calls this for each of its operations.
     pub(super) fn visit(&self, database: &Database, operation: Operation) -> Result<Visit, Error> {
         let holder = match &self.first {
@@ -62,9 +79,17 @@ impl Sender {
     }
 
     /// `None`: it may do without a key.
-    fn identify(&self, database: &Database, operation: &str) -> Result<Option<Holder>, Error> {
+    pub(super) fn identify(
+        &self,
+        database: &Database,
+        operation: &str,
+    ) -> Result<Option<Holder>, Error> {
         let access = &database.options.access;
-        let why = match (access.demands, &self.key) {
+        let demands = match access.keyring {
+            Some(_) if self.needs_key => Demands::KeysAndTls,
+            _ => access.demands,
+        };
+        let why = match (demands, &self.key) {
             (Demands::Nothing, _) => return Ok(None),
             _ if !database.admits(&self.connection) => USE_TLS,
             (Demands::ValidKeys, None) => {
@@ -118,14 +143,7 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         if !request.uri().path().starts_with(HEALTH) {
-            let connection = request.extensions().get::<Arc<Connection>>();
-            let header = request.headers().get(AUTHORIZATION);
-            let mut sender = Sender {
-                route: request.uri().clone(),
-                connection: connection.cloned().unwrap_or_default(),
-                key: header.map(|header| basic(header).unwrap_or_default()),
-                first: None,
-            };
+            let mut sender = Sender::new(&request);
             let operation = Operation::Call(sender.route.clone());
             match sender.identify(&self.database, operation.name()) {
                 Ok(holder) => sender.first = holder.filter(|_| mutant!(StreamCheckedOnce)),

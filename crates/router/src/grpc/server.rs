@@ -11,16 +11,19 @@ use environment::{AnswerHttp1, Incoming, MessageLimits, Messages, Refusal};
 use model::limits::MAX_MESSAGE_BYTES;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Code, Status};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
-use tower::layer::layer_fn;
-use tower::util::MapResponseLayer;
+use tower::Layer;
+use tower::util::MapResponse;
 
 use super::Services;
 use super::call::{no_memory, oversize};
 use super::sender::Authenticate;
+use crate::database::Database;
 use crate::health::Health;
 use crate::options::StartError;
 
@@ -78,7 +81,6 @@ pub(crate) fn serve(
     let health = tonic_health::pb::health_server::HealthServer::new(
         tonic_health::server::HealthService::from_health_reporter(health),
     );
-    let database = Arc::clone(&services.database);
     let server = Server::builder()
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
         .http2_max_pending_accept_reset_streams(Some(MAX_CANCELLED_STREAMS))
@@ -88,22 +90,8 @@ pub(crate) fn serve(
         .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
         .accept_http1(true)
         .layer(AnswerHttp1(NOT_GRPC))
-        .layer(layer_fn(move |inner| Authenticate {
-            database: Arc::clone(&database),
-            inner,
-        }))
-        .layer(Messages {
-            memory: Arc::clone(&services.database.memory),
-            limits: MESSAGES,
-        })
-        .layer(MapResponseLayer::new(name_oversize))
-        .add_service(
-            KeyValueServer::new(services.clone())
-                .max_decoding_message_size(MAX_MESSAGE_BYTES)
-                .max_encoding_message_size(MAX_MESSAGE_BYTES),
-        )
-        .add_service(TablesServer::new(services.clone()))
-        .add_service(ClusterServer::new(services.clone()))
+        .layer(Checks(Arc::clone(&services.database)))
+        .add_routes(routes(services))
         .add_service(health)
         .add_service(reflection_v1)
         .add_service(reflection_v1alpha);
@@ -115,6 +103,37 @@ pub(crate) fn serve(
     Ok(Box::pin(
         server.serve_with_incoming_shutdown(incoming, never),
     ))
+}
+
+/// Our own services.
+pub(super) fn routes(services: &Services) -> Routes {
+    let key_value = KeyValueServer::new(services.clone())
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
+    Routes::new(key_value)
+        .add_service(TablesServer::new(services.clone()))
+        .add_service(ClusterServer::new(services.clone()))
+}
+
+/// What each call passes before it reaches a service: the check of its key, then the limits.
+#[derive(Clone)]
+pub(super) struct Checks(pub(super) Arc<Database>);
+
+type NameOversize = fn(http::Response<Body>) -> http::Response<Body>;
+
+impl<S> Layer<S> for Checks {
+    type Service = Authenticate<<Messages as Layer<MapResponse<S, NameOversize>>>::Service>;
+
+    fn layer(&self, inner: S) -> Self::Service {
+        let messages = Messages {
+            memory: Arc::clone(&self.0.memory),
+            limits: MESSAGES,
+        };
+        Authenticate {
+            database: Arc::clone(&self.0),
+            inner: messages.layer(MapResponse::new(inner, name_oversize as NameOversize)),
+        }
+    }
 }
 
 /// The status for a message that was not read. The request was certainly not applied.
