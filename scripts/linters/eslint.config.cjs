@@ -10,4 +10,6 @@ module.exports = [
   },
   { files: ["**/*.js"], languageOptions: { sourceType: "commonjs" } },
   { files: ["**/tests/**", "**/*.test.*"], languageOptions: { globals: globals.jest } },
+  { files: ["**/console/**"], languageOptions: { globals: globals.browser } },
+  { files: ["**/console/**/*.js"], languageOptions: { sourceType: "module" } },
 ];

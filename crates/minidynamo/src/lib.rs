@@ -18,6 +18,7 @@ pub mod cli;
 pub mod client_args;
 pub mod commands;
 pub mod config;
+mod console;
 pub mod duration;
 pub mod failure;
 mod folder;

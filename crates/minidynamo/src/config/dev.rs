@@ -97,8 +97,8 @@ pub struct Settings {
         skip_serializing_if = "Option::is_none"
     )]
     pub listen: Option<SocketAddr>,
-    /// Address of the admin HTTP server: /health/live, /health/ready, /metrics [default:
-    /// 127.0.0.1:7480]
+    /// Address of the admin HTTP server: the console, /health/live, /health/ready, /metrics
+    /// [default: 127.0.0.1:7480]
     #[arg(
         long,
         value_name = "ADDR",

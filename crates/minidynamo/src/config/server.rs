@@ -87,8 +87,8 @@ pub struct Settings {
         value_parser = number::within::<u16>(0..=u16::MAX.into()))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub datanode_port: Option<u16>,
-    /// Address of the admin HTTP server: /health/live, /health/ready, /metrics [default:
-    /// 127.0.0.1:7480]
+    /// Address of the admin HTTP server: the console, /health/live, /health/ready, /metrics
+    /// [default: 127.0.0.1:7480]
     #[arg(long, value_name = "ADDR", env = "MINIDYNAMO_ADMIN_LISTEN", hide_env = true,
         value_parser = address::parse)]
     #[serde(

@@ -1,11 +1,13 @@
 //! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready`
 //! and `/metrics`. They show no items and no secrets, so they need neither a key nor TLS.
+//! A process with a router also serves the [console](crate::console) here, which has its own rules.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use axum::body::Body;
 use bytes::Bytes;
 use environment::Socket;
 use futures::StreamExt as _;
@@ -16,7 +18,10 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use router::InProcess;
 use tls::Admits;
+use tonic::transport::server::Connected as _;
+use tower::ServiceExt as _;
 
 use super::health::Probes;
 use super::metrics::Metrics;
@@ -26,6 +31,10 @@ use crate::output::json;
 
 /// How long to wait for a request, also for the next one on the same connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+const REPORTS: [&str; 3] = ["/health/live", "/health/ready", "/metrics"];
+/// The answer for all other paths.
+const ADVICE: &str = "try /health/live, /health/ready or /metrics\n";
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -38,6 +47,25 @@ pub(super) struct Reports {
     pub(super) probes: Probes,
     pub(super) metrics: Metrics,
     pub(super) security: Arc<Security>,
+    /// Empty while the process starts, and in a data node.
+    pub(super) console: OnceLock<axum::Router>,
+}
+
+impl Reports {
+    /// Begins to serve the console, and returns its URL. `address` is that of this server.
+    pub(super) fn open_console(&self, router: InProcess, mut address: SocketAddr) -> String {
+        let console = crate::console::routes(router, self.security.has_keys());
+        self.console
+            .get_or_init(|| console.fallback(async || (StatusCode::NOT_FOUND, ADVICE)));
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        if address.ip().is_loopback() {
+            // It needs no TLS there, so the browser need not know the CA.
+            return format!("http://{address}");
+        }
+        self.security.url(address)
+    }
 }
 
 /// Starts to listen. The server runs until the process ends.
@@ -66,10 +94,16 @@ pub(super) async fn start(
 }
 
 async fn serve(socket: Socket, reports: Arc<Reports>) {
-    let reports = &*reports;
-    let service = service_fn(move |request: Request<Incoming>| async move {
+    let (reports, peer) = (&*reports, &socket.connect_info());
+    let service = service_fn(move |mut request: Request<Incoming>| async move {
+        if let Some(console) = reports.console.get()
+            && !REPORTS.contains(&request.uri().path())
+        {
+            request.extensions_mut().insert(Arc::clone(peer));
+            return console.clone().oneshot(request).await;
+        }
         let response = answer(request.method(), request.uri().path(), reports).await;
-        Ok::<_, Infallible>(response)
+        Ok::<_, Infallible>(response.map(Body::new))
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -96,10 +130,7 @@ async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full
             let text = reports.metrics.render(&health, &reports.security).await;
             (StatusCode::OK, METRICS, text)
         }
-        _ => {
-            let advice = "try /health/live, /health/ready or /metrics\n";
-            return respond(StatusCode::NOT_FOUND, TEXT, advice.to_owned());
-        }
+        _ => return respond(StatusCode::NOT_FOUND, TEXT, ADVICE.to_owned()),
     };
     if method != Method::GET && method != Method::HEAD {
         let refusal = "only GET\n".to_owned();

@@ -477,13 +477,18 @@ impl Role for Dev {
         router_role::ready_line(&self.routers, &self.security)
     }
 
-    fn hint(&self) -> String {
+    fn router(&self) -> Option<&RouterService> {
+        self.routers.first()
+    }
+
+    fn hint(&self, console: &str) -> String {
         let greeting = self.routers.first().map(|router| Greeting {
             nodes: self.nodes.len(),
             directory: self.directory.as_ref(),
             router: router.address(),
             dynamodb: router.dynamodb_address(),
             security: &self.security,
+            console,
         });
         greeting.map(|it| it.text()).unwrap_or_default()
     }

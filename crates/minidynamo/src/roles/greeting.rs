@@ -15,6 +15,8 @@ pub(super) struct Greeting<'a> {
     pub(super) router: SocketAddr,
     pub(super) dynamodb: Option<SocketAddr>,
     pub(super) security: &'a Security,
+    /// The console's URL.
+    pub(super) console: &'a str,
 }
 
 impl Greeting<'_> {
@@ -36,6 +38,7 @@ impl Greeting<'_> {
         for command in self.commands() {
             let _ = write!(text, "\n  {command}");
         }
+        let _ = write!(text, "\nOr open the console in a browser: {}", self.console);
         text
     }
 

@@ -13,6 +13,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use router::RouterService;
+
 use super::admin::{self, Reports};
 use super::descriptors;
 use super::health::Probe;
@@ -41,8 +43,13 @@ pub(super) trait Role {
     fn ready_line(&self) -> String;
 
     /// A hint for the user about the next step, for standard error. May be empty.
-    fn hint(&self) -> String {
+    fn hint(&self, _console: &str) -> String {
         String::new()
+    }
+
+    /// The router that the console calls, if the role has one.
+    fn router(&self) -> Option<&RouterService> {
+        None
     }
 
     /// Functions that report the health of the role's parts.
@@ -105,7 +112,12 @@ async fn live<R: Role>(
     };
     reports.probes.set(role.probes());
     reports.metrics.set(role.metrics());
-    let served = serve(&role, &mut signals).await;
+    let console = role.router().map(|router| {
+        let url = reports.open_console(router.in_process(), address);
+        tracing::info!("the console is at {url}");
+        url
+    });
+    let served = serve(&role, &console.unwrap_or_default(), &mut signals).await;
     signals.exit_at_next();
     match &served {
         Ok(()) => tracing::info!("received a signal: finishing the requests in flight"),
@@ -116,14 +128,14 @@ async fn live<R: Role>(
 }
 
 /// Waits for a signal (`Ok`) or a fatal error.
-async fn serve(role: &impl Role, signals: &mut Signals) -> Result<(), Failure> {
+async fn serve(role: &impl Role, console: &str, signals: &mut Signals) -> Result<(), Failure> {
     tokio::select! {
         ready = role.ready() => ready.map_err(Failure::new)?,
         () = signals.next() => return Ok(()),
     }
     let writer = LogWriter::of_process();
     writer.result(format!("{}\n", role.ready_line()).as_bytes());
-    let hint = role.hint();
+    let hint = role.hint(console);
     if !hint.is_empty() {
         writer.log(format!("{hint}\n").as_bytes());
     }

@@ -179,6 +179,10 @@ impl Role for Router {
         ready_line(std::slice::from_ref(&self.service), &self.security)
     }
 
+    fn router(&self) -> Option<&RouterService> {
+        Some(&self.service)
+    }
+
     fn probes(&self) -> Vec<(String, Probe)> {
         vec![("router".to_owned(), probe(&self.service))]
     }

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use datanode::DataNodeService;
+use router::RouterService;
 
 use super::health::Probe;
 use super::metrics::Sources;
@@ -105,6 +106,10 @@ impl Role for Server {
 
     fn ready_line(&self) -> String {
         self.router.ready_line()
+    }
+
+    fn router(&self) -> Option<&RouterService> {
+        self.router.router()
     }
 
     fn probes(&self) -> Vec<(String, Probe)> {

@@ -8,6 +8,7 @@ mod backup_commands;
 mod backups;
 mod balance;
 mod churn;
+mod console;
 mod deletion;
 mod dev;
 mod disks;

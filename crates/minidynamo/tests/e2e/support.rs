@@ -37,7 +37,7 @@ pub(crate) use cli::{Cli, Output};
 pub(crate) use cluster::{Cluster, ClusterOptions, Shards};
 pub(crate) use directory::Directory;
 pub(crate) use eventually::{eventually, now_and_then};
-pub(crate) use http::{Http, http_get, metrics_of};
+pub(crate) use http::{Http, admin_address, http_get, metrics_of};
 pub(crate) use kv::{Failure, Kv, Tables};
 pub(crate) use machine::Machine;
 pub(crate) use node::Direct;

@@ -17,13 +17,17 @@ pub(crate) async fn http_get(address: impl ToSocketAddrs, path: &str) -> io::Res
     Ok(response)
 }
 
-/// The metrics of a process, which has logged the address of its admin HTTP server.
-pub(crate) async fn metrics_of(process: &Process) -> String {
+/// The address of a process's admin HTTP server, from its log.
+pub(crate) fn admin_address(process: &Process) -> String {
     let stderr = process.stderr();
     let address = stderr.split("admin HTTP listens on ").last();
     let url = address.unwrap().split_whitespace().next().unwrap();
     let (_, address) = url.split_once("://").unwrap();
-    http_get(address, "/metrics").await.unwrap()
+    address.to_owned()
+}
+
+pub(crate) async fn metrics_of(process: &Process) -> String {
+    http_get(admin_address(process), "/metrics").await.unwrap()
 }
 
 /// A client of DynamoDB's protocol without an SDK. It can lose responses.

@@ -1,0 +1,150 @@
+// Calls the router. The access key stays in this module's memory, and goes nowhere else.
+
+/**
+ * The documents of `--output json`, as far as the console reads them.
+ *
+ * @typedef {{id: string, address: string, zone: string, live: boolean, reachable: boolean, replicas: number,
+ *   leaders: number, items: number, bytes: number, trouble?: string, draining?: boolean, disk_size_bytes?: number,
+ *   disk_free_bytes?: number}} DataNode
+ * @typedef {{cluster_id: string, tables: number, shards: number, nodes: DataNode[],
+ *   routers: {address: string, controller: boolean, dynamodb_address?: string}[],
+ *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,
+ *   quarantined_replicas: number, behind_replicas: number, notices?: string[], outdated?: string,
+ *   backups?: {table: string, trouble: string | null}[]}} Status
+ * @typedef {{name: string, state: string, shards: number, replicas: number}} TableSummary
+ * @typedef {{node: string, address: string, state: string, applied_index: number, detail?: string}} Replica
+ * @typedef {{index: number, leader: string | null, replicas: Replica[], incoming?: string, leaving?: string}} Shard
+ * @typedef {{name: string, state: string, replicas: number, shards: Shard[], outdated?: string}} Placement
+ */
+
+/**
+ * The documents of DynamoDB's protocol.
+ *
+ * @typedef {{AttributeName: string, KeyType: "HASH" | "RANGE"}} KeyElement
+ * @typedef {{IndexName: string, KeySchema: KeyElement[], Projection: {ProjectionType: string}, IndexStatus?: string,
+ *   ItemCount: number, IndexSizeBytes: number}} Index
+ * @typedef {{TableName: string, TableArn: string, TableStatus: string, KeySchema: KeyElement[], ItemCount: number,
+ *   AttributeDefinitions: {AttributeName: string, AttributeType: string}[], TableSizeBytes: number,
+ *   CreationDateTime: number, GlobalSecondaryIndexes?: Index[], LocalSecondaryIndexes?: Index[],
+ *   DeletionProtectionEnabled?: boolean, BillingModeSummary?: {BillingMode: string},
+ *   StreamSpecification?: {StreamEnabled: boolean, StreamViewType: string}}} Table
+ */
+
+/** An error of the router, or the lack of an answer. */
+export class Failure extends Error {
+  /**
+   * @param {string} reason
+   * @param {string} message
+   * @param {Record<string, string>} [details]
+   */
+  constructor(reason, message, details = {}) {
+    super(message);
+    this.reason = reason;
+    this.details = details;
+  }
+}
+
+/**
+ * @param {unknown} error
+ * @param {...string} reasons
+ * @returns {error is Failure}
+ */
+export function hasReason(error, ...reasons) {
+  return error instanceof Failure && reasons.includes(error.reason);
+}
+
+/** @type {Record<string, string>} */
+let key = {};
+
+/**
+ * Uses this access key from now on. Fails if the router does not accept it.
+ * @param {string} id
+ * @param {string} secret
+ */
+export async function signIn(id, secret) {
+  const bytes = new TextEncoder().encode(`${id}:${secret}`);
+  key = { authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
+  try {
+    await dynamodb("DescribeLimits", {});
+  } catch (error) {
+    signOut();
+    throw error;
+  }
+}
+
+export function signOut() {
+  key = {};
+}
+
+export function isSignedIn() {
+  return "authorization" in key;
+}
+
+/**
+ * @param {string} path
+ * @param {RequestInit} [options]
+ * @returns {Promise<string>} The body of the answer.
+ */
+export async function request(path, options) {
+  let response, text;
+  try {
+    response = await fetch(path, { credentials: "omit", signal: AbortSignal.timeout(70_000), ...options });
+    text = await response.text();
+  } catch {
+    throw new Failure("ROUTER_UNAVAILABLE", "The router does not answer. Check that it is running.");
+  }
+  if (response.ok) return text;
+  if (response.headers.get("content-type") !== "application/json") {
+    throw new Failure("FAILED", `The router answered ${response.status}: ${text.slice(0, 200)}`);
+  }
+  const { reason, message, details } = JSON.parse(text).error;
+  if (reason === "UNAUTHENTICATED" && isSignedIn()) dispatchEvent(new Event("keyrefused"));
+  throw new Failure(reason, message.replace(/^body: (ValidationException: )?/, ""), details);
+}
+
+/**
+ * @param {string} command
+ * @param {object} [body]
+ * @returns {Promise<any>}
+ */
+export async function call(command, body = {}) {
+  const headers = { "x-minidynamo-console": "1", ...key };
+  return JSON.parse(await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body) }));
+}
+
+/**
+ * @param {string} operation
+ * @param {object} body
+ */
+export function dynamodb(operation, body) {
+  return call(`dynamodb/${operation}`, body);
+}
+
+/** @returns {Promise<TableSummary[]>} The tables that the key may read, without those that hold indexes. */
+export async function listTables() {
+  /** @type {{tables: TableSummary[]}} */
+  const { tables } = await call("list-tables");
+  return tables.filter((table) => !/\.index-[0-9a-f]{16}$/.test(table.name));
+}
+
+/**
+ * @param {string} name
+ * @returns {Promise<Table>}
+ */
+export async function describeTable(name) {
+  return (await dynamodb("DescribeTable", { TableName: name })).Table;
+}
+
+/** @param {Table} table */
+export function indexesOf(table) {
+  return [...(table.GlobalSecondaryIndexes ?? []), ...(table.LocalSecondaryIndexes ?? [])];
+}
+
+/**
+ * The type of a key attribute.
+ * @param {Table} table
+ * @param {string} name
+ */
+export function keyType(table, name) {
+  return table.AttributeDefinitions.find((it) => it.AttributeName === name)?.AttributeType ?? "S";
+}

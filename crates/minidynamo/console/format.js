@@ -1,0 +1,48 @@
+// Numbers and times for people.
+
+const WHOLE = new Intl.NumberFormat("en");
+const SHORT = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const RELATIVE = new Intl.RelativeTimeFormat("en");
+const MOMENT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+
+/** Sorts texts with the numbers in them by value, such as addresses. */
+export const { compare } = new Intl.Collator("en", { numeric: true });
+
+/** @param {number} value */
+export function number(value) {
+  return WHOLE.format(value);
+}
+
+/** @param {number} value */
+export function short(value) {
+  return SHORT.format(value);
+}
+
+/**
+ * @param {number} value
+ * @param {string} noun
+ */
+export function count(value, noun) {
+  return `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
+/** @param {number} value */
+export function bytes(value) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), units.length - 1);
+  return `${short(value / 1024 ** power)} ${units[power]}`;
+}
+
+/** @param {number} seconds Since the Unix epoch. */
+export function moment(seconds) {
+  return MOMENT.format(seconds * 1000);
+}
+
+/** @param {number} seconds Since the Unix epoch. */
+export function age(seconds) {
+  const minutes = Math.floor((Date.now() / 1000 - seconds) / 60);
+  if (minutes < 1) return "just now";
+  if (minutes < 120) return RELATIVE.format(-minutes, "minute");
+  if (minutes < 2 * 1440) return RELATIVE.format(-Math.floor(minutes / 60), "hour");
+  return RELATIVE.format(-Math.floor(minutes / 1440), "day");
+}

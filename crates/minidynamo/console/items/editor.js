@@ -1,0 +1,151 @@
+// Creates, edits and deletes one item, in a form or as JSON.
+
+import { describeTable } from "../api.js";
+import { ask, form, toast } from "../dialogs.js";
+import { button, empty, failed, h, input, loading, select, show, textarea } from "../dom.js";
+import { address, go } from "../page.js";
+import { switcher } from "./grid.js";
+import { createItem, deleteItem, getItem, keyOf, keysOf, updateItem } from "./requests.js";
+import { TYPES, fromText, parseItem, pretty, preview, toText, typeOf } from "./values.js";
+
+/** @typedef {import("./values.js").Item} Item */
+/** @typedef {import("./values.js").Value} Value */
+/** @typedef {{element: HTMLElement, read: () => Item}} Editor */
+
+/** An item with more attributes is edited as JSON. */
+const MOST_ROWS = 100;
+
+/** The address of the last list of items of each table, to which the editor returns. */
+export const lastLists = new Map();
+
+/**
+ * One attribute in the form.
+ * @param {string} name
+ * @param {Value} value
+ * @param {{isKey: boolean, isFixed: boolean}} rules
+ */
+function attributeRow(name, value, { isKey, isFixed }) {
+  const label = name ? preview({ S: name }, 40) : "the new attribute";
+  const nameField = input({ value: name, readonly: isKey, required: true, placeholder: "name", "aria-label": `Name of ${label}` });
+  const types = Object.entries(TYPES).map(([type, [text]]) => /** @type {[string, string]} */ ([type, text]));
+  const type = select(types, typeOf(value), { disabled: isKey, "aria-label": `Type of ${label}` });
+  const original = toText(value);
+  const rows = Math.min(Math.max(original.slice(0, 1000).split("\n").length, Math.ceil(original.length / 80)), 8);
+  const text = textarea(original, { rows, class: original.length < 2000 && "short", readonly: isFixed, "aria-label": `Value of ${label}` });
+  // Fields change line ends, so what the user has not touched is kept as it was.
+  const [shownName, shownText] = [nameField.value, text.value];
+  type.onchange = () => {
+    text.placeholder = TYPES[type.value][1];
+    text.disabled = type.value === "NULL";
+  };
+  type.dispatchEvent(new Event("change"));
+  const remove = button("Remove", () => element.remove(), { class: "small", "aria-label": `Remove ${label}` });
+  const element = h("div", { class: "attribute" }, nameField, type, text, isKey ? h("span", { class: "hint" }, "key") : remove);
+  const read = () => {
+    const isUntouched = type.value === typeOf(value) && text.value === shownText;
+    const current = nameField.value === shownName ? name : nameField.value;
+    return /** @type {[string, Value]} */ ([current, isUntouched ? value : fromText(type.value, text.value, current)]);
+  };
+  return { element, read, nameField };
+}
+
+/**
+ * @param {Item} item
+ * @param {string[]} keys
+ * @param {boolean} isNew
+ * @returns {Editor}
+ */
+function formEditor(item, keys, isNew) {
+  const names = [...keys.filter((name) => Object.hasOwn(item, name)), ...Object.keys(item).filter((name) => !keys.includes(name)).sort()];
+  if (names.length > MOST_ROWS) throw new Error(`An item with more than ${MOST_ROWS} attributes is edited as JSON.`);
+  const rows = names.map((name) => attributeRow(name, item[name], { isKey: keys.includes(name), isFixed: keys.includes(name) && !isNew }));
+  const list = h("div", { class: "stack" }, rows.map((row) => row.element));
+  const add = () => {
+    const row = attributeRow("", { S: "" }, { isKey: false, isFixed: false });
+    rows.push(row);
+    list.append(row.element);
+    row.nameField.focus();
+  };
+  const read = () => {
+    const entries = rows.filter((row) => list.contains(row.element)).map((row) => row.read());
+    const twice = entries.find(([name], position) => entries.findIndex(([other]) => other === name) < position);
+    if (twice) throw new Error(`Two attributes have the name "${twice[0]}". Rename or remove one.`);
+    return Object.fromEntries(entries);
+  };
+  return { element: h("div", { class: "stack" }, list, h("div", {}, button("Add attribute", add, { class: "small" }))), read };
+}
+
+/**
+ * @param {Item} item
+ * @returns {Editor}
+ */
+function jsonEditor(item) {
+  const text = textarea(pretty(item), { rows: 18, "aria-label": "The item in DynamoDB's JSON" });
+  return { element: text, read: () => parseItem(text.value) };
+}
+
+/**
+ * An editor that can change between the two forms.
+ * @param {Item} item
+ * @param {string[]} keys
+ * @param {boolean} isNew
+ */
+function editor(item, keys, isNew) {
+  const open = (/** @type {string} */ kind, /** @type {Item} */ it) => (kind === "Form" ? formEditor(it, keys, isNew) : jsonEditor(it));
+  const first = Object.keys(item).length > MOST_ROWS ? "JSON" : "Form";
+  let current = open(first, item);
+  const [errors, content] = [h("div"), h("div", {}, current.element)];
+  const controls = switcher("Editor", ["Form", "JSON"], first, (kind) => {
+    try {
+      current = open(kind, current.read());
+    } catch (error) {
+      show(errors, failed(error));
+      return false;
+    }
+    show(errors);
+    show(content, current.element);
+    return true;
+  });
+  const heading = h("div", { class: "heading" }, h("h2", {}, isNew ? "New item" : "Item"), controls);
+  return { elements: [heading, errors, content], read: () => current.read() };
+}
+
+/**
+ * @param {import("../page.js").Page} page
+ * @param {string} name
+ */
+export async function itemView(page, name) {
+  const content = h("div", { class: "card" }, loading("the item"));
+  const list = lastLists.get(name) ?? address(["tables", name, "items"]);
+  page.tableTitle(name, "Items");
+  page.root.append(content);
+  const table = await describeTable(name);
+  const [key, keys] = [page.parameters.get("key"), keysOf(table)];
+  const old = key === null ? undefined : await getItem(table, parseItem(key));
+  if (key !== null && !old) return show(content, empty("There is no such item", "It may have been deleted. ", h("a", { href: list }, "Back to the items")));
+
+  const blank = Object.fromEntries(keys.map((it) => [it.name, { [it.type]: it.type === "N" ? "0" : "" }]));
+  const { elements, read } = editor(old ?? blank, keys.map((it) => it.name), !old);
+  const done = (/** @type {string} */ text) => {
+    toast(text);
+    if (page.isOpen) go(list);
+  };
+  const remove = (/** @type {Item} */ item) => {
+    const question = h("p", {}, "Its key is ", h("code", {}, preview({ M: keyOf(table, item) })), ". This can't be undone.");
+    ask({ title: "Delete this item?", submit: "Delete item", destroys: true }, [question], async () => {
+      await deleteItem(table, item);
+      done("Deleted the item.");
+    });
+  };
+  const buttons = [
+    old && button("Delete", () => remove(old), { class: "destroys apart" }),
+    old && button("Reload", () => go(location.hash)),
+    button("Cancel", () => go(list)),
+    h("button", { class: "primary" }, "Save"),
+  ];
+  const save = async () => {
+    await (old ? updateItem(table, old, read()) : createItem(table, read()));
+    done("Saved the item.");
+  };
+  return show(content, form(elements, buttons, save));
+}

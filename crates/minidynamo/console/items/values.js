@@ -1,0 +1,174 @@
+// Values in DynamoDB's JSON, and their texts. Numbers stay strings throughout, so they keep all their digits.
+
+/** @typedef {Record<string, any>} Value One member, whose name is the type. */
+/** @typedef {Record<string, Value>} Item */
+
+/**
+ * Each type with its name and an example of its text.
+ * @type {Record<string, [string, string]>}
+ */
+export const TYPES = {
+  S: ["String", ""],
+  N: ["Number", "12.5"],
+  B: ["Binary", "base64, such as aGk="],
+  BOOL: ["Boolean", "true or false"],
+  NULL: ["Null", ""],
+  L: ["List", '[{"S": "a"}, {"N": "1"}]'],
+  M: ["Map", '{"city": {"S": "Oslo"}}'],
+  SS: ["String set", '["a", "b"]'],
+  NS: ["Number set", '["1", "2"]'],
+  BS: ["Binary set", '["aGk="]'],
+};
+
+const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
+/** Longer JSON is not indented in depth, because that could make it 50 times as long. */
+const MOST_INDENTED = 20_000;
+
+/** @param {Value} value */
+export function typeOf(value) {
+  return Object.keys(value)[0];
+}
+
+/**
+ * An attribute of an item. It may have a name such as `constructor`.
+ * @param {Item} item
+ * @param {string} name
+ * @returns {Value | undefined}
+ */
+export function attribute(item, name) {
+  return Object.hasOwn(item, name) ? item[name] : undefined;
+}
+
+/**
+ * Whether two pieces of JSON have the same content, in any order of members.
+ * @param {any} a
+ * @param {any} b
+ * @returns {boolean}
+ */
+export function isSame(a, b) {
+  if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
+  const names = Object.keys(a);
+  return names.length === Object.keys(b).length && names.every((name) => Object.hasOwn(b, name) && isSame(a[name], b[name]));
+}
+
+/**
+ * A short text for a table's cell. It reads only as much of the value as it shows.
+ * @param {Value} value
+ * @param {number} [room] In characters.
+ * @returns {string}
+ */
+export function preview(value, room = 80) {
+  const type = typeOf(value);
+  const content = value[type];
+  if (type === "NULL") return "null";
+  if (typeof content !== "object") return String(content).length > room ? `${String(content).slice(0, room)}…` : String(content);
+  let text = "";
+  for (const name in content) {
+    if (text !== "") text += ", ";
+    if (text.length >= room) {
+      text += "…";
+      break;
+    }
+    if (type === "M") text += `${name.slice(0, 40)}: `;
+    const element = type === "M" || type === "L" ? content[name] : { [type[0]]: content[name] };
+    const inner = preview(element, Math.max(room - text.length - 2, 0));
+    text += typeOf(element) === "S" ? `"${inner}"` : inner;
+  }
+  return type === "M" ? `{${text}}` : type === "L" ? `[${text}]` : `<<${text}>>`;
+}
+
+/**
+ * JSON with a line for each member, where the whole does not fit into one.
+ * @param {any} json
+ * @param {string} [indent]
+ * @returns {string}
+ */
+export function pretty(json, indent = "") {
+  const compact = JSON.stringify(json);
+  if (typeof json !== "object" || json === null || compact.length <= (indent ? 60 : 2)) return compact;
+  const isList = Array.isArray(json);
+  const entries = Object.entries(json);
+  const inner = (/** @type {any} */ it, /** @type {string} */ by) => (compact.length > MOST_INDENTED ? JSON.stringify(it) : pretty(it, by));
+  if (indent && !isList && entries.length === 1) return `{${JSON.stringify(entries[0][0])}:${inner(entries[0][1], indent)}}`;
+  if (entries.length > 1000) return compact;
+  const lines = entries.map(([name, it]) => `${indent}  ${isList ? "" : `${JSON.stringify(name)}: `}${inner(it, `${indent}  `)}`);
+  return `${isList ? "[" : "{"}\n${lines.join(",\n")}\n${indent}${isList ? "]" : "}"}`;
+}
+
+/**
+ * The text by which a value is edited.
+ * @param {Value} value
+ */
+export function toText(value) {
+  const type = typeOf(value);
+  if (type === "NULL") return "";
+  if (typeof value[type] !== "object") return String(value[type]);
+  const compact = JSON.stringify(value[type]);
+  return compact.length <= 60 ? compact : pretty(value[type]);
+}
+
+/**
+ * The inverse of `toText`. The router checks the rest.
+ * @param {string} type
+ * @param {string} text
+ * @param {string} name For errors.
+ * @returns {Value}
+ */
+export function fromText(type, text, name) {
+  const invalid = () => new Error(`The value of "${name}" is no ${TYPES[type][0].toLowerCase()}. Write it like this: ${TYPES[type][1]}`);
+  const trimmed = text.trim();
+  if (type === "S") return { S: text };
+  if (type === "B") return { B: trimmed };
+  if (type === "NULL") return { NULL: true };
+  if (type === "N") {
+    if (!NUMBER.test(trimmed)) throw invalid();
+    return { N: trimmed };
+  }
+  let content;
+  try {
+    content = JSON.parse(trimmed);
+  } catch {
+    throw invalid();
+  }
+  if (!isValue({ [type]: content })) throw invalid();
+  return { [type]: content };
+}
+
+/**
+ * Whether JSON has the shape of a value. That refuses bare numbers, whose digits the browser has rounded.
+ * @param {any} value
+ * @returns {boolean}
+ */
+export function isValue(value) {
+  if (!isObject(value) || Object.keys(value).length !== 1) return false;
+  const type = typeOf(value);
+  const content = value[type];
+  if (type === "M") return isObject(content) && Object.values(content).every(isValue);
+  if (type === "L") return Array.isArray(content) && content.every(isValue);
+  if (type === "BOOL") return typeof content === "boolean";
+  if (type === "NULL") return content === true;
+  if (["SS", "NS", "BS"].includes(type)) return Array.isArray(content) && content.every((it) => typeof it === "string");
+  return ["S", "N", "B"].includes(type) && typeof content === "string";
+}
+
+/** @param {unknown} json */
+function isObject(json) {
+  return typeof json === "object" && json !== null && !Array.isArray(json);
+}
+
+/**
+ * @param {string} text
+ * @returns {Item}
+ */
+export function parseItem(text) {
+  let item;
+  try {
+    item = JSON.parse(text);
+  } catch (error) {
+    throw new Error(`That is not JSON: ${error instanceof Error ? error.message : error}`);
+  }
+  if (!isObject(item)) throw new Error('An item is an object, such as {"id": {"S": "a"}}.');
+  const wrong = Object.keys(item).find((name) => !isValue(item[name]));
+  if (wrong !== undefined) throw new Error(`Each value in "${wrong}" needs its type, and numbers need quotes: {"N": "1"}.`);
+  return item;
+}

@@ -1,0 +1,90 @@
+// Starts the console, and shows the view that the address names.
+
+import { isSignedIn, request, signOut } from "./api.js";
+import { empty, failed, h, show } from "./dom.js";
+import { itemView } from "./items/editor.js";
+import { Page } from "./page.js";
+import { backupsView } from "./views/backups.js";
+import { itemsView } from "./views/items.js";
+import { loginView } from "./views/login.js";
+import { overview } from "./views/overview.js";
+import { partiqlView } from "./views/partiql.js";
+import { tableView } from "./views/table.js";
+import { tablesView } from "./views/tables.js";
+
+/** @type {[RegExp, (page: Page, table: string) => unknown][]} */
+const VIEWS = [
+  [/^\/?$/, overview],
+  [/^\/tables$/, tablesView],
+  [/^\/tables\/([\w.-]+)$/, tableView],
+  [/^\/tables\/([\w.-]+)\/items$/, itemsView],
+  [/^\/tables\/([\w.-]+)\/item$/, itemView],
+  [/^\/partiql$/, partiqlView],
+  [/^\/backups$/, backupsView],
+];
+
+/** @param {string} selector */
+function find(selector) {
+  return /** @type {HTMLElement} */ (document.querySelector(selector));
+}
+
+const main = find("main");
+let needsKey = false;
+let page = new Page(new URLSearchParams());
+
+/** @param {Page} page */
+function notFound(page) {
+  page.title("No such page");
+  page.root.append(empty("This address names no view.", h("a", { href: "#/" }, "Go to the overview")));
+}
+
+async function route() {
+  const [, path, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
+  const isLocked = needsKey && !isSignedIn();
+  page.isOpen = false;
+  const current = (page = new Page(new URLSearchParams(query)));
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  find("#sections").hidden = isLocked;
+  find("#sign-out").hidden = !isSignedIn();
+  for (const link of find("#sections").querySelectorAll("a")) {
+    link.ariaCurrent = link.hash === `#/${path.split("/")[1] ?? ""}` ? "page" : null;
+  }
+  show(main, current.root);
+  main.focus({ preventScroll: true });
+  scrollTo(0, 0);
+  const [pattern, view] = VIEWS.find(([pattern]) => pattern.test(path)) ?? [/^/, notFound];
+  try {
+    await (isLocked ? loginView(current, route) : view(current, pattern.exec(path)?.[1] ?? ""));
+  } catch (error) {
+    for (const unfinished of current.root.querySelectorAll(".loading")) unfinished.remove();
+    current.root.append(failed(error));
+  }
+}
+
+function leave() {
+  signOut();
+  // The history of statements may contain data.
+  sessionStorage.clear();
+  void route();
+}
+
+function offerThemes() {
+  const choice = /** @type {HTMLSelectElement} */ (find("#theme"));
+  document.documentElement.dataset.theme = choice.value = localStorage.getItem("theme") ?? "";
+  choice.onchange = () => localStorage.setItem("theme", (document.documentElement.dataset.theme = choice.value));
+}
+
+offerThemes();
+find("#skip").onclick = () => main.focus();
+find("#sign-out").onclick = leave;
+try {
+  const about = JSON.parse(await request("about.json"));
+  needsKey = about.keys;
+  find(".brand").title = `Version ${about.version}`;
+  addEventListener("hashchange", route);
+  // The form for signing in shows its own refusals.
+  addEventListener("keyrefused", () => find("#sections").hidden || leave());
+  await route();
+} catch (error) {
+  show(main, failed(error));
+}

@@ -1,0 +1,95 @@
+// What all views share: their addresses, their heading, and polling that ends with them.
+
+import { hasReason } from "./api.js";
+import { failed, h, patch } from "./dom.js";
+
+/**
+ * The address of a view. Empty parameters are left out.
+ * @param {string[]} path
+ * @param {Record<string, string | undefined>} [parameters]
+ */
+export function address(path, parameters = {}) {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(parameters)) if (value) query.set(name, value);
+  return `#/${path.map(encodeURIComponent).join("/")}${query.size > 0 ? "?" : ""}${query}`;
+}
+
+/**
+ * Shows a view, or loads it again if it is the current one.
+ * @param {string} hash
+ */
+export function go(hash) {
+  if (location.hash === hash) dispatchEvent(new Event("hashchange"));
+  else location.hash = hash;
+}
+
+/** One visit of a view. */
+export class Page {
+  root = h("div", { class: "page" });
+  isOpen = true;
+
+  /** @param {URLSearchParams} parameters */
+  constructor(parameters) {
+    this.parameters = parameters;
+  }
+
+  /**
+   * Adds the heading.
+   * @param {string} title
+   * @param {...import("./dom.js").Child} actions
+   */
+  title(title, ...actions) {
+    if (this.isOpen) document.title = `${title} · Mini-DynamoDB`;
+    this.root.append(h("div", { class: "heading" }, h("h1", {}, title), h("div", { class: "actions" }, ...actions)));
+  }
+
+  /**
+   * Adds the heading and the tabs of a table's views.
+   * @param {string} table
+   * @param {"Details" | "Items"} current
+   * @param {...import("./dom.js").Child} actions
+   */
+  tableTitle(table, current, ...actions) {
+    const tab = (/** @type {string} */ text, /** @type {string[]} */ ...path) =>
+      h("a", { href: address(["tables", table, ...path]), "aria-current": text === current && "page" }, text);
+    this.title(table, ...actions);
+    this.root.append(h("nav", { class: "tabs", "aria-label": "Table" }, tab("Details"), tab("Items", "items")));
+  }
+
+  /**
+   * Runs `step` again and again while the view is open and visible. It stops when the key lacks the right.
+   * @param {HTMLElement} errors Shows the last step's error. The content next to it is dimmed meanwhile.
+   * @param {() => Promise<number>} step Returns the pause before the next one, in milliseconds.
+   * @returns {() => void} Ends the current pause.
+   */
+  poll(errors, step) {
+    let isDue = false;
+    let wake = () => {};
+    errors.classList.add("errors");
+    const run = async () => {
+      while (this.isOpen) {
+        let pause = 500;
+        isDue = false;
+        try {
+          if (!document.hidden) {
+            pause = await step();
+            patch(errors);
+          }
+        } catch (error) {
+          patch(errors, failed(error));
+          if (hasReason(error, "PERMISSION_DENIED", "UNAUTHENTICATED")) return;
+          pause = 2000;
+        }
+        await new Promise((resolve) => {
+          wake = () => resolve(null);
+          setTimeout(wake, isDue ? 0 : pause);
+        });
+      }
+    };
+    void run();
+    return () => {
+      isDue = true;
+      wake();
+    };
+  }
+}

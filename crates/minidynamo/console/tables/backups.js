@@ -1,0 +1,112 @@
+// Lists, creates, restores and deletes backups.
+
+import { dynamodb } from "../api.js";
+import { ask, askToDelete, toast } from "../dialogs.js";
+import { badge, button, dataTable, empty, field, h, loading, patch, select } from "../dom.js";
+import { age, bytes, moment } from "../format.js";
+import { address, go } from "../page.js";
+import { nameInput } from "./forms.js";
+
+/**
+ * @typedef {{BackupArn: string, BackupName: string, TableName: string, BackupStatus: string,
+ *   BackupCreationDateTime: number, BackupSizeBytes?: number}} Backup
+ */
+
+const PAGE = 50;
+
+/**
+ * The backups on demand, the newest first.
+ * @param {string} [table] By default, those of all tables.
+ */
+export async function listBackups(table) {
+  /** @type {Backup[]} */
+  const backups = [];
+  let after;
+  do {
+    /** @type {{BackupSummaries: Backup[], LastEvaluatedBackupArn?: string}} */
+    const page = await dynamodb("ListBackups", { TableName: table, ExclusiveStartBackupArn: after });
+    backups.push(...page.BackupSummaries);
+    after = page.LastEvaluatedBackupArn;
+  } while (after);
+  return backups.sort((a, b) => b.BackupCreationDateTime - a.BackupCreationDateTime);
+}
+
+/**
+ * @param {string[]} tables The choice.
+ * @param {() => void} changed
+ */
+export function createBackup(tables, changed) {
+  const table = select(tables.map((name) => [name, name]), null, { required: true });
+  const name = nameInput(`backup-${new Date().toISOString().slice(0, 16).replace(/[T:]/g, "-")}`);
+  const hint = h("p", { class: "hint" }, "The backup has the table as of one moment. The table serves meanwhile.");
+  ask({ title: "Create a backup", submit: "Create" }, [field("Table", table), field("Name", name), hint], async () => {
+    await dynamodb("CreateBackup", { TableName: table.value, BackupName: name.value });
+    toast(`Began the backup ${name.value}.`);
+    changed();
+  });
+}
+
+/** @param {Backup} backup */
+function restore({ BackupArn, BackupName, TableName }) {
+  const name = nameInput(`${TableName}-restored`);
+  const hint = h("p", { class: "hint" }, "A restore creates a new table. It has no stream, time to live or tags.");
+  ask({ title: `Restore ${BackupName}`, submit: "Restore" }, [field("Name of the new table", name), hint], async () => {
+    await dynamodb("RestoreTableFromBackup", { BackupArn, TargetTableName: name.value });
+    toast(`Began to restore ${name.value}.`);
+    go(address(["tables", name.value]));
+  });
+}
+
+/**
+ * @param {Backup} backup
+ * @param {() => void} changed
+ */
+function row(backup, changed) {
+  const { BackupArn, BackupName: name, BackupStatus: status, BackupCreationDateTime: time } = backup;
+  const remove = () =>
+    askToDelete("backup", name, `This backup of ${backup.TableName}, from ${moment(time)}, can't be restored afterwards.`, async () => {
+      await dynamodb("DeleteBackup", { BackupArn });
+      toast(`Deleted the backup ${name}.`);
+      changed();
+    });
+  return [
+    name,
+    backup.TableName,
+    badge(status.toLowerCase(), status === "AVAILABLE" ? "good" : status === "FAILED" ? "bad" : "warning"),
+    h("span", { title: moment(time) }, age(time)),
+    bytes(backup.BackupSizeBytes ?? 0),
+    h(
+      "div",
+      { class: "actions" },
+      button("Restore", () => restore(backup), { class: "small", disabled: status !== "AVAILABLE", "aria-label": `Restore ${name}` }),
+      button("Delete", remove, { class: "small destroys", "aria-label": `Delete ${name}` }),
+    ),
+  ];
+}
+
+/**
+ * A list that keeps itself up to date.
+ * @param {import("../page.js").Page} page
+ * @param {string} [table]
+ */
+export function backupList(page, table) {
+  const [errors, list] = [h("div"), h("div", { class: "stack live" }, loading("the backups"))];
+  const columns = ["Name", "Table", "State", "Created", { number: "Size" }, { number: "Actions" }];
+  let most = PAGE;
+  const refresh = page.poll(errors, async () => {
+    const backups = await listBackups(table);
+    const showMore = () => {
+      most += PAGE;
+      refresh();
+    };
+    patch(
+      list,
+      backups.length > 0
+        ? dataTable("Backups", columns, backups.slice(0, most).map((backup) => row(backup, refresh)))
+        : empty("No backups yet", "Create one, and restore it once to see that it works."),
+      backups.length > most && button("Show older ones", showMore),
+    );
+    return backups.some((backup) => backup.BackupStatus === "CREATING") ? 1000 : 60_000;
+  });
+  return { element: h("div", {}, errors, list), refresh };
+}

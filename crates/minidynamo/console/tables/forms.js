@@ -1,0 +1,78 @@
+// Creates and deletes tables, and adds indexes.
+
+import { describeTable, dynamodb } from "../api.js";
+import { ask, askToDelete, toast } from "../dialogs.js";
+import { field, h, input, select } from "../dom.js";
+import { address, go } from "../page.js";
+
+/**
+ * A field for the name of a table, an index or a backup.
+ * @param {string} [value]
+ */
+export function nameInput(value = "") {
+  return input({ value, required: true, pattern: "[\\w.\\-]{3,255}", title: "3 to 255 letters, digits, _, - and ." });
+}
+
+/** The fields for a partition key and an optional sort key. */
+function keyFields() {
+  const keys = [["HASH", "Partition key"], ["RANGE", "Sort key"]].map(([role, label]) => {
+    const name = input({ required: role === "HASH", placeholder: role === "RANGE" && "optional" });
+    const type = select([["S", "String"], ["N", "Number"], ["B", "Binary"]], "S", { "aria-label": `Type of the ${label.toLowerCase()}` });
+    return { role, name, type, element: h("div", { class: "row" }, field(label, name), type) };
+  });
+  const given = () => keys.filter((key) => key.name.value !== "");
+  return {
+    elements: keys.map((key) => key.element),
+    schema: () => given().map((key) => ({ AttributeName: key.name.value, KeyType: key.role })),
+    definitions: () => given().map((key) => ({ AttributeName: key.name.value, AttributeType: key.type.value })),
+  };
+}
+
+export function createTable() {
+  const [name, keys] = [nameInput(), keyFields()];
+  const shards = input({ type: "number", min: 1, max: 4096, placeholder: "the cluster's default" });
+  const hint = h("p", { class: "hint" }, "Shards don't split, so give more to a table that will grow large.");
+  ask({ title: "Create a table", submit: "Create" }, [field("Name", name), keys.elements, field("Shards", shards), hint], async () => {
+    await dynamodb("CreateTable", {
+      TableName: name.value,
+      KeySchema: keys.schema(),
+      AttributeDefinitions: keys.definitions(),
+      BillingMode: "PAY_PER_REQUEST",
+      Tags: shards.value ? [{ Key: "minidynamo:shards", Value: String(shards.valueAsNumber) }] : undefined,
+    });
+    toast(`Created the table ${name.value}.`);
+    go(address(["tables", name.value]));
+  });
+}
+
+/** @param {string} name */
+export function deleteTable(name) {
+  askToDelete("table", name, "This deletes all of its items and indexes. Its backups stay.", async () => {
+    await dynamodb("DeleteTable", { TableName: name });
+    toast(`Deleted the table ${name}.`);
+    go(address(["tables"]));
+  });
+}
+
+/**
+ * @param {string} table
+ * @param {() => void} changed
+ */
+export function addIndex(table, changed) {
+  const [name, keys] = [nameInput(), keyFields()];
+  const projection = select([["ALL", "All attributes"], ["KEYS_ONLY", "Only the keys"]]);
+  const hint = h("p", { class: "hint" }, "The table serves while the index is filled.");
+  ask({ title: "Add a global index", submit: "Add" }, [field("Name", name), keys.elements, field("Projection", projection), hint], async () => {
+    const isOnDemand = (await describeTable(table)).BillingModeSummary?.BillingMode === "PAY_PER_REQUEST";
+    const index = {
+      IndexName: name.value,
+      KeySchema: keys.schema(),
+      Projection: { ProjectionType: projection.value },
+      // The protocol demands it of a provisioned table. It has no effect.
+      ProvisionedThroughput: isOnDemand ? undefined : { ReadCapacityUnits: 1, WriteCapacityUnits: 1 },
+    };
+    await dynamodb("UpdateTable", { TableName: table, AttributeDefinitions: keys.definitions(), GlobalSecondaryIndexUpdates: [{ Create: index }] });
+    toast(`Added the index ${name.value}.`);
+    changed();
+  });
+}

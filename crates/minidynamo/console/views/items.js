@@ -1,0 +1,167 @@
+// Browses, queries and filters a table's items. The address holds the whole search.
+
+import { describeTable, indexesOf } from "../api.js";
+import { form } from "../dialogs.js";
+import { button, empty, field, h, input, loading, select, show } from "../dom.js";
+import { count, number } from "../format.js";
+import { lastLists } from "../items/editor.js";
+import { itemGrid } from "../items/grid.js";
+import { OPERATORS, keyOf, keysOf, readPage } from "../items/requests.js";
+import { TYPES } from "../items/values.js";
+import { address, go } from "../page.js";
+
+/** @typedef {import("../items/requests.js").Condition} Condition */
+/** @typedef {Parameters<typeof readPage>[1]} Search */
+
+const FILTER_TYPES = ["S", "N", "B", "BOOL"];
+
+/** The address of the page before each page that was reached by "Next". */
+const previousPages = new Map();
+
+/**
+ * @param {string} table
+ * @param {Search} search
+ */
+function addressOf(table, { index, keys, filters, descending, after }) {
+  const text = (/** @type {Condition[]} */ all) =>
+    all.length > 0 ? JSON.stringify(all.map((it) => [it.name, it.operator, it.type, ...it.values])) : "";
+  return address(["tables", table, "items"], { index, keys: text(keys), filters: text(filters), order: descending ? "descending" : "", after });
+}
+
+/**
+ * The inverse of `addressOf`.
+ * @param {URLSearchParams} parameters
+ * @returns {Search}
+ */
+function searchOf(parameters) {
+  const conditions = (/** @type {string} */ parameter) => {
+    /** @type {string[][]} */
+    const lists = JSON.parse(parameters.get(parameter) ?? "[]");
+    return lists.map((list) => list.map(String)).map(([name, operator, type, ...values]) => {
+      if (!Object.hasOwn(OPERATORS, operator) || !FILTER_TYPES.includes(type)) throw new Error("unknown operator or type");
+      return { name, operator, type, values };
+    });
+  };
+  try {
+    const [index, after] = [parameters.get("index") ?? "", parameters.get("after") ?? ""];
+    return { index, after, keys: conditions("keys"), filters: conditions("filters"), descending: parameters.has("order") };
+  } catch {
+    throw new Error("The search in this address is damaged. Choose Items to begin another.");
+  }
+}
+
+/**
+ * The fields for an operator and its values.
+ * @param {string} label
+ * @param {string[]} operators
+ * @param {Condition | undefined} given
+ */
+function comparison(label, operators, given) {
+  const choices = operators.map((it) => /** @type {[string, string]} */ ([it, OPERATORS[it][0]]));
+  const operator = select(choices, given?.operator, { class: "operator", "aria-label": `Operator for ${label}`, disabled: operators.length === 1 });
+  const values = ["Value", "Upper bound"].map((text, position) =>
+    input({ "aria-label": `${text} for ${label}`, placeholder: text.toLowerCase(), value: given?.values[position] }),
+  );
+  const needed = () => OPERATORS[operator.value][1];
+  operator.onchange = () => values.forEach((it, position) => (it.hidden = position >= needed()));
+  operator.dispatchEvent(new Event("change"));
+  return { elements: [operator, ...values], read: () => ({ operator: operator.value, values: values.slice(0, needed()).map((it) => it.value) }) };
+}
+
+/**
+ * @param {{name: string, type: string, isSort: boolean}} key
+ * @param {Condition | undefined} given
+ */
+function keyRow({ name, type, isSort }, given) {
+  const { elements, read } = comparison(name, Object.keys(OPERATORS).slice(0, isSort ? 7 : 1), given);
+  const label = h("span", { class: "subject" }, h("strong", {}, name), h("span", { class: "hint" }, ` ${isSort ? "sort" : "partition"} key`));
+  return { element: h("div", { class: "row" }, label, elements), read: () => ({ name, type, ...read() }) };
+}
+
+/** @param {Condition} [given] */
+function filterRow(given) {
+  const name = input({ class: "subject", required: true, placeholder: "attribute", "aria-label": "Attribute to filter", value: given?.name });
+  const type = select(FILTER_TYPES.map((it) => [it, TYPES[it][0]]), given?.type, { "aria-label": "Type for the filter" });
+  const { elements, read } = comparison("the filter", Object.keys(OPERATORS), given);
+  const element = h("div", { class: "row" }, name, elements, type);
+  element.append(button("Remove", () => element.remove(), { class: "small" }));
+  return { element, name, read: () => ({ name: name.value, type: type.value, ...read() }) };
+}
+
+/**
+ * @param {import("../api.js").Table} table
+ * @param {Search} search
+ */
+function searchForm(table, search) {
+  const indexes = indexesOf(table).map((it) => /** @type {[string, string]} */ ([it.IndexName, `Index ${it.IndexName}`]));
+  const source = select([["", "The table"], ...indexes], search.index);
+  const order = select([["", "Ascending"], ["descending", "Descending"]], search.descending ? "descending" : "");
+  const filters = search.filters.map(filterRow);
+  const [keyList, filterList] = [h("div", { class: "stack" }), h("div", { class: "stack" }, filters.map((row) => row.element))];
+  /** @type {ReturnType<typeof keyRow>[]} */
+  let keys = [];
+  source.onchange = () => {
+    keys = keysOf(table, source.value).map((key) => keyRow(key, search.keys.find((it) => it.name === key.name)));
+    show(keyList, keys.map((row) => row.element));
+  };
+  source.dispatchEvent(new Event("change"));
+  const addFilter = () => {
+    const row = filterRow();
+    filters.push(row);
+    filterList.append(row.element);
+    row.name.focus();
+  };
+  const buttons = [
+    h("span", { class: "hint apart" }, "Without a partition key, the search scans all items."),
+    button("Add filter", addFilter),
+    h("button", { class: "primary" }, "Search"),
+  ];
+  return form([h("div", { class: "row" }, field("Read from", source), field("Order of a query", order)), keyList, filterList], buttons, async () => {
+    const given = keys.map((row) => row.read()).filter((it) => it.values[0] !== "");
+    const kept = filters.filter((row) => filterList.contains(row.element)).map((row) => row.read());
+    go(addressOf(table.TableName, { index: source.value, keys: given, filters: kept, descending: order.value !== "", after: "" }));
+  });
+}
+
+/**
+ * @param {import("../page.js").Page} page
+ * @param {string} name
+ */
+export async function itemsView(page, name) {
+  const results = h("div", { class: "card" }, loading("the items"));
+  page.tableTitle(name, "Items", button("Create item", () => go(address(["tables", name, "item"])), { class: "primary" }));
+  page.root.append(results);
+  const search = searchOf(page.parameters);
+  const here = addressOf(name, search);
+  const table = await describeTable(name);
+  results.before(h("div", { class: "card", role: "search" }, searchForm(table, search)));
+  const { items, read, next } = await readPage(name, search);
+  lastLists.set(name, here);
+
+  const [nextPage, firstPage] = [addressOf(name, { ...search, after: next }), addressOf(name, { ...search, after: "" })];
+  if (next) previousPages.set(nextPage, here);
+  const pager = [
+    button(previousPages.has(here) || !search.after ? "Previous" : "First page", () => go(previousPages.get(here) ?? firstPage), { disabled: !search.after }),
+    button("Next", () => go(nextPage), { disabled: !next }),
+  ];
+  const keys = new Set([...keysOf(table), ...keysOf(table, search.index)].map((key) => key.name));
+  const summary = count(items.length, "item") + (read > items.length ? ` of ${number(read)} that were read` : "");
+  const link = (/** @type {import("../items/values.js").Item} */ item) => address(["tables", name, "item"], { key: JSON.stringify(keyOf(table, item)) });
+  show(
+    results,
+    items.length > 0 ? itemGrid(items, summary, [...keys], link) : nothing(search, read, next),
+    (next || search.after) !== "" && h("div", { class: "actions" }, pager),
+  );
+}
+
+/**
+ * @param {Search} search
+ * @param {number} read
+ * @param {string} next
+ */
+function nothing(search, read, next) {
+  if (next) return empty(`None of the next ${count(read, "item")} matches`, "Choose Next to read on.");
+  if (search.after) return empty("No more items", "This is the end.");
+  if (search.keys.length + search.filters.length > 0) return empty("No item matches", "Change the search. A filter's type must be that of the attribute.");
+  return empty("No items yet", "Create one here, or load a file with minidynamo import.");
+}

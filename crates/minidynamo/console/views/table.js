@@ -1,0 +1,123 @@
+// A table's definition, its shards, indexes and backups.
+
+import { call, describeTable, dynamodb, indexesOf, keyType } from "../api.js";
+import { badge, button, card, dataTable, empty, h, loading, patch } from "../dom.js";
+import { bytes, moment, number } from "../format.js";
+import { address } from "../page.js";
+import { backupList, createBackup } from "../tables/backups.js";
+import { addIndex, deleteTable } from "../tables/forms.js";
+import { ShardMap } from "../tables/map.js";
+
+/** @typedef {import("../api.js").Table} Table */
+
+/**
+ * @param {Table} table
+ * @param {import("../api.js").KeyElement[]} schema
+ * @param {string} role
+ */
+function keys(table, schema, role) {
+  const names = schema.filter((it) => it.KeyType === role).map((it) => it.AttributeName);
+  return names.map((name) => `${name} (${keyType(table, name)})`).join(", ") || "–";
+}
+
+/** @param {string} status */
+function statusBadge(status) {
+  return badge(status.toLowerCase(), status === "ACTIVE" ? "good" : "warning");
+}
+
+/**
+ * The settings that DescribeTable lacks. A table that is not active may have none yet.
+ * @param {Table} table
+ * @returns {Promise<Record<"expiry" | "recovery" | "tags", string>>}
+ */
+async function settings({ TableName, TableArn }) {
+  const [expiry, recovery, tags] = await Promise.all([
+    dynamodb("DescribeTimeToLive", { TableName }).then((it) => it.TimeToLiveDescription.AttributeName ?? "off"),
+    dynamodb("DescribeContinuousBackups", { TableName }).then((it) => {
+      const days = it.ContinuousBackupsDescription.PointInTimeRecoveryDescription?.RecoveryPeriodInDays;
+      return days ? `${days} days` : "off";
+    }),
+    dynamodb("ListTagsOfResource", { ResourceArn: TableArn }).then(
+      (/** @type {{Tags: {Key: string, Value: string}[]}} */ it) => it.Tags.map((tag) => `${tag.Key} = ${tag.Value}`).join("\n") || "–",
+    ),
+  ].map((answer) => answer.catch(() => "not known")));
+  return { expiry, recovery, tags };
+}
+
+/**
+ * @param {Table} table
+ * @param {Record<string, string>} more
+ */
+function definition(table, { expiry = "…", recovery = "…", tags = "…" }) {
+  const stream = table.StreamSpecification;
+  const facts = Object.entries({
+    State: statusBadge(table.TableStatus),
+    "Partition key": keys(table, table.KeySchema, "HASH"),
+    "Sort key": keys(table, table.KeySchema, "RANGE"),
+    Items: number(table.ItemCount),
+    Size: bytes(table.TableSizeBytes),
+    Created: moment(table.CreationDateTime),
+    Stream: stream?.StreamEnabled ? stream.StreamViewType : "off",
+    "Time to live": expiry,
+    "Point-in-time restore": recovery,
+    "Deletion protection": table.DeletionProtectionEnabled ? "on" : "off",
+    Tags: tags,
+  });
+  return h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
+}
+
+/** @param {Table} table */
+function indexes(table) {
+  const rows = indexesOf(table).map((index) => [
+    h("a", { href: address(["tables", table.TableName, "items"], { index: index.IndexName }) }, index.IndexName),
+    table.LocalSecondaryIndexes?.includes(index) ? "local" : "global",
+    statusBadge(index.IndexStatus ?? "ACTIVE"),
+    keys(table, index.KeySchema, "HASH"),
+    keys(table, index.KeySchema, "RANGE"),
+    index.Projection.ProjectionType,
+    number(index.ItemCount),
+  ]);
+  if (rows.length === 0) return empty("No indexes", "Add one to query by other attributes.");
+  return dataTable("Indexes", ["Name", "Kind", "State", "Partition key", "Sort key", "Projection", { number: "Items" }], rows);
+}
+
+/**
+ * @param {import("../page.js").Page} page
+ * @param {string} name
+ */
+export function tableView(page, name) {
+  const [errors, mapErrors] = [h("div"), h("div")];
+  const [facts, indexList] = [h("div", {}, loading("the definition")), h("div")];
+  const map = new ShardMap();
+  const backups = backupList(page, name);
+  let [shards, more] = [0, {}];
+  page.tableTitle(name, "Details", button("Delete table", () => deleteTable(name), { class: "destroys" }));
+  page.root.append(
+    errors,
+    h(
+      "div",
+      { class: "stack live" },
+      card("Definition", null, facts),
+      card("Shards", map.controls, mapErrors, map.element),
+      card("Indexes", button("Add index", () => addIndex(name, refresh)), indexList),
+      card("Backups", button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
+    ),
+  );
+  const refresh = page.poll(errors, async () => {
+    const table = await describeTable(name);
+    patch(facts, definition(table, more));
+    patch(indexList, indexes(table));
+    more = await settings(table);
+    patch(facts, definition(table, more));
+    const isBusy = table.TableStatus !== "ACTIVE" || indexesOf(table).some((index) => (index.IndexStatus ?? "ACTIVE") !== "ACTIVE");
+    return (isBusy ? 1000 : 5000) + 5 * shards;
+  });
+  page.poll(mapErrors, async () => {
+    /** @type {import("../api.js").Placement} */
+    const placement = await call("describe-table", { name });
+    map.show(placement);
+    shards = placement.shards.length;
+    // The router's work grows with the shards.
+    return Math.max(400, shards);
+  });
+}

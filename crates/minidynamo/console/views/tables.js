@@ -1,0 +1,101 @@
+// The list of tables.
+
+import { describeTable, indexesOf, listTables } from "../api.js";
+import { badge, button, dataTable, empty, h, input, loading, patch } from "../dom.js";
+import { age, bytes, count, number } from "../format.js";
+import { address } from "../page.js";
+import { listBackups } from "../tables/backups.js";
+import { createTable } from "../tables/forms.js";
+
+/** @typedef {import("../api.js").TableSummary} TableSummary */
+
+/** The size of a table is a question to each of its nodes, so only the tables of one page get it. */
+const PAGE = 25;
+const COLUMNS = ["Name", "State", { number: "Items" }, { number: "Size" }, { number: "Shards" }, "Indexes", "Newest backup"];
+
+/** @returns {Promise<Map<string, number> | null>} The time of each table's newest backup, if the store answers. */
+async function newestBackups() {
+  try {
+    const available = (await listBackups()).filter((backup) => backup.BackupStatus === "AVAILABLE");
+    return new Map(available.reverse().map((backup) => [backup.TableName, backup.BackupCreationDateTime]));
+  } catch {
+    return null;
+  }
+}
+
+/** @param {import("../page.js").Page} page */
+export function tablesView(page) {
+  const filter = input({ type: "search", "aria-label": "Filter by name", placeholder: "Filter by name", value: page.parameters.get("name") ?? "" });
+  const [errors, list] = [h("div"), h("div", { class: "card live" }, loading("the tables"))];
+  /** @type {Map<string, import("../api.js").Table>} */
+  const details = new Map();
+  /** @type {TableSummary[]} */
+  let tables = [];
+  /** @type {Map<string, number> | null | undefined} */
+  let backups;
+  let position = Math.max(Math.floor(Number(page.parameters.get("from"))) || 0, 0);
+
+  const matching = () => tables.filter((table) => table.name.toLowerCase().includes(filter.value.trim().toLowerCase()));
+  const shown = () => matching().slice(position, position + PAGE);
+
+  /** @param {TableSummary} table */
+  function row({ name, state, shards }) {
+    const [table, backup] = [details.get(name), backups?.get(name)];
+    return [
+      h("a", { href: address(["tables", name]) }, name),
+      badge(state, state === "available" ? "good" : "warning"),
+      table ? h("a", { href: address(["tables", name, "items"]), title: "Show the items" }, number(table.ItemCount)) : "…",
+      table ? bytes(table.TableSizeBytes) : "…",
+      number(shards),
+      table ? indexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "…",
+      backup ? age(backup) : h("span", { class: "hint" }, backups ? "none" : backups === null ? "not known" : "…"),
+    ];
+  }
+
+  /** @param {number} next */
+  function move(next) {
+    position = next;
+    history.replaceState(null, "", address(["tables"], { name: filter.value, from: position > 0 ? String(position) : "" }));
+    render();
+    refresh();
+  }
+
+  function render() {
+    const all = matching().length;
+    if (position >= all) position = 0;
+    if (tables.length === 0) return patch(list, empty("No tables yet", "Create one here, with an SDK, or with minidynamo import."));
+    if (all === 0) return patch(list, empty("No table has such a name", "Change the filter."));
+    const pager = [
+      button("Previous", () => move(Math.max(position - PAGE, 0)), { disabled: position === 0 }),
+      button("Next", () => move(position + PAGE), { disabled: position + PAGE >= all }),
+    ];
+    const range = all > PAGE ? `${position + 1} to ${Math.min(position + PAGE, all)} of ` : "";
+    patch(
+      list,
+      dataTable("Tables", COLUMNS, shown().map(row)),
+      h("div", { class: "heading" }, h("span", { class: "hint" }, range, count(all, "table")), all > PAGE && h("div", { class: "actions" }, pager)),
+    );
+  }
+
+  filter.oninput = () => move(0);
+  page.title("Tables", filter, button("Create table", createTable, { class: "primary" }));
+  page.root.append(errors, list);
+  const refresh = page.poll(errors, async () => {
+    tables = await listTables();
+    render();
+    const waiting = shown();
+    const shards = waiting.reduce((sum, table) => sum + table.shards, 0);
+    const describe = async () => {
+      for (let table; page.isOpen && (table = waiting.shift()); render()) {
+        // A table that was deleted meanwhile leaves the list at the next step.
+        await describeTable(table.name).then((found) => details.set(found.TableName, found), () => {});
+      }
+    };
+    await Promise.all([describe(), describe(), describe()]);
+    return shown().some((table) => table.state !== "available") ? 2000 + shards : 10_000 + 5 * shards;
+  });
+  void newestBackups().then((found) => {
+    backups = found;
+    if (tables.length > 0) render();
+  });
+}

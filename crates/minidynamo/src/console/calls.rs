@@ -1,0 +1,127 @@
+//! What the page can ask for. A call has the name of a command, and answers like its `--output json`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::v1::cluster_client::ClusterClient;
+use api::v1::key_value_client::KeyValueClient;
+use api::v1::tables_client::TablesClient;
+use api::{Error, Reason, v1};
+use axum::extract::{DefaultBodyLimit, Path, Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
+use axum::routing::post;
+use axum::{Extension, Router};
+use bytes::Bytes;
+use environment::Connection;
+use model::limits::MAX_MESSAGE_BYTES;
+use router::{Channel, InProcess};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tonic::Status;
+
+use super::{Refusal, document};
+use crate::output::json;
+
+/// A foreign page can't send this header without asking for permission, which it does not get.
+const OWN_HEADER: &str = "x-minidynamo-console";
+/// How long an operation of DynamoDB's protocol may take, as on its own port.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+type Caller = Extension<Channel>;
+type Answer = Result<Response, Refusal>;
+
+pub(super) fn routes(router: InProcess) -> Router {
+    Router::new()
+        .route("/status", post(status))
+        .route("/list-tables", post(list_tables))
+        .route("/describe-table", post(describe_table))
+        .route("/drain-node", post(drain_node))
+        .route("/dynamodb/{operation}", post(dynamodb))
+        .route_layer(DefaultBodyLimit::max(MAX_MESSAGE_BYTES))
+        .route_layer(from_fn_with_state(router, identify))
+}
+
+/// Refuses strangers before their bodies are read. The router checks the rights of the others.
+async fn identify(State(router): State<InProcess>, mut request: Request, next: Next) -> Answer {
+    if !request.headers().contains_key(OWN_HEADER) {
+        let message = format!("a call of the console needs the header {OWN_HEADER}");
+        return Err(Refusal(Error::new(Reason::PermissionDenied, message)));
+    }
+    let connection = request.extensions().get::<Arc<Connection>>().cloned();
+    let channel = router.channel(&connection.unwrap_or_default(), request.headers());
+    request.extensions_mut().insert(channel.map_err(Refusal)?);
+    Ok(next.run(request).await)
+}
+
+async fn status(Extension(channel): Caller) -> Answer {
+    let mut cluster = ClusterClient::new(channel).max_decoding_message_size(usize::MAX);
+    let status = cluster.status(v1::StatusRequest {}).await?;
+    Ok(document(json::status(status.get_ref())))
+}
+
+async fn list_tables(Extension(channel): Caller) -> Answer {
+    let mut tables = TablesClient::new(channel);
+    let mut all = v1::ListTablesResponse::default();
+    loop {
+        let request = v1::ListTablesRequest {
+            after: all.next,
+            limit: 0,
+        };
+        let page = tables.list_tables(request).await?.into_inner();
+        all.tables.extend(page.tables);
+        (all.next, all.outdated) = (page.next, page.outdated);
+        if all.next.is_empty() {
+            return Ok(document(json::tables(&all)));
+        }
+    }
+}
+
+async fn describe_table(Extension(channel): Caller, body: Bytes) -> Answer {
+    #[derive(Deserialize)]
+    struct Arguments {
+        name: String,
+    }
+    let Arguments { name } = parse(&body)?;
+    let verify = false;
+    let mut tables = TablesClient::new(channel).max_decoding_message_size(usize::MAX);
+    let table = tables.describe_table(v1::DescribeTableRequest { name, verify });
+    Ok(document(json::table(table.await?.get_ref())))
+}
+
+async fn drain_node(Extension(channel): Caller, body: Bytes) -> Answer {
+    #[derive(Deserialize)]
+    struct Arguments {
+        node: String,
+        undo: bool,
+    }
+    let Arguments { node, undo } = parse(&body)?;
+    let request = v1::DrainNodeRequest {
+        node: node.clone(),
+        undo,
+    };
+    let done = ClusterClient::new(channel).drain_node(request).await?;
+    let replicas = done.get_ref().replicas;
+    Ok(document(json::drained(&node, !undo, replicas)))
+}
+
+async fn dynamodb(
+    Extension(channel): Caller,
+    Path(operation): Path<String>,
+    body: Bytes,
+) -> Answer {
+    let mut request = tonic::Request::new(v1::DynamodbRequest { operation, body });
+    request.set_timeout(TIMEOUT);
+    let mut items = KeyValueClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    Ok(document(items.dynamodb(request).await?.into_inner().body))
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+    serde_json::from_slice(body).map_err(|error| Refusal(Error::invalid("body", error)))
+}
+
+impl From<Status> for Refusal {
+    fn from(status: Status) -> Self {
+        Self(Error::try_from(&status).unwrap_or_else(Error::outcome_unknown))
+    }
+}

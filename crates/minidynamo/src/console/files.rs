@@ -1,0 +1,55 @@
+//! The page's files, which are a part of the binary.
+
+use std::path::Path;
+
+use axum::Router;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+
+macro_rules! embed {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("../../console/", $name)))),*]
+    };
+}
+
+/// Names and contents.
+const FILES: &[(&str, &str)] = embed![
+    "api.js",
+    "chart.js",
+    "console.css",
+    "dialogs.js",
+    "dom.js",
+    "format.js",
+    "icon.svg",
+    "index.html",
+    "items/editor.js",
+    "items/grid.js",
+    "items/requests.js",
+    "items/values.js",
+    "main.js",
+    "metrics.js",
+    "page.js",
+    "tables/backups.js",
+    "tables/forms.js",
+    "tables/map.js",
+    "views/backups.js",
+    "views/items.js",
+    "views/login.js",
+    "views/overview.js",
+    "views/partiql.js",
+    "views/table.js",
+    "views/tables.js",
+];
+
+pub(super) fn routes() -> Router {
+    FILES.iter().fold(Router::new(), |routes, &(name, text)| {
+        let (path, kind) = match Path::new(name).extension().and_then(|it| it.to_str()) {
+            Some("html") => ("", "text/html; charset=utf-8"),
+            Some("css") => (name, "text/css; charset=utf-8"),
+            Some("svg") => (name, "image/svg+xml"),
+            _ => (name, "text/javascript; charset=utf-8"),
+        };
+        let file = async move || ([(CONTENT_TYPE, kind)], text);
+        routes.route(&format!("/{path}"), get(file))
+    })
+}

@@ -1,0 +1,105 @@
+//! The console, in a browser and by bare HTTP.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::process::Command;
+
+use crate::support::{ClusterOptions, Directory, Machine, Output, admin_address, dev, eventually};
+
+const KEYS: &str = r#"
+[[key]]
+id = "operator"
+rights = "operator"
+secret = "the operator's long secret"
+
+[[key]]
+id = "reader"
+rights = "read"
+secret = "the reader's long secret"
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
+    let mut cluster = ClusterOptions::new(3, 0).prepare().await;
+    let path = |name: &str| cluster.directory.path().join(name).display().to_string();
+    let (keys, audit, backups) = (path("keys.toml"), path("audit.log"), path("backups"));
+    fs::write(&keys, KEYS).unwrap();
+    fs::create_dir(&backups).unwrap();
+    cluster.add_router(&[
+        &format!("--access-keys={keys}"),
+        &format!("--audit-log={audit}"),
+        &format!("--backup-store=file://{backups}"),
+    ]);
+    cluster.start_all().await;
+
+    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let victim = &cluster.nodes[0];
+    let mut node = Command::new("node");
+    node.arg(own.join("tests/e2e/console/browser.cjs"))
+        .arg(format!("http://{}", admin_address(&cluster.routers[0])))
+        .arg(victim.id().to_string())
+        .env("NODE_PATH", own.join("../../target/programs/node_modules"));
+    let output = Output::of_command(node).await;
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+
+    let audit = fs::read_to_string(audit).unwrap();
+    for words in [["operator", "CreateTable"], ["reader", "denied"]] {
+        let has_all = |line: &str| words.iter().all(|word| line.contains(word));
+        assert!(audit.lines().any(has_all), "{words:?}: {audit}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_keys_only_the_consoles_own_page_gets_answers() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let mut dev = dev(&directory);
+    dev.start().await;
+    let address = eventually("the greeting", Duration::from_secs(10), || async {
+        let stderr = dev.stderr();
+        let (_, url) = stderr.split_once("in a browser: http://").ok_or("none")?;
+        Ok::<_, &str>(url.lines().next().unwrap().to_owned())
+    })
+    .await;
+
+    let own = "host: localhost\r\nx-minidynamo-console: 1\r\n";
+    let foreign = &format!("{own}origin: https://foreign.example\r\n");
+    let rebound = "host: rebound.example\r\nx-minidynamo-console: 1\r\n";
+    for (line, headers, status, words) in [
+        (
+            "GET /",
+            "host: localhost\r\n",
+            200,
+            "frame-ancestors 'none'",
+        ),
+        ("POST /api/status", own, 200, r#""disk_free_bytes":"#),
+        (
+            "POST /api/status",
+            "host: localhost\r\n",
+            403,
+            "needs the header",
+        ),
+        ("POST /api/status", foreign, 403, "only on its own machine"),
+        ("POST /api/status", rebound, 403, "only on its own machine"),
+        ("OPTIONS /api/status", "host: localhost\r\n", 403, ""),
+        ("GET /api/dynamodb/DeleteTable", own, 405, ""),
+        ("POST /api/describe-table", own, 400, "INVALID_REQUEST"),
+        ("GET /health", own, 404, "try /health/live"),
+        ("GET /health/ready", rebound, 200, r#""ready":true"#),
+    ] {
+        let mut stream = TcpStream::connect(&address).await.unwrap();
+        let request = format!("{line} HTTP/1.1\r\n{headers}connection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        let is_expected = response.starts_with(&format!("HTTP/1.1 {status}"))
+            && response.contains(words)
+            && !response.contains("access-control-");
+        assert!(is_expected, "{request}{response}");
+    }
+    dev.terminate().await;
+}

@@ -1,0 +1,278 @@
+// Uses the console in Chromium. The arguments are its URL and the process id of a data node, which this kills.
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { once } = require("node:events");
+const http = require("node:http");
+const { chromium } = require("playwright-core");
+
+const [url, victim] = process.argv.slice(2);
+const SECRETS = { operator: "the operator's long secret", reader: "the reader's long secret" };
+const MARKUP = "<img src=x onerror=alert(1)><b>bold</b>";
+const DIGITS = "12345678901234567890123456789012345678";
+const KEY = { id: { S: "ada" }, n: { N: DIGITS } };
+const ALL_TYPES = {
+  ...KEY,
+  [MARKUP]: { S: MARKUP },
+  ["__proto__"]: { S: "two\r\nlines" },
+  b: { B: "aGk=" },
+  bool: { BOOL: true },
+  none: { NULL: true },
+  l: { L: [{ N: DIGITS }] },
+  m: { M: { constructor: { S: "" } } },
+  ss: { SS: ["a"] },
+  ns: { NS: ["1"] },
+  bs: { BS: ["aGk="] },
+};
+
+let page;
+const click = (name) => page.getByRole("button", { name, exact: true }).last().click();
+const follow = (name) => page.getByRole("link", { name, exact: true }).click();
+const fill = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
+const see = (text) => page.getByText(text).first().waitFor();
+const open = (hash) => page.evaluate((hash) => void (location.hash = hash), hash);
+const openItem = (key) => open(`#/tables/people/item?key=${encodeURIComponent(JSON.stringify(key))}`);
+
+/** Calls the router as another user would meanwhile. */
+async function dynamodb(operation, request) {
+  const headers = { "x-minidynamo-console": "1", authorization: `Basic ${btoa(`operator:${SECRETS.operator}`)}` };
+  const body = JSON.stringify({ TableName: "people", ...request });
+  const response = await fetch(`${url}/api/dynamodb/${operation}`, { method: "POST", headers, body });
+  assert.ok(response.ok, await response.clone().text());
+  return response.json();
+}
+
+const stored = async (Key) => (await dynamodb("GetItem", { Key, ConsistentRead: true })).Item;
+
+async function signIn(id, secret = SECRETS[id]) {
+  await fill("Key id", id);
+  await fill("Secret", secret);
+  await page.keyboard.press("Enter");
+}
+
+async function logsIn() {
+  const stranger = await fetch(`${url}/api/list-tables`, { method: "POST", headers: { "x-minidynamo-console": "1" } });
+  assert.deepEqual([stranger.status, stranger.headers.get("www-authenticate")], [401, null]);
+  await page.goto(url);
+  await signIn("operator", "a wrong secret");
+  await see("its secret is wrong");
+  await signIn("operator");
+  await see("All is well");
+  assert.equal(await page.evaluate(() => document.cookie + localStorage.length + sessionStorage.length), "00");
+}
+
+async function createsATable() {
+  await follow("Tables");
+  await see("No tables yet");
+  await click("Create table");
+  await fill("Name", "people");
+  await fill("Partition key", "id");
+  await fill("Sort key", "n");
+  await page.getByLabel("Type of the sort key").selectOption("N");
+  await fill("Shards", "6");
+  await click("Create");
+  await see("6 shards with 3 replicas each. Every shard has a leader.");
+}
+
+async function editsAnItem() {
+  await follow("Items");
+  await click("Create item");
+  await click("JSON");
+  await fill("The item in DynamoDB's JSON", `{"id": {"S": "ada"}, "n": {"N": ${DIGITS}}}`);
+  await click("Save");
+  await see("numbers need quotes");
+  await fill("The item in DynamoDB's JSON", JSON.stringify(ALL_TYPES));
+  await click("Form");
+  await click("Save");
+  await page.getByRole("cell", { name: MARKUP }).waitFor();
+  assert.deepEqual(await stored(KEY), ALL_TYPES);
+
+  await follow("ada");
+  await fill("Value of bool", "false");
+  await click("Remove ss");
+  await dynamodb("UpdateItem", { Key: KEY, AttributeUpdates: { added: { Value: { S: "meanwhile" } } } });
+  await click("Save");
+  await see("Someone has changed or deleted this item");
+  await click("Reload");
+  await page.getByLabel("Value of added").waitFor();
+  await fill("Value of bool", "false");
+  await click("Remove ss");
+  await click("Save");
+  await page.getByRole("cell", { name: "false" }).waitFor();
+  const expected = { ...ALL_TYPES, bool: { BOOL: false }, added: { S: "meanwhile" } };
+  delete expected.ss;
+  assert.deepEqual(await stored(KEY), expected);
+}
+
+async function opensLargeItems() {
+  let deep = { S: "bottom" };
+  for (let level = 1; level < 32; level++) deep = { L: [deep] };
+  const Key = { id: { S: "large" }, n: { N: "1" } };
+  const Item = { ...Key, deep, text: { S: "x".repeat(200_000) }, list: { L: Array(60_000).fill({ N: "1" }) } };
+  await dynamodb("PutItem", { Item });
+  await openItem(Key);
+  await fill("Value of text", "short");
+  await click("Save");
+  await page.getByRole("cell", { name: "short" }).waitFor();
+  assert.deepEqual(await stored(Key), { ...Item, text: { S: "short" } });
+  await follow("large");
+  await click("Delete");
+  await click("Delete item");
+  await see("Deleted the item");
+  assert.equal(await stored(Key), undefined);
+}
+
+async function pagesQueriesAndFilters() {
+  const put = (n) => dynamodb("PutItem", { Item: { id: { S: "bob" }, n: { N: `${n}` }, team: { S: n % 10 ? "red" : "blue" } } });
+  await Promise.all(Array.from({ length: 30 }, (_, n) => put(n)));
+  await fill("Value for id", "bob");
+  await click("Search");
+  await see("25 items");
+  await click("Next");
+  await see(/^5 items/);
+  await click("Add filter");
+  await fill("Attribute to filter", "team");
+  await fill("Value for the filter", "blue");
+  await click("Search");
+  await see("3 items of 30 that were read");
+
+  await follow("Details");
+  await click("Add index");
+  await fill("Name", "by-team");
+  await fill("Partition key", "team");
+  await click("Add");
+  await page.getByRole("row", { name: "by-team global active" }).waitFor();
+  await follow("by-team");
+  await fill("Value for team", "blue");
+  await click("Search");
+  await see(/^3 items/);
+}
+
+async function runsAStatement() {
+  await follow("PartiQL");
+  await fill("Statement", "SELECT * FROM people\nWHERE id = '😀' ADN n = 1");
+  await click("Run");
+  await see("Line 2, column 16");
+  assert.equal(await page.locator("mark").textContent(), "ADN");
+  await fill("Statement", "SELECT n FROM people WHERE id = 'ada'");
+  await page.keyboard.press("Control+Enter");
+  await page.getByRole("rowheader", { name: DIGITS }).waitFor();
+  await page.getByRole("button", { name: "ADN" }).click();
+  assert.match(await page.getByLabel("Statement", { exact: true }).inputValue(), /ADN/);
+}
+
+async function restoresABackup() {
+  await follow("Backups");
+  await click("Create backup");
+  await fill("Name", "first");
+  await click("Create");
+  await click("Restore first");
+  await click("Restore");
+  await page.getByRole("heading", { name: "people-restored" }).waitFor();
+  await page.locator(".facts").getByText("active").waitFor();
+  assert.equal((await dynamodb("Scan", { TableName: "people-restored", Select: "COUNT", ConsistentRead: true })).Count, 31);
+  await click("Delete table");
+  await fill("Type people-restored to confirm", "people");
+  await click("Delete table");
+  await see("Nothing was deleted");
+  await fill("Type people-restored to confirm", "people-restored");
+  await click("Delete table");
+  await page.getByRole("row", { name: /^people available 31 .* by-team (just now|1 minute ago)/ }).waitFor();
+}
+
+async function isRefusedWithoutTheRight() {
+  await click("Sign out");
+  await signIn("reader");
+  await page.getByRole("navigation", { name: "Sections" }).waitFor();
+  await openItem(KEY);
+  await fill("Value of bool", "true");
+  await click("Save");
+  await see("Your access key does not allow this");
+  assert.deepEqual((await stored(KEY)).bool, { BOOL: false });
+  await follow("Overview");
+  await see("lacks the right `operator`");
+  await click("Sign out");
+  await signIn("operator");
+}
+
+async function seesANodeDie() {
+  await page.getByRole("button", { name: /^Drain / }).first().click();
+  await click("Drain");
+  await page.getByRole("button", { name: /^Stop draining / }).click();
+  await click("Stop draining");
+  await see("All is well");
+  await open("#/tables/people");
+  await see("Every shard has a leader");
+  process.kill(Number(victim), "SIGKILL");
+  await page.waitForFunction(() => [".map .missing", ".map .leader"].every((it) => document.querySelectorAll(it).length === 6));
+  await follow("Overview");
+  await see("1 of 3 data nodes is down");
+}
+
+async function computesRatesAndPercentiles() {
+  const reading = (ok, failed, buckets) =>
+    [
+      `minidynamo_requests_total{part="router",operation="get",outcome="ok"} ${ok}`,
+      `minidynamo_requests_total{part="router",operation="put",outcome="NO_QUORUM"} ${failed}`,
+      ...["0.001", "0.011", "+Inf"].map((le, n) => `minidynamo_request_seconds_bucket{part="router",operation="get",le="${le}"} ${buckets[n]}`),
+    ].join("\n");
+  const point = await page.evaluate(async ([first, last]) => {
+    const { parse, between } = await import("/metrics.js");
+    return between(parse(first, 0), parse(last, 2000));
+  }, [reading(10, 0, [10, 10, 10]), reading(106, 4, [60, 110, 110])]);
+  assert.deepEqual(point, { time: 2000, reads: 48, writes: 2, failed: 2, refused: 0, p50: 1, p99: 10.8 });
+}
+
+async function keepsAForeignPageOut() {
+  const server = http.createServer((_, response) => response.setHeader("content-type", "text/html").end("<p>foreign</p>"));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const foreign = await page.context().newPage();
+  await foreign.goto(`http://127.0.0.1:${server.address().port}`);
+  const outcomes = await foreign.evaluate(async ([url, key]) => {
+    const request = { method: "POST", body: '{"TableName": "people"}', headers: { "x-minidynamo-console": "1", authorization: key } };
+    const calls = [fetch(`${url}/about.json`), fetch(`${url}/api/dynamodb/DeleteTable`, request)];
+    return (await Promise.allSettled(calls)).map((it) => it.status);
+  }, [url, `Basic ${btoa(`operator:${SECRETS.operator}`)}`]);
+  assert.deepEqual(outcomes, ["rejected", "rejected"]);
+  assert.equal((await dynamodb("DescribeTable", {})).Table.TableStatus, "ACTIVE");
+  await foreign.close();
+  server.close();
+}
+
+async function main() {
+  const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
+  const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"] });
+  const mistakes = [];
+  try {
+    page = await (await browser.newContext()).newPage();
+    page.on("pageerror", (error) => mistakes.push(error.stack));
+    page.on("console", (message) => message.text().includes("Content Security") && mistakes.push(message.text()));
+    const steps = [
+      logsIn,
+      createsATable,
+      editsAnItem,
+      opensLargeItems,
+      pagesQueriesAndFilters,
+      runsAStatement,
+      restoresABackup,
+      isRefusedWithoutTheRight,
+      computesRatesAndPercentiles,
+      keepsAForeignPageOut,
+      seesANodeDie,
+    ];
+    for (const step of steps) {
+      console.log(`${Math.round(performance.now())} ms: ${step.name}`);
+      await step();
+      assert.deepEqual(mistakes, []);
+    }
+  } catch (error) {
+    console.log(mistakes, (await page?.locator("body").innerText())?.slice(0, 3000));
+    throw error;
+  } finally {
+    await browser.close();
+  }
+}
+
+main().catch((error) => {
+  console.error(error);
+  process.exit(1);
+});
