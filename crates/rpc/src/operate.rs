@@ -7,7 +7,7 @@ use api::internal::{Operation, OperationBatch, OperationResult, operation_result
 use api::{Error, Reason};
 use environment::Memory;
 
-use model::limits;
+use model::{Response, limits};
 
 use crate::Answer;
 use crate::multiplexer::{Bounds, Protocol};
@@ -62,21 +62,35 @@ pub(crate) fn count_responses(memory: &Arc<Memory>, results: &mut [OperationResu
         let Some(result::Kind::Response(response)) = &mut result.kind else {
             continue;
         };
-        if let Some(kept) = memory.keep(std::mem::take(response)) {
-            *response = kept;
-        } else {
-            let message = "the router has no free memory for the answer: try again later";
-            let error = Error::new(Reason::Overloaded, message);
-            let error = error.retry_after(Duration::from_millis(100));
-            result.kind = Some(result::Kind::Failure(error.into()));
+        match memory.keep(response.clone()) {
+            Some(kept) => *response = kept,
+            None => result.kind = Some(result::Kind::Failure(no_room(result.clone()).into())),
         }
+    }
+}
+
+/// The error in place of a response that does not fit into memory. `OVERLOADED` promises that nothing
+/// was applied, so a write gets another one. The router then asks for its response again.
+fn no_room(result: OperationResult) -> Error {
+    let message = "the router has no free memory for the answer";
+    match Answer::from(result).result {
+        Ok(
+            Response::Item(_)
+            | Response::Items(_)
+            | Response::Page(_)
+            | Response::Changes(_)
+            | Response::FailedFor(_)
+            | Response::Rejected(_),
+        ) => Error::new(Reason::Overloaded, format!("{message}: try again later"))
+            .retry_after(Duration::from_millis(100)),
+        _ => Error::outcome_unknown(message),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use model::{Content, ItemState, Response, VersionedValue};
+    use model::{Content, ItemState, VersionedValue, Written};
 
     use super::*;
 
@@ -97,6 +111,11 @@ mod tests {
             found(30_000),
             Response::Items(vec![item; 2]),
             found(5),
+            Response::Written(Written {
+                version: 1,
+                bytes: 30_000,
+                image: Some(vec![7; 30_000].into()),
+            }),
         ];
         let message = |response| api::convert::result_message(1, None, Ok(response));
         let mut results = responses.map(message);
@@ -105,6 +124,8 @@ mod tests {
         assert!(answers[0].is_ok() && answers[2].is_ok() && answers[3].is_ok());
         let error = answers[1].clone().unwrap_err();
         assert_eq!(error.reason, Reason::Overloaded);
+        let of_applied_write = answers[4].clone().unwrap_err();
+        assert_eq!(of_applied_write.reason, Reason::OutcomeUnknown);
         assert!((40_000..40_100).contains(&memory.used()));
         drop(answers);
         assert_eq!(memory.used(), 0);
