@@ -2,6 +2,7 @@
 
 mod cancelled;
 mod describe;
+mod lanes;
 mod members;
 mod operate;
 mod verify;

@@ -30,12 +30,12 @@ use futures::{Stream, StreamExt};
 use model::{Consistency, Key, NodeId, Operation, Read, ShardId, limits};
 use rpc::local::{Answers, Operations};
 use shard::ReadHandle;
-use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
 
 use super::Service;
 use super::cancelled::Cancelled;
+use super::lanes::Lanes;
 use crate::admission::{Admission, overloaded};
 use crate::operation::{Reply, ReplySink, Request, ShardResult};
 use crate::replica_readers::{self, EventualRead, ReplicaReaders};
@@ -120,8 +120,7 @@ struct Sink {
     answers: Answers,
     backlog: Arc<Backlog>,
     cancelled: Cancelled,
-    offload: Offload,
-    runtime: Handle,
+    lanes: Lanes,
 }
 
 /// The answers of a stream that were not fetched yet.
@@ -180,8 +179,7 @@ impl Sink {
             answers,
             backlog,
             cancelled: Cancelled::default(),
-            offload,
-            runtime: Handle::current(),
+            lanes: Lanes::new(offload),
         }
     }
 }
@@ -193,7 +191,7 @@ impl ReplySink for Sink {
     }
 
     fn run(&self, work: Box<dyn FnOnce() + Send>) {
-        self.offload.spawn(&self.runtime, work);
+        self.lanes.run(work);
     }
 
     fn is_full(&self) -> bool {

@@ -1,0 +1,87 @@
+//! Limits the threads that one stream takes for reads from disk.
+//!
+//! The whole process shares a pool of threads that may block. If each read took one, a disk that
+//! hangs would use them up, and stop a router in the same process too.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use environment::Offload;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+/// Enough to keep a fast disk busy.
+const MOST_THREADS: usize = 32;
+
+type Work = Box<dyn FnOnce() + Send>;
+
+/// The queue needs no limit, because a caller's operations in flight have one.
+pub(super) struct Lanes {
+    offload: Offload,
+    runtime: Handle,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    waiting: VecDeque<Work>,
+    threads: usize,
+}
+
+impl Lanes {
+    /// Must be called within a runtime.
+    pub(super) fn new(offload: Offload) -> Self {
+        Self {
+            offload,
+            runtime: Handle::current(),
+            state: Arc::default(),
+        }
+    }
+
+    pub(super) fn run(&self, work: Work) {
+        {
+            let mut state = self.state.lock();
+            if state.threads == MOST_THREADS {
+                return state.waiting.push_back(work);
+            }
+            state.threads += 1;
+        }
+        let state = Arc::clone(&self.state);
+        self.offload.spawn(&self.runtime, move || {
+            let mut next = Some(work);
+            while let Some(work) = next {
+                // Work that panics answers when it is dropped, and must not cost the thread's place.
+                let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
+                let mut state = state.lock();
+                next = state.waiting.pop_front();
+                state.threads -= usize::from(next.is_none());
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use parking_lot::RwLock;
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn reads_of_a_hung_disk_wait_without_threads_and_all_run_later() {
+        let lanes = Lanes::new(Offload::Threads);
+        let disk = Arc::new(RwLock::new(()));
+        let (done, mut results) = mpsc::unbounded_channel();
+        {
+            let _hung = disk.write();
+            for _ in 0..1000 {
+                let (disk, done) = (Arc::clone(&disk), done.clone());
+                lanes.run(Box::new(move || done.send(*disk.read()).unwrap()));
+            }
+            assert_eq!(lanes.state.lock().waiting.len(), 1000 - MOST_THREADS);
+        }
+        for _ in 0..1000 {
+            results.recv().await.unwrap();
+        }
+    }
+}
