@@ -11,7 +11,7 @@
  *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,
  *   quarantined_replicas: number, behind_replicas: number, notices?: string[], outdated?: string,
  *   backups?: {table: string, trouble: string | null}[]}} Status
- * @typedef {{name: string, state: string, shards: number, replicas: number}} TableSummary
+ * @typedef {{name: string, id: string, state: string, shards: number, replicas: number}} TableSummary
  * @typedef {{node: string, address: string, state: string, applied_index: number, detail?: string}} Replica
  * @typedef {{index: number, leader: string | null, replicas: Replica[], incoming?: string, leaving?: string}} Shard
  * @typedef {{name: string, state: string, replicas: number, shards: Shard[], outdated?: string}} Placement
@@ -27,6 +27,7 @@
  *   AttributeDefinitions: {AttributeName: string, AttributeType: string}[], TableSizeBytes: number,
  *   CreationDateTime: number, GlobalSecondaryIndexes?: Index[], LocalSecondaryIndexes?: Index[],
  *   DeletionProtectionEnabled?: boolean, BillingModeSummary?: {BillingMode: string},
+ *   TableId: string, RestoreSummary?: {FailureMessage?: string},
  *   StreamSpecification?: {StreamEnabled: boolean, StreamViewType: string}}} Table
  */
 
@@ -91,7 +92,7 @@ export async function request(path, options) {
     response = await fetch(path, { credentials: "omit", signal: AbortSignal.timeout(70_000), ...options });
     text = await response.text();
   } catch {
-    throw new Failure("ROUTER_UNAVAILABLE", "The router does not answer. Check that it is running.");
+    throw new Failure("ROUTER_UNAVAILABLE", "The router does not answer: check that it is running. If you were changing something, check whether that was done.");
   }
   if (response.ok) return text;
   if (response.headers.get("content-type") !== "application/json") {
@@ -120,11 +121,14 @@ export function dynamodb(operation, body) {
   return call(`dynamodb/${operation}`, body);
 }
 
-/** @returns {Promise<TableSummary[]>} The tables that the key may read, without those that hold indexes. */
+/**
+ * The tables that the key may read, without those that serve an index or an export.
+ * @returns {Promise<{tables: TableSummary[], outdated?: string}>}
+ */
 export async function listTables() {
-  /** @type {{tables: TableSummary[]}} */
-  const { tables } = await call("list-tables");
-  return tables.filter((table) => !/\.index-[0-9a-f]{16}$/.test(table.name));
+  const list = await call("list-tables");
+  const isHidden = (/** @type {TableSummary} */ { name, id }) => name.endsWith(`.index-${id}`) || name.endsWith(`.export-${id}`);
+  return { ...list, tables: list.tables.filter((/** @type {TableSummary} */ table) => !isHidden(table)) };
 }
 
 /**
@@ -132,7 +136,9 @@ export async function listTables() {
  * @returns {Promise<Table>}
  */
 export async function describeTable(name) {
-  return (await dynamodb("DescribeTable", { TableName: name })).Table;
+  const { Table } = await dynamodb("DescribeTable", { TableName: name });
+  if (!Table.KeySchema) throw new Failure("TABLE_NOT_READY", `The table ${name} is being deleted.`);
+  return Table;
 }
 
 /** @param {Table} table */

@@ -39,8 +39,22 @@ export function form(content, buttons, action) {
 export function ask({ title, submit, destroys }, content, action) {
   const dialog = h("dialog", { "aria-label": title }, h("h2", {}, title));
   dialog.onclose = () => dialog.remove();
-  const buttons = [button("Cancel", () => dialog.close()), h("button", { class: destroys ? "danger" : "primary" }, submit)];
-  dialog.append(form(content, buttons, () => action().then(() => dialog.close())));
+  const cancel = button("Cancel", () => dialog.close());
+  // An action that has begun can't be cancelled.
+  dialog.oncancel = (event) => cancel.disabled && event.preventDefault();
+  const run = async () => {
+    cancel.disabled = true;
+    try {
+      await action();
+      dialog.close();
+    } catch (error) {
+      if (!dialog.open && error instanceof Error) toast(error.message);
+      throw error;
+    } finally {
+      cancel.disabled = false;
+    }
+  };
+  dialog.append(form(content, [cancel, h("button", { class: destroys ? "danger" : "primary" }, submit)], run));
   document.body.append(dialog);
   dialog.showModal();
 }

@@ -187,3 +187,13 @@ export function failed(error) {
   const advice = isDenied && h("p", {}, "Your access key does not allow this. Sign in with one that has the right.");
   return h("div", { class: "notice bad", role: "alert" }, h("p", {}, message.charAt(0).toUpperCase(), message.slice(1)), advice);
 }
+
+/**
+ * Removes a row of a form, and passes the focus to the button that follows it.
+ * @param {Element} row
+ */
+export function removeRow(row) {
+  const buttons = [...(row.closest("form")?.querySelectorAll("button") ?? [])];
+  buttons[buttons.findLastIndex((it) => row.contains(it)) + 1]?.focus();
+  row.remove();
+}

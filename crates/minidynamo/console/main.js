@@ -76,7 +76,11 @@ function offerThemes() {
 
 offerThemes();
 find("#skip").onclick = () => main.focus();
-find("#sign-out").onclick = leave;
+find("#sign-out").onclick = () => {
+  leave();
+  // The next user must not get the address, or what the views remember.
+  location.replace(location.pathname);
+};
 try {
   const about = JSON.parse(await request("about.json"));
   needsKey = about.keys;

@@ -4,10 +4,12 @@ import { request } from "./api.js";
 
 /** @typedef {"reads" | "writes" | "failed" | "refused"} Counter */
 /** @typedef {{time: number, counts: Record<Counter, number>, buckets: Map<number, number>}} Reading */
-/** @typedef {Record<Counter | "time" | "p50" | "p99", number>} Point Rates a second, and milliseconds or NaN. */
+/** @typedef {Record<Counter | "time" | "p50" | "p99", number>} Point Rates a second and milliseconds, or NaN. */
 
 /** How far the charts look back, in milliseconds. */
 export const SPAN = 180_000;
+/** Readings that are further apart leave a gap in the lines. */
+const GAP = 5000;
 
 const WRITES = new Set(["put", "update", "delete", "transact_write"]);
 /** The outcomes that a client has caused. */
@@ -86,7 +88,8 @@ let previous;
 /** Reads the metrics, and returns the points of the last `SPAN`. */
 export async function sample() {
   const reading = parse(await request("metrics"), Date.now());
-  if (previous && reading.time > previous.time) points.push(between(previous, reading));
+  if (previous && reading.time - previous.time > GAP) points.push({ time: reading.time, reads: NaN, writes: NaN, failed: NaN, refused: NaN, p50: NaN, p99: NaN });
+  else if (previous && reading.time > previous.time) points.push(between(previous, reading));
   previous = reading;
   points = points.filter((point) => point.time >= reading.time - SPAN);
   return points;

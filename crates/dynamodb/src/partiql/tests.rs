@@ -490,7 +490,7 @@ fn an_error_has_its_place() {
     for marked in [
         "|SELEC| * FROM abc",
         "SELECT * |FORM| abc",
-        "SELECT * FROM abc WHERE ||  ",
+        "SELECT * FROM abc WHERE||  ",
         "SELECT * FROM abc WHERE a = 'ü😀' |b|",
         "SELECT * FROM abc -- a\n WHERE |value| = 1",
         "SELECT * FROM abc WHERE a = |'|open",

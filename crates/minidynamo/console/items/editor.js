@@ -2,7 +2,7 @@
 
 import { describeTable } from "../api.js";
 import { ask, form, toast } from "../dialogs.js";
-import { button, empty, failed, h, input, loading, select, show, textarea } from "../dom.js";
+import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
 import { address, go } from "../page.js";
 import { switcher } from "./grid.js";
 import { createItem, deleteItem, getItem, keyOf, keysOf, updateItem } from "./requests.js";
@@ -31,16 +31,18 @@ function attributeRow(name, value, { isKey, isFixed }) {
   const type = select(types, typeOf(value), { disabled: isKey, "aria-label": `Type of ${label}` });
   const original = toText(value);
   const rows = Math.min(Math.max(original.slice(0, 1000).split("\n").length, Math.ceil(original.length / 80)), 8);
-  const text = textarea(original, { rows, class: original.length < 2000 && "short", readonly: isFixed, "aria-label": `Value of ${label}` });
-  // Fields change line ends, so what the user has not touched is kept as it was.
+  // Fields change line ends. So what the user has not touched is kept as it was, and only JSON can edit a carriage return.
+  const hasReturn = original.includes("\r");
+  const text = textarea(original, { rows, class: original.length < 2000 && "short", readonly: isFixed || hasReturn, "aria-label": `Value of ${label}` });
+  const content = h("div", { class: "content" }, text, hasReturn && h("p", { class: "hint" }, "This text has carriage returns. Edit it as JSON."));
   const [shownName, shownText] = [nameField.value, text.value];
   type.onchange = () => {
     text.placeholder = TYPES[type.value][1];
     text.disabled = type.value === "NULL";
   };
   type.dispatchEvent(new Event("change"));
-  const remove = button("Remove", () => element.remove(), { class: "small", "aria-label": `Remove ${label}` });
-  const element = h("div", { class: "attribute" }, nameField, type, text, isKey ? h("span", { class: "hint" }, "key") : remove);
+  const remove = button("Remove", () => removeRow(element), { class: "small", "aria-label": `Remove ${label}` });
+  const element = h("div", { class: "attribute" }, nameField, type, content, isKey ? h("span", { class: "hint" }, "key") : remove);
   const read = () => {
     const isUntouched = type.value === typeOf(value) && text.value === shownText;
     const current = nameField.value === shownName ? name : nameField.value;
@@ -137,9 +139,13 @@ export async function itemView(page, name) {
       done("Deleted the item.");
     });
   };
+  const reload = () => {
+    const question = h("p", {}, "The form will show the stored item, without what you have typed.");
+    ask({ title: "Discard your changes?", submit: "Discard" }, [question], async () => go(location.hash));
+  };
   const buttons = [
     old && button("Delete", () => remove(old), { class: "destroys apart" }),
-    old && button("Reload", () => go(location.hash)),
+    old && button("Reload", reload),
     button("Cancel", () => go(list)),
     h("button", { class: "primary" }, "Save"),
   ];

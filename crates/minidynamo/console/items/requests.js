@@ -28,8 +28,8 @@ export const OPERATORS = {
 const PAGE = 25;
 /** A filter can leave pages empty. So many are read before the user is asked to go on. */
 const MOST_READS = 5;
-/** The most attributes that a write's condition compares, apart from the changed ones. */
-const MOST_COMPARED = 2000;
+/** The router's work for a condition grows with the number of its attributes times that of the item's. */
+const MOST_WORK = 16_000_000;
 
 /** @param {Condition[]} conditions */
 function encode(conditions) {
@@ -68,7 +68,7 @@ export function keyOf(table, item) {
  * @returns {Promise<{items: Item[], read: number, next: string}>} `next` is the `after` of the next page, or empty.
  */
 export async function readPage(table, { index, keys, filters, descending, after }) {
-  const common = { TableName: table, IndexName: index || undefined, ConsistentRead: !index };
+  const common = { TableName: table, IndexName: index || undefined };
   const [operation, request] =
     keys.length > 0
       ? ["Query", { ...common, KeyConditions: encode(keys), QueryFilter: encode(filters), ScanIndexForward: !descending }]
@@ -111,10 +111,12 @@ export async function createItem(table, item) {
  * @param {object} request
  */
 async function writeUnchanged(operation, table, old, changed, request) {
-  const conflict = new Error("Someone has changed or deleted this item since you opened it. Nothing was written. Reload it, and try again.");
+  const conflict = new Error("This item has changed since you opened it, or is gone. Nothing was written now. Copy what you want to keep, and reload it.");
   const Key = keyOf(table, old);
   if (!isSame(await getItem(table, Key), old)) throw conflict;
-  const names = [...Object.keys(Key), ...changed, ...Object.keys(old).slice(0, MOST_COMPARED)];
+  const all = Object.keys(old);
+  const workForOne = all.reduce((sum, name) => sum + 16 + 3 * name.length, 0);
+  const names = [...Object.keys(Key), ...changed, ...all.slice(0, MOST_WORK / workForOne)];
   const Expected = Object.fromEntries(names.map((name) => [name, attribute(old, name) ? { Value: old[name] } : { Exists: false }]));
   await dynamodb(operation, { TableName: table.TableName, Key, Expected, ...request }).catch((error) => {
     throw hasReason(error, "CONDITION_FAILED") ? conflict : error;

@@ -8,7 +8,7 @@ import { address, go } from "../page.js";
 import { nameInput } from "./forms.js";
 
 /**
- * @typedef {{BackupArn: string, BackupName: string, TableName: string, BackupStatus: string,
+ * @typedef {{BackupArn: string, BackupName: string, TableName: string, TableId: string, BackupStatus: string,
  *   BackupCreationDateTime: number, BackupSizeBytes?: number}} Backup
  */
 

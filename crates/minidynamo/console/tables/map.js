@@ -40,9 +40,21 @@ function roleOf(shard, node) {
 }
 
 /** @param {Shard} shard */
+function nodesOf(shard) {
+  return [...new Set([...shard.replicas.map((it) => it.node), ...(shard.incoming ? [shard.incoming] : [])])];
+}
+
+/**
+ * @param {Shard} shard
+ * @param {string} node
+ */
+function isWell(shard, node) {
+  return ["leader", "follower"].includes(roleOf(shard, node)?.kind ?? "");
+}
+
+/** @param {Shard} shard */
 function isCalm(shard) {
-  const isWell = (/** @type {{node: string}} */ { node }) => ["leader", "follower"].includes(roleOf(shard, node)?.kind ?? "");
-  return shard.leader !== null && !shard.incoming && shard.replicas.every(isWell);
+  return shard.leader !== null && nodesOf(shard).every((node) => isWell(shard, node));
 }
 
 /**
@@ -51,7 +63,7 @@ function isCalm(shard) {
  */
 function grid(shards, addresses) {
   const label = (/** @type {string} */ node) => addresses.get(node) || node;
-  const nodes = new Set(shards.flatMap((shard) => [...shard.replicas.map((it) => it.node), ...(shard.incoming ? [shard.incoming] : [])]));
+  const nodes = new Set(shards.flatMap(nodesOf));
   const rows = [...nodes].sort((a, b) => compare(label(a), label(b))).map((node) => {
     const cells = shards.map((shard) => {
       const role = roleOf(shard, node);
@@ -63,6 +75,24 @@ function grid(shards, addresses) {
   });
   const head = shards.map((shard) => h("th", { scope: "col", class: shard.leader ? "" : "leaderless" }, shard.index));
   return h("table", { class: "map" }, h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Node \\ shard"), head)), h("tbody", {}, rows));
+}
+
+/**
+ * The details of the cells that are not well, for those who can't point at them.
+ * @param {Shard[]} shards
+ * @param {Map<string, string>} addresses
+ */
+function remarks(shards, addresses) {
+  /** @type {Map<string, number[]>} */
+  const found = new Map();
+  for (const shard of shards) {
+    for (const node of nodesOf(shard).filter((node) => !isWell(shard, node))) {
+      const text = `${addresses.get(node) || node}: ${roleOf(shard, node)?.text}`;
+      found.set(text, [...(found.get(text) ?? []), shard.index]);
+    }
+  }
+  const lines = [...found].slice(0, 8).map(([text, numbers]) => h("li", {}, `${text} (${numbers.length > 1 ? "shards" : "shard"} ${numbers.join(", ")})`));
+  return lines.length > 0 && h("ul", { class: "hint" }, lines);
 }
 
 /** Shows a page of shards at a time, because a table can have thousands. */
@@ -106,6 +136,7 @@ export class ShardMap {
         ? scrolling("Shards by nodes", grid(chosen.slice(position, position + PAGE), addresses))
         : h("p", { class: "hint" }, "No shard needs attention."),
       h("div", { class: "heading" }, h("ul", { class: "signs", "aria-hidden": "true" }, legend), chosen.length > PAGE && h("div", { class: "actions" }, pager)),
+      remarks(chosen.slice(position, position + PAGE), addresses),
     );
   }
 }

@@ -9,7 +9,7 @@ export function backupsView(page) {
   const [errors, list] = [h("div"), backupList(page)];
   const create = async () => {
     try {
-      const names = (await listTables()).filter((table) => table.state === "available").map((table) => table.name);
+      const names = (await listTables()).tables.filter((table) => table.state === "available").map((table) => table.name);
       if (names.length === 0) throw new Error("There is no table to back up. Create one first.");
       show(errors);
       createBackup(names, list.refresh);

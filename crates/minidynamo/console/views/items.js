@@ -2,7 +2,7 @@
 
 import { describeTable, indexesOf } from "../api.js";
 import { form } from "../dialogs.js";
-import { button, empty, field, h, input, loading, select, show } from "../dom.js";
+import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
 import { count, number } from "../format.js";
 import { lastLists } from "../items/editor.js";
 import { itemGrid } from "../items/grid.js";
@@ -17,6 +17,8 @@ const FILTER_TYPES = ["S", "N", "B", "BOOL"];
 
 /** The address of the page before each page that was reached by "Next". */
 const previousPages = new Map();
+/** The address that the pager has opened. There it gets the focus back. */
+let pagedTo = "";
 
 /**
  * @param {string} table
@@ -84,7 +86,7 @@ function filterRow(given) {
   const type = select(FILTER_TYPES.map((it) => [it, TYPES[it][0]]), given?.type, { "aria-label": "Type for the filter" });
   const { elements, read } = comparison("the filter", Object.keys(OPERATORS), given);
   const element = h("div", { class: "row" }, name, elements, type);
-  element.append(button("Remove", () => element.remove(), { class: "small" }));
+  element.append(button("Remove", () => removeRow(element), { class: "small" }));
   return { element, name, read: () => ({ name: name.value, type: type.value, ...read() }) };
 }
 
@@ -117,8 +119,12 @@ function searchForm(table, search) {
     h("button", { class: "primary" }, "Search"),
   ];
   return form([h("div", { class: "row" }, field("Read from", source), field("Order of a query", order)), keyList, filterList], buttons, async () => {
-    const given = keys.map((row) => row.read()).filter((it) => it.values[0] !== "");
+    const given = keys.map((row) => row.read()).filter((it) => it.values.some((value) => value !== ""));
     const kept = filters.filter((row) => filterList.contains(row.element)).map((row) => row.read());
+    if (given.some((it) => it.values.includes(""))) throw new Error("A range needs both of its bounds.");
+    const partition = keysOf(table, source.value).filter((key) => !key.isSort);
+    // A query needs the whole partition key. A scan takes the keys as filters.
+    if (!partition.every((key) => given.some((it) => it.name === key.name))) kept.push(...given.splice(0));
     go(addressOf(table.TableName, { index: source.value, keys: given, filters: kept, descending: order.value !== "", after: "" }));
   });
 }
@@ -140,9 +146,10 @@ export async function itemsView(page, name) {
 
   const [nextPage, firstPage] = [addressOf(name, { ...search, after: next }), addressOf(name, { ...search, after: "" })];
   if (next) previousPages.set(nextPage, here);
+  const turn = (/** @type {string} */ target) => go((pagedTo = target));
   const pager = [
-    button(previousPages.has(here) || !search.after ? "Previous" : "First page", () => go(previousPages.get(here) ?? firstPage), { disabled: !search.after }),
-    button("Next", () => go(nextPage), { disabled: !next }),
+    button(previousPages.has(here) || !search.after ? "Previous" : "First page", () => turn(previousPages.get(here) ?? firstPage), { disabled: !search.after }),
+    button("Next", () => turn(nextPage), { disabled: !next }),
   ];
   const keys = new Set([...keysOf(table), ...keysOf(table, search.index)].map((key) => key.name));
   const summary = count(items.length, "item") + (read > items.length ? ` of ${number(read)} that were read` : "");
@@ -152,6 +159,8 @@ export async function itemsView(page, name) {
     items.length > 0 ? itemGrid(items, summary, [...keys], link) : nothing(search, read, next),
     (next || search.after) !== "" && h("div", { class: "actions" }, pager),
   );
+  if (pagedTo === here) pager.findLast((it) => !it.disabled)?.focus({ preventScroll: true });
+  pagedTo = "";
 }
 
 /**

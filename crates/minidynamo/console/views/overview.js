@@ -61,6 +61,7 @@ function findings(status) {
   if (status.behind_replicas > 0) {
     add("warning", `Catching up: ${count(status.behind_replicas, "replica")}.`, "If that lasts, check the nodes' disks and network.");
   }
+  if (found.length === 0 && status.notices) add("warning", "Every shard serves.", "Please note:");
   if (found.length === 0) {
     add("good", "All is well.", `${count(status.shards, "shard")} on ${count(status.nodes.length, "data node")}.`);
   }
@@ -137,15 +138,19 @@ function tile(node, changed) {
 
 /** @param {import("../page.js").Page} page */
 export function overview(page) {
-  const [errors, chartErrors, nodes] = [h("div"), h("div", { hidden: true }), h("div", { class: "stack live" })];
+  const [errors, chartErrors, nodes] = [h("div"), h("div"), h("div", { class: "stack" })];
   const health = h("div", { class: "live" }, loading("the cluster's status"));
-  const charts = h("div", { class: "charts" });
+  const charts = h("div", { class: "charts live" });
   const cluster = h("span", { class: "hint" });
   page.title("Overview", cluster);
-  page.root.append(errors, health, charts, nodes, chartErrors);
+  page.root.append(h("div", { class: "stack" }, errors, health), h("div", { class: "stack" }, chartErrors, charts), nodes);
   const refresh = page.poll(errors, async () => {
     /** @type {Status} */
-    const status = await call("status");
+    const status = await call("status").catch((error) => {
+      nodes.classList.add("outdated");
+      throw error;
+    });
+    nodes.classList.remove("outdated");
     const tiles = status.nodes.toSorted(byAddress).map((node) => tile(node, refresh));
     const routers = status.routers.toSorted(byAddress).map((it) => h("li", {}, it.address, it.controller && h("span", { class: "hint" }, " controller")));
     patch(cluster, "cluster ", h("code", {}, status.cluster_id));

@@ -1,6 +1,6 @@
 // Runs PartiQL statements.
 
-import { Failure, dynamodb, listTables } from "../api.js";
+import { Failure, dynamodb, hasReason, listTables } from "../api.js";
 import { button, card, empty, failed, field, h, input, show, textarea } from "../dom.js";
 import { count } from "../format.js";
 import { itemGrid } from "../items/grid.js";
@@ -79,9 +79,10 @@ export function partiqlView(page) {
           : h("div", { role: "status" }, empty(`Done in ${time}`, NextToken ? "No item on this page matches. Choose Next to read on." : "The statement returned no items.")),
         NextToken && h("div", { class: "actions" }, button("Next", () => execute(() => ({ ...request, NextToken })))),
       );
+      if (request.NextToken) results.querySelector(".actions:last-child > button")?.closest("button")?.focus();
     } catch (error) {
       show(errors, failed(error), pointAt(error, editor, typed));
-      show(results, empty("No result", "Correct the statement, and run it again."));
+      show(results, empty("No result", hasReason(error, "INVALID_REQUEST") ? "Correct the statement, and run it again." : "See the error above."));
     } finally {
       isRunning = false;
       results.ariaBusy = "false";
@@ -97,14 +98,16 @@ export function partiqlView(page) {
     return execute(() => ({ Statement, Parameters: parameters.value.trim() ? fromText("L", parameters.value, "Parameters").L : undefined }));
   }
 
+  // A held key or a double click must not repeat a write.
+  const runButton = h("button", { class: "primary", onclick: (event) => event.detail > 1 || run(), onkeydown: (event) => !event.repeat }, "Run");
   editor.onkeydown = parameters.onkeydown = (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void run();
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) void run();
   };
-  const actions = h("div", { class: "actions" }, h("span", { class: "hint apart" }, "Ctrl+Enter runs the statement."), button("Run", run, { class: "primary" }));
+  const actions = h("div", { class: "actions" }, h("span", { class: "hint apart" }, "Ctrl+Enter runs the statement."), runButton);
   page.title("PartiQL");
   page.root.append(h("div", { class: "card" }, editor, field("Values for ?", parameters), errors, actions), results, card("History", null, history));
   showHistory();
   editor.focus();
   const suggest = (/** @type {string} */ table) => (editor.placeholder = `SELECT * FROM "${table}"`);
-  listTables().then(([first]) => suggest(first?.name ?? "table"), () => suggest("table"));
+  listTables().then(({ tables: [first] }) => suggest(first?.name ?? "table"), () => suggest("table"));
 }

@@ -63,7 +63,11 @@ function definition(table, { expiry = "…", recovery = "…", tags = "…" }) {
     "Deletion protection": table.DeletionProtectionEnabled ? "on" : "off",
     Tags: tags,
   });
-  return h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
+  const failure = table.RestoreSummary?.FailureMessage;
+  return [
+    h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
+    failure && h("p", { class: "notice bad" }, `The restore has failed: ${failure}. Delete this table, and restore again.`),
+  ];
 }
 
 /** @param {Table} table */
@@ -87,7 +91,7 @@ function indexes(table) {
  */
 export function tableView(page, name) {
   const [errors, mapErrors] = [h("div"), h("div")];
-  const [facts, indexList] = [h("div", {}, loading("the definition")), h("div")];
+  const [facts, indexList] = [h("div", { class: "stack" }, loading("the definition")), h("div")];
   const map = new ShardMap();
   const backups = backupList(page, name);
   let [shards, more] = [0, {}];
@@ -117,7 +121,8 @@ export function tableView(page, name) {
     const placement = await call("describe-table", { name });
     map.show(placement);
     shards = placement.shards.length;
-    // The router's work grows with the shards.
-    return Math.max(400, shards);
+    // The router's work grows with the shards and their nodes.
+    const nodes = new Set(placement.shards.flatMap((shard) => shard.replicas.map((replica) => replica.node)));
+    return Math.max(400, 0.75 * shards + 10 * nodes.size);
   });
 }

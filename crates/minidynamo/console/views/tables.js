@@ -13,11 +13,11 @@ import { createTable } from "../tables/forms.js";
 const PAGE = 25;
 const COLUMNS = ["Name", "State", { number: "Items" }, { number: "Size" }, { number: "Shards" }, "Indexes", "Newest backup"];
 
-/** @returns {Promise<Map<string, number> | null>} The time of each table's newest backup, if the store answers. */
+/** @returns {Promise<Map<string, number> | null>} The time of the newest backup by table id, if the store answers. */
 async function newestBackups() {
   try {
     const available = (await listBackups()).filter((backup) => backup.BackupStatus === "AVAILABLE");
-    return new Map(available.reverse().map((backup) => [backup.TableName, backup.BackupCreationDateTime]));
+    return new Map(available.reverse().map((backup) => [backup.TableId, backup.BackupCreationDateTime]));
   } catch {
     return null;
   }
@@ -26,9 +26,11 @@ async function newestBackups() {
 /** @param {import("../page.js").Page} page */
 export function tablesView(page) {
   const filter = input({ type: "search", "aria-label": "Filter by name", placeholder: "Filter by name", value: page.parameters.get("name") ?? "" });
-  const [errors, list] = [h("div"), h("div", { class: "card live" }, loading("the tables"))];
+  const [errors, notice, list] = [h("div"), h("div"), h("div", { class: "card live" }, loading("the tables"))];
   /** @type {Map<string, import("../api.js").Table>} */
   const details = new Map();
+  /** @type {Map<string, string>} Why a table has no details. */
+  const unknown = new Map();
   /** @type {TableSummary[]} */
   let tables = [];
   /** @type {Map<string, number> | null | undefined} */
@@ -40,15 +42,17 @@ export function tablesView(page) {
 
   /** @param {TableSummary} table */
   function row({ name, state, shards }) {
-    const [table, backup] = [details.get(name), backups?.get(name)];
+    const table = details.get(name);
+    const backup = table && backups?.get(table.TableId);
+    const lacking = unknown.has(name) ? h("span", { title: unknown.get(name) }, "?") : "…";
     return [
       h("a", { href: address(["tables", name]) }, name),
       badge(state, state === "available" ? "good" : "warning"),
-      table ? h("a", { href: address(["tables", name, "items"]), title: "Show the items" }, number(table.ItemCount)) : "…",
-      table ? bytes(table.TableSizeBytes) : "…",
+      table ? h("a", { href: address(["tables", name, "items"]), title: "Show the items" }, number(table.ItemCount)) : lacking,
+      table ? bytes(table.TableSizeBytes) : "",
       number(shards),
-      table ? indexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "…",
-      backup ? age(backup) : h("span", { class: "hint" }, backups ? "none" : backups === null ? "not known" : "…"),
+      table ? indexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "",
+      backup ? age(backup) : table && h("span", { class: "hint" }, backups ? "none on demand" : backups === null ? "not known" : "…"),
     ];
   }
 
@@ -79,23 +83,30 @@ export function tablesView(page) {
 
   filter.oninput = () => move(0);
   page.title("Tables", filter, button("Create table", createTable, { class: "primary" }));
-  page.root.append(errors, list);
+  page.root.append(errors, notice, list);
   const refresh = page.poll(errors, async () => {
-    tables = await listTables();
+    const all = await listTables();
+    tables = all.tables;
+    patch(notice, all.outdated && h("p", { class: "notice warning" }, `The list may be outdated: ${all.outdated}`));
     render();
     const waiting = shown();
     const shards = waiting.reduce((sum, table) => sum + table.shards, 0);
     const describe = async () => {
       for (let table; page.isOpen && (table = waiting.shift()); render()) {
-        // A table that was deleted meanwhile leaves the list at the next step.
-        await describeTable(table.name).then((found) => details.set(found.TableName, found), () => {});
+        try {
+          details.set(table.name, await describeTable(table.name));
+        } catch (error) {
+          details.delete(table.name);
+          unknown.set(table.name, String(error));
+        }
       }
     };
     await Promise.all([describe(), describe(), describe()]);
     return shown().some((table) => table.state !== "available") ? 2000 + shards : 10_000 + 5 * shards;
   });
-  void newestBackups().then((found) => {
-    backups = found;
+  page.poll(h("div"), async () => {
+    backups = await newestBackups();
     if (tables.length > 0) render();
+    return 60_000;
   });
 }

@@ -1,6 +1,7 @@
 //! The console, in a browser and by bare HTTP.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
     let path = |name: &str| cluster.directory.path().join(name).display().to_string();
     let (keys, audit, backups) = (path("keys.toml"), path("audit.log"), path("backups"));
     fs::write(&keys, KEYS).unwrap();
+    fs::set_permissions(&keys, fs::Permissions::from_mode(0o600)).unwrap();
     fs::create_dir(&backups).unwrap();
     cluster.add_router(&[
         &format!("--access-keys={keys}"),

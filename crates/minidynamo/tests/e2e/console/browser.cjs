@@ -49,6 +49,8 @@ async function signIn(id, secret = SECRETS[id]) {
   await page.keyboard.press("Enter");
 }
 
+const signOut = () => Promise.all([page.waitForEvent("load"), click("Sign out")]);
+
 async function logsIn() {
   const stranger = await fetch(`${url}/api/list-tables`, { method: "POST", headers: { "x-minidynamo-console": "1" } });
   assert.deepEqual([stranger.status, stranger.headers.get("www-authenticate")], [401, null]);
@@ -91,8 +93,9 @@ async function editsAnItem() {
   await click("Remove ss");
   await dynamodb("UpdateItem", { Key: KEY, AttributeUpdates: { added: { Value: { S: "meanwhile" } } } });
   await click("Save");
-  await see("Someone has changed or deleted this item");
+  await see("This item has changed since you opened it");
   await click("Reload");
+  await click("Discard");
   await page.getByLabel("Value of added").waitFor();
   await fill("Value of bool", "false");
   await click("Remove ss");
@@ -180,7 +183,7 @@ async function restoresABackup() {
 }
 
 async function isRefusedWithoutTheRight() {
-  await click("Sign out");
+  await signOut();
   await signIn("reader");
   await page.getByRole("navigation", { name: "Sections" }).waitFor();
   await openItem(KEY);
@@ -190,15 +193,19 @@ async function isRefusedWithoutTheRight() {
   assert.deepEqual((await stored(KEY)).bool, { BOOL: false });
   await follow("Overview");
   await see("lacks the right `operator`");
-  await click("Sign out");
+  await signOut();
   await signIn("operator");
 }
 
-async function seesANodeDie() {
+async function drainsANode() {
   await page.getByRole("button", { name: /^Drain / }).first().click();
   await click("Drain");
   await page.getByRole("button", { name: /^Stop draining / }).click();
   await click("Stop draining");
+  await page.getByText("draining", { exact: true }).waitFor({ state: "detached" });
+}
+
+async function seesANodeDie() {
   await see("All is well");
   await open("#/tables/people");
   await see("Every shard has a leader");
@@ -248,6 +255,7 @@ async function main() {
     page.on("console", (message) => message.text().includes("Content Security") && mistakes.push(message.text()));
     const steps = [
       logsIn,
+      drainsANode,
       createsATable,
       editsAnItem,
       opensLargeItems,
