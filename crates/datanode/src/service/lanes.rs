@@ -70,7 +70,7 @@ mod tests {
     #[tokio::test]
     async fn reads_of_a_hung_disk_wait_without_threads_and_all_run_later() {
         let lanes = Lanes::new(Offload::Threads);
-        let disk = Arc::new(RwLock::new(()));
+        let disk = Arc::new(RwLock::new(7));
         let (done, mut results) = mpsc::unbounded_channel();
         {
             let _hung = disk.write();
@@ -81,7 +81,7 @@ mod tests {
             assert_eq!(lanes.state.lock().waiting.len(), 1000 - MOST_THREADS);
         }
         for _ in 0..1000 {
-            results.recv().await.unwrap();
+            assert_eq!(results.recv().await, Some(7));
         }
     }
 }
