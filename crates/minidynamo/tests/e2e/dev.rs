@@ -67,7 +67,7 @@ async fn dev_is_quiet_says_that_it_runs_already_and_leaves_nothing_behind() {
         said.contains("aws dynamodb list-tables --endpoint-url http://127.0.0.1:"),
         "{said}"
     );
-    assert_eq!(said.lines().count(), 5, "{said}");
+    assert_eq!(said.lines().count(), 6, "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
