@@ -65,7 +65,7 @@ use storage::state::MemoryStore;
 pub use self::bounded::Bounds;
 pub use self::decided_once::Commits;
 pub use self::found::FoundLog;
-pub(crate) use self::found::records;
+pub(crate) use self::found::{records, records_at_rest};
 pub(crate) use self::no_intents::{intents, ledger_entries};
 pub(crate) use self::stored::name_of;
 use crate::network::HostId;

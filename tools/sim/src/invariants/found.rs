@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use model::ShardId;
+use model::{ShardId, Table};
 use storage::disk::SimDisk;
 use storage::keys::{self, Key};
 use storage::log::{Log, LogOptions, LogReader, LogStats, Read, RecoveredGroup};
@@ -52,12 +52,31 @@ impl FoundLog {
 
 /// The records of a node's replicas.
 pub(crate) fn records(view: &dyn StateView) -> Result<BTreeMap<ShardId, ReplicaState>, String> {
+    records_at_rest(view, &[])
+}
+
+/// The same without the ids that may still enter the groups of these tables.
+///
+/// A move can be given up after its node has drawn an id, and before the group has heard of it. The
+/// node must keep the id, which has no data, until the group has a later configuration.
+pub(crate) fn records_at_rest(
+    view: &dyn StateView,
+    tables: &[Table],
+) -> Result<BTreeMap<ShardId, ReplicaState>, String> {
     let mut records = BTreeMap::new();
     for entry in view.scan(&keys::replicas()) {
         let (key, value) = entry.map_err(|error| error.to_string())?;
         let key = Key::decode(&key).map_err(|error| error.to_string())?;
         let record = ReplicaRecord::decode(&value).map_err(|error| error.to_string())?;
-        if let Key::Replica(shard) = key {
+        let may_enter = |id: ShardId| {
+            let mut shards = tables.iter().flat_map(Table::shard_ids);
+            record.state == ReplicaState::Expected
+                && record.condemned.is_none()
+                && shards.any(|(it, shard)| it == id && shard.version <= record.version)
+        };
+        if let Key::Replica(shard) = key
+            && !may_enter(shard)
+        {
             records.insert(shard, record.state);
         }
     }

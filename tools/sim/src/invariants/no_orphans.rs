@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{NodeId, ShardId};
+use model::{NodeId, ShardId, Table};
 use storage::meta::ReplicaState;
 use storage::snapshot::stored_shards;
 use storage::state::StateStore as _;
 
-use super::found::records;
+use super::found::records_at_rest;
 use super::{Disks, FoundLog, Invariant, Rest, Turn};
 use crate::network::HostId;
-use crate::znodes::wanted_shards;
+use crate::znodes::{tables_of, wanted_shards};
 
 /// The node of each host. It stays the same as long as the host's disks do.
 #[derive(Default)]
@@ -34,21 +34,27 @@ impl Invariant for NoOrphans {
     }
 
     fn at_rest(&mut self, rest: &Rest<'_>) -> Result<(), String> {
-        let wanted = wanted_shards(rest.tree)?;
+        let (wanted, tables) = (wanted_shards(rest.tree)?, tables_of(rest.tree)?);
         for (disks, log) in rest.nodes {
             let node = self.nodes.get(&disks.host);
             let placed = wanted
                 .iter()
                 .filter(|(_, nodes)| node.is_some_and(|node| nodes.contains(node)));
             let placed = placed.map(|(shard, _)| *shard).collect();
-            holds(disks, log, &placed).map_err(|held| format!("host {} {held}", disks.host.0))?;
+            holds(disks, log, &placed, &tables)
+                .map_err(|held| format!("host {} {held}", disks.host.0))?;
         }
         Ok(())
     }
 }
 
 /// Compares the replicas that a node holds with those that are placed on it.
-fn holds(disks: &Disks<'_>, log: &FoundLog, placed: &BTreeSet<ShardId>) -> Result<(), String> {
+fn holds(
+    disks: &Disks<'_>,
+    log: &FoundLog,
+    placed: &BTreeSet<ShardId>,
+    tables: &[Table],
+) -> Result<(), String> {
     let view = disks.store.view();
     let held = stored_shards(&*view).map_err(|error| error.to_string())?;
     if let Some(orphan) = held.iter().find(|shard| !placed.contains(shard)) {
@@ -59,7 +65,7 @@ fn holds(disks: &Disks<'_>, log: &FoundLog, placed: &BTreeSet<ShardId>) -> Resul
             "has shard {orphan} in its log, which no table places on it"
         ));
     }
-    for (shard, state) in records(&*view)? {
+    for (shard, state) in records_at_rest(&*view, tables)? {
         let as_it_should = match state {
             ReplicaState::Hosted => placed.contains(&shard),
             ReplicaState::Destroyed => !placed.contains(&shard),

@@ -12,7 +12,7 @@ use storage::snapshot::load_meta;
 use storage::state::StateStore as _;
 
 use crate::cluster::Cluster;
-use crate::invariants::{intents, ledger_entries, name_of, records};
+use crate::invariants::{intents, ledger_entries, name_of, records_at_rest};
 use crate::network::HostId;
 use crate::znodes::tables_of;
 
@@ -77,7 +77,8 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
         return Some(format!("only these nodes are registered: {live:?}"));
     }
     for node in cluster.nodes() {
-        let held = records(&*cluster.disks(node)?.store().view()).unwrap_or_default();
+        let view = cluster.disks(node)?.store().view();
+        let held = records_at_rest(&*view, &tables).unwrap_or_default();
         let is_final = |state| matches!(state, ReplicaState::Hosted | ReplicaState::Destroyed);
         if let Some((shard, state)) = held.into_iter().find(|(_, state)| !is_final(*state)) {
             return Some(format!(
