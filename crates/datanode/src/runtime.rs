@@ -207,7 +207,7 @@ impl Runtime {
 }
 
 impl Drop for Runtime {
-    /// Lets the stages end if nobody stopped them, without waiting. Otherwise a node whose tasks
+    /// Ends the stages that the node has not stopped, without waiting. Otherwise a node whose tasks
     /// were dropped would go on ticking for as long as the process lives.
     fn drop(&mut self) {
         for slot in self.workers.slots.iter() {

@@ -139,7 +139,7 @@ export function fromText(type, text, name) {
  * @param {any} value
  * @returns {boolean}
  */
-export function isValue(value) {
+function isValue(value) {
   if (!isObject(value) || Object.keys(value).length !== 1) return false;
   const type = typeOf(value);
   const content = value[type];
