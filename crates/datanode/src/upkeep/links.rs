@@ -50,8 +50,13 @@ pub(crate) struct Links {
 impl Links {
     /// The space for the change log of one replica, in bytes.
     pub(super) fn change_log_share(&self) -> u64 {
+        self.share_of(self.tuning.change_log_bytes)
+    }
+
+    /// The part of `bytes` for each of the node's change logs.
+    pub(super) fn share_of(&self, bytes: u64) -> u64 {
         let logs = self.readers.board().change_logs.load(Ordering::Relaxed);
-        self.tuning.change_log_bytes / logs.max(1)
+        bytes / logs.max(1)
     }
 
     /// The nodes of a shard. A shard of an index that was given up has a successor, which needs the
