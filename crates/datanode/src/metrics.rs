@@ -84,25 +84,26 @@ pub(crate) struct MetricsSource {
 }
 
 impl MetricsSource {
-    pub(crate) async fn read(self) -> Metrics {
-        let (storage, dir) = (self.storage, self.dir);
-        let space = self.offload.run(move || storage.space(&dir));
-        let (replicas, disk) = tokio::join!(
-            timeout(PATIENCE, self.workers.describe(None)),
-            timeout(PATIENCE, space)
-        );
+    /// The status of all replicas that are not in quarantine.
+    pub(crate) async fn replicas(&self) -> Vec<ReplicaStatus> {
+        let mut replicas = self.workers.describe(None).await;
         let quarantined = self.quarantined.of(None);
-        let replicas = replicas.map(|mut replicas| {
-            replicas.retain(|replica| !quarantined.contains_key(&replica.shard));
-            ReplicaMetrics::of(&replicas)
-        });
+        replicas.retain(|replica| !quarantined.contains_key(&replica.shard));
+        replicas
+    }
+
+    pub(crate) async fn read(self) -> Metrics {
+        let (storage, dir) = (Arc::clone(&self.storage), self.dir.clone());
+        let space = self.offload.run(move || storage.space(&dir));
+        let (replicas, disk) =
+            tokio::join!(timeout(PATIENCE, self.replicas()), timeout(PATIENCE, space));
         let behind = self.board.most_behind(self.clock.now().wall_millis);
         Metrics {
             index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),
-            replicas: replicas.ok(),
-            quarantined: quarantined.len() as u32,
+            replicas: replicas.ok().map(|replicas| ReplicaMetrics::of(&replicas)),
+            quarantined: self.quarantined.count(),
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),
             snapshots_failed: self.snapshots.failed.load(Ordering::Relaxed),
             unknown_messages: self.unknown_messages.load(Ordering::Relaxed),

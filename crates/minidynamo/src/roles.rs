@@ -17,6 +17,7 @@ mod logging;
 mod metrics;
 mod ports;
 mod process;
+mod replay;
 pub mod router;
 mod security;
 pub mod server;

@@ -30,6 +30,7 @@ use crate::failure::{Failed, Failure, FailureKind};
 use crate::health::Health;
 use crate::metrics::{Metrics, MetricsSource};
 use crate::options::Options;
+use crate::worker::ReplicaStatus;
 
 /// How long input/output errors are treated as temporary.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -137,6 +138,12 @@ impl DataNodeService {
     pub fn metrics(&self) -> impl Fn() -> BoxFuture<'static, Metrics> + Send + Sync + 'static {
         let source = self.metrics.clone();
         move || source.borrow().clone().read().boxed()
+    }
+
+    /// The status of the node's replicas, apart from those in quarantine.
+    pub async fn replicas(&self) -> Vec<ReplicaStatus> {
+        let source = self.metrics.borrow().clone();
+        source.replicas().await
     }
 
     /// Returns a function that counts the operations in flight.

@@ -32,7 +32,9 @@ use crate::output::json;
 /// How long to wait for a request, also for the next one on the same connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-const REPORTS: [&str; 3] = ["/health/live", "/health/ready", "/metrics"];
+const LIVE: &str = "/health/live";
+const READY: &str = "/health/ready";
+const METRICS_PATH: &str = "/metrics";
 /// The answer for all other paths.
 const ADVICE: &str = "try /health/live, /health/ready or /metrics\n";
 
@@ -97,7 +99,7 @@ async fn serve(socket: Socket, reports: Arc<Reports>) {
     let (reports, peer) = (&*reports, &socket.connect_info());
     let service = service_fn(move |mut request: Request<Incoming>| async move {
         if let Some(console) = reports.console.get()
-            && !REPORTS.contains(&request.uri().path())
+            && !matches!(request.uri().path(), LIVE | READY | METRICS_PATH)
         {
             request.extensions_mut().insert(Arc::clone(peer));
             return console.clone().oneshot(request).await;
@@ -115,8 +117,8 @@ async fn serve(socket: Socket, reports: Arc<Reports>) {
 
 async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full<Bytes>> {
     let (status, kind, body) = match path {
-        "/health/live" => (StatusCode::OK, JSON, "{\"live\":true}\n".to_owned()),
-        "/health/ready" => {
+        LIVE => (StatusCode::OK, JSON, "{\"live\":true}\n".to_owned()),
+        READY => {
             let health = reports.probes.health();
             let status = if health.ready {
                 StatusCode::OK
@@ -125,7 +127,7 @@ async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full
             };
             (status, JSON, json::render(&health) + "\n")
         }
-        "/metrics" => {
+        METRICS_PATH => {
             let health = reports.probes.health();
             let text = reports.metrics.render(&health, &reports.security).await;
             (StatusCode::OK, METRICS, text)

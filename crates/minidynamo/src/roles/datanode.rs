@@ -57,7 +57,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     options.moved = args.moved_data_dir;
     process::run(&log, admin_listen, &security, async {
         let advertised = options.advertise.clone();
-        let service = start(options).await?;
+        let service = start(options, "--listen").await?;
         let advertised = advertised.unwrap_or_else(|| service.address().to_string());
         check_reachable("DATA NODE", advertised, &hosts, "--listen ADDRESS:PORT");
         let url = security.url(service.address());
@@ -90,8 +90,12 @@ pub(super) fn options(
     Ok(options)
 }
 
-/// Starts a data node. If disk space or file descriptors are lacking, waits for them.
-pub(super) async fn start(options: datanode::Options) -> Result<DataNodeService, Failure> {
+/// Starts a data node. If disk space or file descriptors are lacking, waits for them. `listen_flag`
+/// sets its port.
+pub(super) async fn start(
+    options: datanode::Options,
+    listen_flag: &str,
+) -> Result<DataNodeService, Failure> {
     let mut has_warned = false;
     loop {
         match datanode::start(options.clone()).await {
@@ -100,6 +104,11 @@ pub(super) async fn start(options: datanode::Options) -> Result<DataNodeService,
                     tracing::warn!("can't start yet, retrying every second: {error}");
                 }
                 tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            Err(datanode::StartError::Listen { address, source }) => {
+                return Err(Failure::new(format!(
+                    "can't listen on {address}: {source}; choose another {listen_flag}"
+                )));
             }
             started => return started.map_err(|error| Failure::new(error.to_string())),
         }

@@ -31,6 +31,7 @@ use super::health::{Health, Probe};
 use super::metrics::Sources;
 use super::ports;
 use super::process::{self, Role};
+use super::replay;
 use super::security::Security;
 use super::zookeeper::Sessions;
 use super::{datanode as node_role, router as router_role};
@@ -330,7 +331,7 @@ impl Dev {
             options.min_free_bytes = plan.min_free_bytes;
             // A copy of the directory of `dev` contains all nodes, so it is consistent.
             options.moved = true;
-            node_role::start(options)
+            node_role::start(options, "--listen")
         });
         Ok(Self {
             nodes: try_join_all(nodes).await?,
@@ -447,6 +448,10 @@ impl Role for Dev {
         }
         tokio::select! {
             acquainted = self.acquainted() => acquainted?,
+            reason = self.failed() => return Err(reason),
+        }
+        tokio::select! {
+            () = replay::finished(&self.nodes) => {}
             reason = self.failed() => return Err(reason),
         }
         tokio::select! {

@@ -58,13 +58,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         // The router comes first, so that a port conflict is found before any data is touched.
         let service = router_role::start(router, "--grpc-port").await?;
         let advertised = node.advertise.clone();
-        let node = node_role::start(node).await.map_err(|failure| {
-            Failure::new(
-                failure
-                    .message
-                    .replace("another --listen", "another --datanode-port"),
-            )
-        })?;
+        let node = node_role::start(node, "--datanode-port").await?;
         let advertised = advertised.unwrap_or_else(|| node.address().to_string());
         check_reachable("SERVER", advertised, &hosts, "--address IP");
         let security = Arc::clone(&security);
