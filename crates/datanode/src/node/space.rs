@@ -56,6 +56,10 @@ const CHANGE_LOG_PART: u64 = 4;
 /// The state store's journal grows by about this many bytes before the store removes it. Streams
 /// leave room for that, but for no more than they may use by default.
 const JOURNAL_BYTES: u64 = 64 << 20;
+/// In a shortage, streams may take this fraction of the space that is left for deletions, within
+/// these bounds. The least is for the writes that are in flight when the disk fills.
+const ALLOWANCE_PART: u64 = 8;
+const ALLOWANCE_BYTES: (u64, u64) = (256 << 10, 16 << 20);
 /// Space for deletions between the two limits, in segments.
 const SEGMENTS_TO_DELETE: u64 = 4;
 /// No entries are accepted if less than this fraction of a segment is free.
@@ -97,6 +101,12 @@ impl Limits {
             entries: segment_bytes / SEGMENT_TO_ENTRIES,
             reserve: segment_bytes,
         }
+    }
+
+    /// By how many bytes the streams may grow before they shrink.
+    fn stream_allowance(&self, free: u64) -> u64 {
+        let (least, most) = ALLOWANCE_BYTES;
+        (free.saturating_sub(self.entries) / ALLOWANCE_PART).clamp(least, most)
     }
 
     /// Determines what there is space for. A refused kind of operation is allowed again when the
@@ -181,8 +191,10 @@ impl Watcher {
                     room_bytes: free.saturating_sub(limits.replicas),
                 }));
                 reserved = now_reserved;
-                let is_short = &self.readers.board().space_is_short;
-                is_short.store(free < limits.streams, Ordering::Relaxed);
+                let board = self.readers.board();
+                let (allowance, is_short) = (limits.stream_allowance(free), free < limits.streams);
+                board.stream_allowance.store(allowance, Ordering::Relaxed);
+                board.space_is_short.store(is_short, Ordering::Relaxed);
                 let now = self.limits.room(if is_starved { 0 } else { free }, room);
                 if now != room {
                     self.tell(free, now);
@@ -291,6 +303,13 @@ mod tests {
         };
         assert_eq!(margin(100 << 30), 64);
         assert_eq!(margin(100 * MIB), 25);
+    }
+
+    #[test]
+    fn streams_leave_most_of_the_last_space_to_deletions() {
+        let limits = Limits::new(100 << 30, 8 * MIB, None);
+        let allowances = [0, 9 * MIB, 5 << 30].map(|free| limits.stream_allowance(free));
+        assert_eq!(allowances, [MIB / 4, MIB, 16 * MIB]);
     }
 
     #[test]

@@ -18,6 +18,8 @@ pub(crate) struct Board {
     pub(crate) wrong_clock: AtomicBool,
     /// Whether the disk has too little free space for streams to grow.
     pub(crate) space_is_short: AtomicBool,
+    /// The bytes by which all streams together may still grow in such a shortage.
+    pub(crate) stream_allowance: AtomicU64,
     /// Wakes the tasks of a shard when it has applied entries.
     applied: Mutex<HashMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.

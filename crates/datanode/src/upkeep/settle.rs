@@ -30,11 +30,7 @@ const BURST_BYTES: u64 = 32 << 20;
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
 /// A shortage costs no records for this long. If only this node is full, another one leads by then.
 const SHORTAGE_GRACE: Duration = Duration::from_secs(1);
-/// In a shortage, a node's change logs may grow by this fraction of their space before they shrink,
-/// and by at most `ALLOWANCE_BYTES`. So a disk that is full for a moment costs no records.
-const ALLOWANCE_PART: u64 = 64;
-const ALLOWANCE_BYTES: u64 = 16 << 20;
-/// After that, a change log shrinks by this many bytes for each new one.
+/// Beyond its allowance, a change log shrinks by this many bytes for each new one.
 const SHRINK_FACTOR: u64 = 8;
 /// It does not shrink below this many bytes.
 const LEAST_BYTES: u64 = 256 << 10;
@@ -50,29 +46,33 @@ struct Shortage {
     trimmed_to: u64,
     /// Its size when the shortage began.
     first_bytes: u64,
-    /// It may grow by this many bytes before it shrinks. `None` once it has.
-    allowance: Option<u64>,
+    /// It has grown by more than its allowance.
+    shrinks: bool,
 }
 
 impl Shortage {
-    fn new(bytes: u64, allowance: u64) -> Self {
+    fn new(bytes: u64) -> Self {
         Self {
             limit: bytes,
             trimmed_to: bytes,
             first_bytes: bytes,
-            allowance: Some(allowance),
+            shrinks: false,
         }
+    }
+
+    /// Whether a change log that now has `bytes` must shrink. It may first grow by `allowance`, so
+    /// that a disk that is full for a moment costs no records.
+    fn must_shrink(&mut self, bytes: u64, allowance: u64) -> bool {
+        if !self.shrinks {
+            self.shrinks = bytes.saturating_sub(self.first_bytes) > allowance;
+            self.limit = bytes;
+        }
+        self.shrinks
     }
 
     /// The limit for a change log that now has `bytes`. `backlog` is the size of the changes that
     /// its index tables lack, or `None` without indexes.
     fn lower(&mut self, bytes: u64, backlog: Option<u64>) -> u64 {
-        let grown = bytes.saturating_sub(self.first_bytes);
-        self.allowance = self.allowance.filter(|&allowance| grown < allowance);
-        if self.allowance.is_some() {
-            self.limit = bytes;
-            return u64::MAX;
-        }
         let added = bytes.saturating_sub(self.trimmed_to);
         let before = self.limit.min(self.trimmed_to);
         self.limit = before.saturating_sub(added.saturating_mul(SHRINK_FACTOR));
@@ -148,20 +148,25 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
             short_since = None;
             shortage = None;
         } else if short_since.get_or_insert_with(Instant::now).elapsed() >= SHORTAGE_GRACE {
-            let allowance = (links.tuning.change_log_bytes / ALLOWANCE_PART).min(ALLOWANCE_BYTES);
-            let begin = || Shortage::new(before.bytes, links.share_of(allowance));
-            let shortage = shortage.get_or_insert_with(begin);
+            let shortage = shortage.get_or_insert_with(|| Shortage::new(before.bytes));
+            let allowance = links
+                .readers
+                .board()
+                .stream_allowance
+                .load(Ordering::Relaxed);
+            let shrinks =
+                has_stream && shortage.must_shrink(before.bytes, links.share_of(allowance));
             if has_outage {
                 max_bytes = max_bytes.min(shortage.outage_limit());
             }
             if has_archive && !has_stream && !has_outage {
                 max_bytes = max_bytes.min(with_margin(backlog.unwrap_or_default()));
             }
-            if has_stream {
+            if shrinks {
                 let lacking = feeders.iter().map(Feeder::backlog_bytes).max();
                 max_bytes = max_bytes.min(shortage.lower(before.bytes, lacking));
             }
-            if has_stream && !feeders.is_empty() {
+            if shrinks && !feeders.is_empty() {
                 let after = time_after(links, reader, &before, shortage.excess(&before)).await;
                 keep_from_millis = keep_from_millis.max(after);
             }
@@ -217,24 +222,24 @@ mod tests {
             (20 * MIB, Some(0), INDEX_MARGIN_BYTES),
             (20 * MIB, Some(20 * MIB), 40 * MIB + INDEX_MARGIN_BYTES),
         ] {
-            let mut shortage = Shortage::new(100 * MIB, 0);
+            let mut shortage = Shortage::new(100 * MIB);
             assert_eq!(shortage.lower(100 * MIB + added, backlog), expected);
         }
     }
 
     #[test]
     fn a_stream_shrinks_only_after_it_has_used_up_its_allowance_and_then_goes_on() {
-        let mut shortage = Shortage::new(100 * MIB, 2 * MIB);
-        assert_eq!(shortage.lower(101 * MIB, None), u64::MAX);
-        shortage.trimmed_to = 101 * MIB;
-        assert_eq!(shortage.lower(102 * MIB, None), 93 * MIB);
-        shortage.trimmed_to = 93 * MIB;
-        assert_eq!(shortage.lower(94 * MIB, None), 85 * MIB);
+        let mut shortage = Shortage::new(100 * MIB);
+        assert!(!shortage.must_shrink(102 * MIB, 2 * MIB));
+        shortage.trimmed_to = 102 * MIB;
+        assert!(shortage.must_shrink(103 * MIB, 2 * MIB));
+        assert_eq!(shortage.lower(103 * MIB, None), 94 * MIB);
+        assert!(shortage.must_shrink(94 * MIB, 2 * MIB));
     }
 
     #[test]
     fn changes_that_wait_to_be_trimmed_lower_the_limit_once() {
-        let mut shortage = Shortage::new(100 * MIB, 0);
+        let mut shortage = Shortage::new(100 * MIB);
         assert_eq!(shortage.lower(101 * MIB, None), 92 * MIB);
         shortage.trimmed_to = 99 * MIB;
         assert_eq!(shortage.lower(99 * MIB, None), 92 * MIB);
@@ -250,7 +255,7 @@ mod tests {
                 bytes: (100 + added) << 16,
                 ..Progress::default()
             };
-            let mut shortage = Shortage::new(100 << 16, 0);
+            let mut shortage = Shortage::new(100 << 16);
             assert!(shortage.lower(progress.bytes, Some(0)) > progress.bytes);
             assert_eq!(shortage.excess(&progress), expected);
         }
