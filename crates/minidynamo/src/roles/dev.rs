@@ -257,7 +257,8 @@ struct Dev {
     sessions: Option<Arc<Sessions>>,
     security: Arc<Security>,
     seed: Vec<PathBuf>,
-    is_seeded: Arc<AtomicBool>,
+    /// The logs are applied, and the seed is imported.
+    has_data: Arc<AtomicBool>,
     /// `None` if the data is in memory.
     directory: Option<Directory>,
 }
@@ -339,7 +340,7 @@ impl Dev {
             security: plan.security,
             sessions: plan.zookeeper,
             seed: plan.seed,
-            is_seeded: Arc::default(),
+            has_data: Arc::default(),
             directory,
         })
     }
@@ -386,19 +387,23 @@ impl Dev {
             let client = self.client(router, &options)?;
             import::seed(&client, &self.seed).await?;
         }
-        self.is_seeded.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Keeps `/health/ready` from succeeding before the seed is imported.
-    fn seed_probe(&self) -> Option<(String, Probe)> {
-        let is_seeded = Arc::clone(&self.is_seeded);
+    /// Keeps `/health/ready` from succeeding before the data is there.
+    fn data_probe(&self) -> (String, Probe) {
+        let (name, lack) = if self.seed.is_empty() {
+            ("data", "not loaded yet")
+        } else {
+            ("seed", "not imported yet")
+        };
+        let has_data = Arc::clone(&self.has_data);
         let probe: Probe = Box::new(move || {
-            let ready = is_seeded.load(Ordering::Relaxed);
-            let reason = if ready { "" } else { "not imported yet" }.to_owned();
+            let ready = has_data.load(Ordering::Relaxed);
+            let reason = if ready { "" } else { lack }.to_owned();
             Health { ready, reason }
         });
-        (!self.seed.is_empty()).then(|| ("seed".to_owned(), probe))
+        (name.to_owned(), probe)
     }
 
     /// See [`Sessions::refused`].
@@ -458,6 +463,7 @@ impl Role for Dev {
             seeded = self.import_seed() => seeded.map_err(|it| format!("--seed: {}", it.message))?,
             reason = self.failed() => return Err(reason),
         }
+        self.has_data.store(true, Ordering::Relaxed);
         self.routers.iter().for_each(RouterService::open_dynamodb);
         Ok(())
     }
@@ -507,7 +513,7 @@ impl Role for Dev {
                 let name = format!("data node {number}");
                 (name, node_role::probe(node))
             }))
-            .chain(self.seed_probe())
+            .chain([self.data_probe()])
             .collect()
     }
 
