@@ -161,8 +161,14 @@ impl Things {
         }
     }
 
-    /// Waits until an index has these entries, which are sorted.
+    /// Waits until all replicas of an index have these entries, which are sorted.
     async fn until_index(&self, name: &str, entries: &[impl AsRef<str>]) {
+        self.until_scanned(name, entries).await;
+        self.cluster.until_applied().await;
+    }
+
+    /// Waits until one scan of an index returns these entries.
+    async fn until_scanned(&self, name: &str, entries: &[impl AsRef<str>]) {
         eventually("the index has its entries", async || {
             let found = self
                 .read("Scan", json!({"IndexName": name, "Limit": 3}))

@@ -145,6 +145,7 @@ impl Site {
 
     /// Reads through the index, so that is checked too.
     async fn items(&self, table: &str) -> BTreeSet<String> {
+        self.cluster.until_applied().await;
         let page = self
             .call("Scan", json!({"TableName": table, "IndexName": "by-g"}))
             .await;

@@ -86,6 +86,7 @@ impl Things {
         (request["SourceTableName"], request["TargetTableName"]) = (TABLE.into(), target.into());
         self.call(operation, request).await;
         self.until_active(target).await;
+        self.cluster.until_applied().await;
         let mut found = Vec::new();
         for index in [None, Some("by-g"), Some("by-l")] {
             let scan = json!({"TableName": target, "IndexName": index});
@@ -291,6 +292,7 @@ async fn writes_go_on_without_the_store_and_an_archive_that_breaks_is_followed_b
             json!({"SourceTableName": TABLE, "TargetTableName": target, "RestoreDateTime": time});
         things.call("RestoreTableToPointInTime", request).await;
         things.until_active(target).await;
+        things.cluster.until_applied().await;
         assert_eq!(
             things
                 .read("Scan", json!({"TableName": target}))

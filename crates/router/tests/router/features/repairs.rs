@@ -95,7 +95,7 @@ async fn a_marked_index_answers_without_a_majority() {
     })
     .await;
     things.cluster.peers.cut(true);
-    things.until_index("by-g", &ENTRIES).await;
+    things.until_scanned("by-g", &ENTRIES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

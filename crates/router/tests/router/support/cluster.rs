@@ -158,6 +158,24 @@ impl Cluster {
         join_all(answers).await
     }
 
+    /// Waits until every running replica has applied what any replica of its shard has applied now.
+    /// From then on, it does not matter which one answers an eventual read.
+    pub async fn until_applied(&self) {
+        let applied = async || {
+            let nodes = self.describe_nodes(None).await.into_iter();
+            let replicas = nodes.flat_map(|node| node.replicas);
+            replicas.map(|it| ((it.table, it.shard), it.applied_index))
+        };
+        let goals: Vec<_> = applied().await.collect();
+        eventually("the replicas have caught up", async || {
+            applied().await.all(|(shard, index)| {
+                let mut goals = goals.iter();
+                goals.all(|&(of, goal)| of != shard || index >= goal)
+            })
+        })
+        .await;
+    }
+
     /// Sends a command to a shard past all routers, until it is applied.
     pub async fn command(&self, shard: ShardId, command: Command) {
         let (node, pool) = (
