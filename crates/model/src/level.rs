@@ -25,8 +25,10 @@ impl Level {
     pub const BACKUPS: Self = Self(5);
     /// Shards remove expired tokens in batches.
     pub const CHEAP_TOKENS: Self = Self(6);
+    /// A shard keeps its closed time after its last archive has ended.
+    pub const LASTING_CLOSE: Self = Self(7);
     /// The level of this version.
-    pub const CURRENT: Self = Self::CHEAP_TOKENS;
+    pub const CURRENT: Self = Self::LASTING_CLOSE;
 }
 
 impl Default for Level {

@@ -10,11 +10,13 @@
 //!    still add older changes.
 //! 4. It remembers the highest timestamp of any write or prepare.
 //!
-//! A shard without an archive does none of this.
+//! Rule 3 outlasts the archive. Another table may be restored to the same time, and its archive may
+//! still wait for a transaction whose prepare has not arrived here. A shard that never had an
+//! archive does none of this.
 
 use model::{
     Action, Archive, Backfill, Bounds, Breakage, Closed, Cursor, Feed, IndexFault, IndexWrite,
-    Response, Timestamp, TransactionId,
+    Level, Response, Timestamp, TransactionId,
 };
 use serde::{Deserialize, Serialize};
 use storage::keys::{self, Derived};
@@ -24,7 +26,7 @@ use super::apply::{APPLIED, Step};
 use super::clock::is_ahead;
 use super::error::{Broken, damaged};
 
-/// The state of a shard that has an archive.
+/// The state of a shard that has or had an archive.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Archiving {
     pub(super) closed: Timestamp,
@@ -48,14 +50,21 @@ impl Step<'_> {
         self.configured.as_mut()?.archiving.as_mut()
     }
 
-    /// Writes and prepares must be above this timestamp. `None` without an archive.
+    /// Writes and prepares must be above this timestamp. `None` if the shard never had an archive.
     pub(super) fn closed(&self) -> Option<Timestamp> {
         Some(self.configured.as_ref()?.archiving.as_ref()?.closed)
     }
 
+    pub(super) fn has_archive(&self) -> bool {
+        let configured = self.configured.as_ref();
+        configured.is_some_and(|it| !it.schema.features.backups.archives.is_empty())
+    }
+
     /// Notes the timestamp of a write or a prepare.
     pub(super) fn raise_highest(&mut self, timestamp: Timestamp) {
-        if let Some(archiving) = self.archiving() {
+        if self.has_archive()
+            && let Some(archiving) = self.archiving()
+        {
             archiving.highest = archiving.highest.max(timestamp);
         }
     }
@@ -79,7 +88,13 @@ impl Step<'_> {
         (version, last): (u64, u64),
     ) -> Result<Option<Archiving>, Broken> {
         if archives.is_empty() {
-            return Ok(None);
+            let lasts = self.level >= Level::LASTING_CLOSE && !mutant!(ClosedTimeForgotten);
+            // A new leader may not know yet that all members have the level.
+            let kept = before.filter(|it| lasts || it.logs.is_empty());
+            return Ok(kept.map(|it| Archiving {
+                logs: Vec::new(),
+                ..it
+            }));
         }
         let mut archiving = before.unwrap_or_default();
         let clock_millis = self.meta.clock_millis;

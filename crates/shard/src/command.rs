@@ -17,12 +17,13 @@ use serde::Deserialize;
 
 /// The format number, the first byte of every payload, and the level whose rules it stands for. All
 /// have the same layout.
-const FORMATS: [(u8, Level); 3] = [
-    (FORMAT, Level::CHEAP_TOKENS),
+const FORMATS: [(u8, Level); 4] = [
+    (FORMAT, Level::LASTING_CLOSE),
+    (6, Level::CHEAP_TOKENS),
     (5, Level::WIDER_LIMITS),
     (OLD_FORMAT, Level::FEATURES),
 ];
-const FORMAT: u8 = 6;
+const FORMAT: u8 = 7;
 const OLD_FORMAT: u8 = 4;
 /// How long entries of [`OLD_FORMAT`] keep responses, in milliseconds.
 const OLD_RESPONSE_MILLIS: u64 = 30_000;
@@ -127,7 +128,7 @@ mod tests {
         let batch = CommandBatch {
             now_millis: 300,
             commands: commands.into(),
-            level: Level::CHEAP_TOKENS,
+            level: Level::LASTING_CLOSE,
         };
         assert_eq!(CommandBatch::decode(&payload), Ok(batch));
         for end in 0..payload.len() {
@@ -139,7 +140,11 @@ mod tests {
     fn a_batch_for_older_replicas_differs_only_by_its_format() {
         let commands: [EncodedCommand; 1] = [put("v").into()];
         let newest = CommandBatch::encode(300, &commands);
-        for (level, format) in [(Level::FEATURES, 4), (Level::WIDER_LIMITS, 5)] {
+        for (level, format) in [
+            (Level::FEATURES, 4),
+            (Level::WIDER_LIMITS, 5),
+            (Level::CHEAP_TOKENS, 6),
+        ] {
             let older = CommandBatch::encode_for(level, 300, &commands);
             assert_eq!((older[0], older.slice(1..)), (format, newest.slice(1..)));
             assert_eq!(CommandBatch::decode(&older).unwrap().level, level);

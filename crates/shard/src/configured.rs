@@ -25,7 +25,7 @@ pub struct Configured {
     pub progress: Progress,
     /// What changes keep of the old and of the new item. `None`: all of it.
     pub(super) kept: Arc<[Option<Projection>; 2]>,
-    /// `None` without an archive.
+    /// `None` if the shard never had an archive.
     pub(super) archiving: Option<Archiving>,
 }
 

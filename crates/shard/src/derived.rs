@@ -79,7 +79,7 @@ impl Step<'_> {
         new: Option<&Bytes>,
         timestamp: Timestamp,
     ) -> Result<(), Broken> {
-        let (derives, has_archive) = (self.derives(), self.closed().is_some());
+        let (derives, has_archive) = (self.derives(), self.has_archive());
         if !derives && !has_archive {
             return Ok(());
         }

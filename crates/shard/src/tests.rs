@@ -205,9 +205,13 @@ impl Replica {
 
     /// Applies a command in an entry of the format that older replicas know.
     fn one_in_old_format(&mut self, command: Command) -> Response {
+        self.one_at(model::Level::FEATURES, command)
+    }
+
+    fn one_at(&mut self, level: model::Level, command: Command) -> Response {
         let (index, now) = (self.machine.meta().applied_index + 1, self.now_millis);
         let old = Entry {
-            payload: CommandBatch::encode_for(model::Level::FEATURES, now, &[command.into()]),
+            payload: CommandBatch::encode_for(level, now, &[command.into()]),
             ..entry(index, now, Vec::new())
         };
         self.log.push(old.clone());

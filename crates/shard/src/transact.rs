@@ -166,7 +166,9 @@ impl Step<'_> {
     /// With an archive, all items of a transaction get one timestamp, so that no restore cuts
     /// between them. It is also above those of the keys that are only checked, or absent.
     fn shared_timestamp(&self, writes: &[Accepted]) -> Option<Timestamp> {
-        self.closed().filter(|_| !mutant!(TimestampPerItem))?;
+        if !self.has_archive() || mutant!(TimestampPerItem) {
+            return None;
+        }
         let put = Action::Put(Bytes::new());
         writes
             .iter()

@@ -1247,6 +1247,18 @@ catalogue! {
         needs: "a snapshot, and a leader whose clock is behind",
         caught_by: Soak("backups"),
     }
+    ClosedTimeForgotten "closed-time-forgotten" {
+        mistake: "A shard forgets its closed time when its last archive ends.",
+        violates: "no transaction is restored in part",
+        needs: "a prepare that arrives after one table's backup is complete, while another table's waits for it",
+        caught_by: Test("shard"),
+    }
+    ResolvedDespiteUnread "resolved-despite-unread" {
+        mistake: "A round names a resolved time although it has failed to read a shard's changes.",
+        violates: "a restore has exactly the writes up to its time",
+        needs: "a shard that answers a close, but not the read that follows",
+        caught_by: Test("router"),
+    }
     TimeBelowHighest "time-below-highest" {
         mistake: "A backup's time is the router's clock, although shards have higher timestamps.",
         violates: "a backup has the writes before its call, and none after its answer",
@@ -1283,6 +1295,12 @@ catalogue! {
         needs: "clocks that are far ahead",
         caught_by: Soak("backup-clocks"),
     }
+    GcOfAllClusters "gc-of-all-clusters" {
+        mistake: "Garbage collection also removes the archives of other clusters.",
+        violates: "a lost cluster's history stays until an operator deletes it",
+        needs: "two clusters with one backup store",
+        caught_by: Test("router"),
+    }
     TableDeletedDuringBackup "table-deleted-during-backup" {
         mistake: "A table can be deleted while its backup runs.",
         violates: "every offered time and backup can be restored",
@@ -1314,6 +1332,18 @@ catalogue! {
         mistake: "A range counts as empty because it was so in the view of a slow scan.",
         violates: "a scan returns all items of its view",
         needs: "a put during that scan",
+        caught_by: Test("storage"),
+    }
+    WatchedRangeSurvivesPut "watched-range-survives-put" {
+        mistake: "A put does not shrink a range that is still watched.",
+        violates: "a scan returns all items of its view",
+        needs: "a put while a scan verifies that the range is empty",
+        caught_by: Test("storage"),
+    }
+    JoinedGapTakesOlderView "joined-gap-takes-older-view" {
+        mistake: "Two joined gaps count as empty from the older of their views on.",
+        violates: "a scan returns all items of its view",
+        needs: "a view from between the deletes in two adjacent ranges",
         caught_by: Test("storage"),
     }
     StaleReadFillsCache "stale-read-fills-cache" {

@@ -3,7 +3,7 @@
 //! | property | meaning |
 //! |---|---|
 //! | `restore-is-a-cut` | a restore has the writes before its archive began, and the later ones up to its time. It has each transaction whole, and no write of a key without the earlier ones |
-//! | `resolved-is-final` | no write has a timestamp at or below a time that its shard had resolved |
+//! | `resolved-is-final` | no write has a timestamp at or below a time that its shard had resolved, also after the archive has ended |
 //! | `backup-brackets-call` | a backup has the writes that shards had got before the call, and none that they got after the answer |
 //! | `offered-is-restorable` | every offered time and backup can be restored, and stays so for as long as promised. An archive breaks only if a shard says so |
 //!

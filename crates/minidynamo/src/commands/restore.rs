@@ -188,6 +188,12 @@ fn plan(choice: &Choice<'_>) -> String {
             let time = output::units::time(source.time_millis.unwrap_or_default());
             format!("restoring {} from its backup of {time}", source.table)
         }));
+        if !choice
+            .sources
+            .is_sorted_by(|one, next| one.time_millis == next.time_millis)
+        {
+            lines.push("these times differ, so a transaction may be restored in part".to_owned());
+        }
     }
     let left_out = choice.left_out.iter();
     lines.extend(left_out.map(|(table, why)| format!("leaving out {table}: {why}")));

@@ -116,6 +116,7 @@ impl<'a> Writer<'a> {
             while after < bounds.last {
                 let changes = match self.read(source, after, bounds).await {
                     Ok(changes) => changes,
+                    Err(_) if mutant!(ResolvedDespiteUnread) => break,
                     Err(error) => {
                         objection = Some(error.to_string());
                         break;

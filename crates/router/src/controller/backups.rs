@@ -129,7 +129,9 @@ pub(super) async fn collect(admin: &Admin) {
 /// Returns the archives that have failed.
 async fn collect_all(admin: &Admin) -> Result<Vec<(ArchiveId, backup::Error)>, Error> {
     let (repository, cluster) = (backups::repository(admin)?, backups::own_cluster(admin)?);
-    let archives = repository.archives(|of, _| of == cluster).await?;
+    let archives = repository
+        .archives(|of, _| of == cluster || mutant!(GcOfAllClusters))
+        .await?;
     let mut failures = Vec::new();
     if archives.is_empty() || !admin.directory.snapshot().complete {
         return Ok(failures);

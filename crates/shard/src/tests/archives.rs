@@ -10,21 +10,22 @@ use super::*;
 
 const ARCHIVE: u64 = 10;
 
+fn configure(version: u64, backups: Backups) -> Command {
+    let features = Features {
+        version,
+        backups,
+        ..Features::default()
+    };
+    Command::from(Upkeep::configure(Schema {
+        keys: KeySchema::plain(),
+        features,
+        max_collection_bytes: 0,
+    }))
+}
+
 impl Replica {
     fn set_backups(&mut self, version: u64, backups: Backups) {
-        let features = Features {
-            version,
-            backups,
-            ..Features::default()
-        };
-        self.one(
-            Upkeep::configure(Schema {
-                keys: KeySchema::plain(),
-                features,
-                max_collection_bytes: 0,
-            })
-            .into(),
-        );
+        self.one(configure(version, backups));
     }
 
     fn archived(recovery_days: Option<u32>) -> Self {
@@ -105,6 +106,53 @@ fn writes_and_prepares_come_after_the_closed_time_also_after_a_restart() {
         rejected(&[Some(CancellationReason::TimestampTooOld(closed))])
     );
     assert_eq!(replica.close(at(NOW + 61_000, 0)).closed, closed);
+}
+
+#[test]
+pub(super) fn a_late_prepare_cannot_tear_the_backup_of_two_tables() {
+    let [mut a, mut b] = [(); 2].map(|()| Replica::archived(None));
+    let (earlier, time) = (at(NOW, 1), at(NOW + 5, 0));
+    let transfer = || prepare(1, earlier, puts(&[("account", "1")]));
+    assert_eq!(a.one(transfer()), Response::Prepared);
+    // The backup of A waits for the transaction. That of B is complete without it.
+    assert_eq!(a.close(time).waits_for, Some(TransactionId(1)));
+    assert_eq!(b.close(time).resolved, time);
+    b.set_backups(ARCHIVE + 1, Backups::default());
+    b.restart();
+    let too_old = rejected(&[Some(CancellationReason::TimestampTooOld(time))]);
+    assert_eq!(b.one(transfer()), too_old);
+
+    let mut next = archive(Some(1));
+    next.archives[0].id = ARCHIVE + 2;
+    b.set_backups(ARCHIVE + 2, next);
+    assert_eq!(b.one(transfer()), too_old);
+}
+
+#[test]
+fn a_reset_of_the_clock_lowers_the_closed_time_of_an_ended_archive() {
+    let mut replica = Replica::archived(None);
+    replica.close(at(NOW, 0));
+    replica.set_backups(ARCHIVE + 1, Backups::default());
+    replica.now_millis -= 3_600_000;
+    replica.one(Command::ResetClock);
+    replica.restart();
+    let now = at(replica.now_millis + 1, 0);
+    assert_eq!(
+        replica.one(prepare(1, now, puts(&[("a", "1")]))),
+        Response::Prepared
+    );
+}
+
+#[test]
+fn an_entry_for_older_replicas_ends_an_archive_as_they_do() {
+    let mut replica = Replica::archived(None);
+    replica.close(at(NOW + 5, 0));
+    let end = configure(ARCHIVE + 1, Backups::default());
+    replica.one_at(model::Level::CHEAP_TOKENS, end);
+    assert_eq!(
+        replica.one(prepare(1, at(NOW, 1), puts(&[("a", "1")]))),
+        Response::Prepared
+    );
 }
 
 #[test]

@@ -153,6 +153,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
             once::a_shard_takes_writes_again_after_all_clocks_were_wrong,
         ),
         (
+            Mutant::ClosedTimeForgotten,
+            archives::a_late_prepare_cannot_tear_the_backup_of_two_tables,
+        ),
+        (
             Mutant::RemovedArchiveReturns,
             archives::an_archive_that_lacks_changes_is_broken,
         ),

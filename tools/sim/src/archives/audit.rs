@@ -229,13 +229,13 @@ impl Auditor {
             return Err((RESTORABLE, format!("no copy of {} has {time}", folder.id)));
         };
         self.restore(folder, *copy, time).await?;
-        // Across tables, the promise is only for the times at which both archives were written.
+        // The manual excepts the first minute of an archive, and the dates of wrong clocks.
         let others = self.offered.iter();
         let others =
             others.filter(|(id, it)| id.table != folder.id.table && it.window.contains(&millis));
         let ids: Vec<_> = others.map(|(id, _)| *id).chain([folder.id]).collect();
         let journal = self.journal.lock();
-        journal.are_whole(&ids, time, &[Place::Before, Place::After])
+        journal.are_whole(&ids, time, &[Place::Before, Place::AfterReset])
     }
 
     /// A time at which a restore is likely to go wrong: that of a copy or a write, or the latest.

@@ -81,7 +81,7 @@ impl Journal {
             // A running backup does not cover all writes yet.
             let has = place == Place::Before || write.timestamp <= time;
             let is_wrong = if has {
-                write.micros > call.end && place != Place::After
+                write.micros > call.end && matches!(place, Place::Before | Place::Covered)
             } else {
                 write.micros < call.start
             };

@@ -53,6 +53,8 @@ struct Shard {
     /// When each transaction was prepared, in microseconds.
     prepared: BTreeMap<TransactionId, u64>,
     archives: BTreeMap<u64, Covered>,
+    /// The highest time that any archive has resolved since the clock was last set back.
+    resolved: Timestamp,
     /// A recovered shard begins with the archives of another shard.
     inherited: Backups,
     loading: Option<LoadFrom>,
@@ -62,6 +64,8 @@ struct Shard {
 struct Covered {
     start: usize,
     end: usize,
+    /// The first write after the shard's clock was set back.
+    reset: Option<usize>,
     resolved: Timestamp,
 }
 
@@ -80,6 +84,8 @@ pub(super) enum Place {
     Before,
     Covered,
     After,
+    /// Also after the shard's clock was set back, so it may have a time that the archive offers.
+    AfterReset,
 }
 
 impl Write {
@@ -154,6 +160,12 @@ impl Journal {
         let shards = shards.filter_map(move |it| Some((it, it.archives.get(&id.number)?)));
         shards.flat_map(|(shard, covered)| {
             let place = move |number| match number {
+                _ if covered
+                    .reset
+                    .is_some_and(|it| number >= it.max(covered.end)) =>
+                {
+                    Place::AfterReset
+                }
                 _ if number >= covered.end => Place::After,
                 _ if number >= covered.start => Place::Covered,
                 _ => Place::Before,
@@ -196,9 +208,16 @@ impl Journal {
             let Some(shard) = self.shards.get_mut(&id) else {
                 break;
             };
+            let clock_millis = shard.shadow.clock_millis();
             let (response, changed) = shard
                 .shadow
                 .apply((batch.level, batch.now_millis), command.clone())?;
+            if shard.shadow.clock_millis() < clock_millis {
+                shard.reset();
+            }
+            for (key, _, timestamp) in &changed {
+                is_above(key, *timestamp, shard.resolved)?;
+            }
             let origin = shard.origin(&command, response.as_ref(), &self.time);
             shard.add(changed, origin);
             let Command::Upkeep(upkeep) = command else {
@@ -232,6 +251,7 @@ impl Shard {
             writes: Vec::new(),
             prepared: BTreeMap::new(),
             archives: BTreeMap::new(),
+            resolved: Timestamp::ZERO,
             inherited: shadow.backups()?,
             loading: None,
             shadow,
@@ -281,6 +301,7 @@ impl Shard {
             self.archives.entry(archive.id).or_insert(Covered {
                 start: self.writes.len(),
                 end: self.writes.len(),
+                reset: None,
                 resolved: Timestamp::ZERO,
             });
         }
@@ -291,17 +312,30 @@ impl Shard {
     fn closed(&mut self, archive: u64, resolved: Timestamp) -> Result<(), AnyError> {
         let covered = self.archives.get_mut(&archive);
         let covered = covered.ok_or("it continues an archive that it did not begin")?;
-        let mut new = self.writes.iter().skip(covered.end);
-        if let Some(write) = new.find(|write| write.timestamp <= covered.resolved) {
-            let (key, timestamp, before) = (name(&write.key), write.timestamp, covered.resolved);
-            let what =
-                format!("archive {archive} had resolved {before}, then {key} got {timestamp}");
-            return Err(what.into());
+        for write in self.writes.iter().skip(covered.end) {
+            is_above(&write.key, write.timestamp, covered.resolved)?;
         }
         covered.end = self.writes.len();
         covered.resolved = covered.resolved.max(resolved);
+        self.resolved = self.resolved.max(resolved);
         Ok(())
     }
+
+    fn reset(&mut self) {
+        self.resolved = Timestamp::ZERO;
+        for covered in self.archives.values_mut() {
+            covered.reset.get_or_insert(self.writes.len());
+        }
+    }
+}
+
+/// Fails if a write has a resolved time. Entries of index tables have no timestamp.
+fn is_above(key: &Key, timestamp: Timestamp, resolved: Timestamp) -> Result<(), AnyError> {
+    if timestamp > resolved || resolved == Timestamp::ZERO {
+        return Ok(());
+    }
+    let key = name(key);
+    Err(format!("it had resolved {resolved}, then {key} got {timestamp}").into())
 }
 
 /// The items after these writes.

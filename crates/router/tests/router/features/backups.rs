@@ -1,14 +1,18 @@
 //! Backups and restores, with a backup store in memory.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use backup::Store as _;
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, MultiOp, registry};
+use model::{Operation, Read};
+use router::BackupTiming;
 
 use super::*;
 use crate::support::now_millis;
 use crate::support::refusing::Refusing;
+use crate::support::relay::Fate;
 
 impl Things {
     /// The table has a local and a global index, and the item `g=1 l=1 p=a s=a`.
@@ -18,6 +22,14 @@ impl Things {
     }
 
     async fn on_store(store: &Arc<Refusing>, tune: fn(&mut Tuning)) -> Self {
+        Self::timed(store, tune, |_| {}).await
+    }
+
+    async fn timed(
+        store: &Arc<Refusing>,
+        tune: fn(&mut Tuning),
+        time: fn(&mut BackupTiming),
+    ) -> Self {
         let cluster = Cluster::tuned(3, tune).await;
         let mut options = cluster.options();
         options.backup_store = Some(store.clone());
@@ -26,6 +38,7 @@ impl Things {
         (timing.round_every, timing.busy_round_every) =
             (Duration::from_millis(200), Duration::from_millis(20));
         timing.file_bytes = 300;
+        time(timing);
         let things = Self {
             router: Client::start(options).await,
             cluster,
@@ -61,15 +74,18 @@ impl Things {
         self.call("UpdateContinuousBackups", wanted).await;
     }
 
+    async fn latest(&self) -> Value {
+        let described = self.call("DescribeContinuousBackups", json!({})).await;
+        let recovery = &described["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+        recovery["LatestRestorableDateTime"].clone()
+    }
+
     /// Waits until all confirmed writes are restorable. Returns a time that has none of the later
     /// ones.
     async fn next_moment(&self) -> Value {
         let (now, mut latest) = (now_millis() as f64 / 1000.0, Value::Null);
         eventually("a later time is restorable", async || {
-            let described = self.call("DescribeContinuousBackups", json!({})).await;
-            let recovery =
-                &described["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
-            latest = recovery["LatestRestorableDateTime"].clone();
+            latest = self.latest().await;
             latest.as_f64() > Some(now + 0.005)
         })
         .await;
@@ -393,4 +409,86 @@ async fn a_backup_is_cancelled_although_the_store_has_lost_it() {
         .refuses("DeleteBackup", backup, "Backup not found")
         .await;
     things.call("DeleteTable", json!({})).await;
+}
+
+#[tokio::test]
+async fn no_time_is_offered_whose_changes_could_not_be_read() {
+    let (things, _store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    things.next_moment().await;
+    let rounds = Arc::new(parking_lot::Mutex::new(BTreeSet::new()));
+    let seen = Arc::clone(&rounds);
+    things.cluster.relay.rule(move |_, operation| {
+        seen.lock().extend(closing_time(operation));
+        match operation {
+            Operation::Read(Read::ChangeLog { .. }) => Fate::Spoil,
+            _ => Fate::Pass,
+        }
+    });
+    things.put("g=2 l=2 p=a s=a").await;
+    let written = now_millis() + 1;
+    eventually("a round after the write has ended", async || {
+        rounds.lock().range(written + 1..).count() > 1
+    })
+    .await;
+    assert!(things.latest().await.as_f64().unwrap() < (written as f64 + 0.5) / 1000.0);
+}
+
+fn closing_time(operation: &Operation) -> Option<u64> {
+    let Operation::Command(command) = operation else {
+        return None;
+    };
+    match &**command {
+        model::Command::Upkeep(upkeep) => match **upkeep {
+            model::Upkeep::Close { time, .. } => Some(time.millis()),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_collects_only_its_own_garbage() {
+    let (lost, store) = Things::with_store(|_| {}).await;
+    lost.set_recovery(true).await;
+    lost.next_moment().await;
+    lost.router.router.shutdown().await;
+    let archives = async || {
+        let files = store
+            .list("", "")
+            .await
+            .unwrap()
+            .into_iter()
+            .map(|it| it.path);
+        files
+            .filter(|it| it.ends_with("archive.json"))
+            .collect::<Vec<_>>()
+    };
+    let history = archives().await;
+    let hurry = |timing: &mut BackupTiming| {
+        (timing.day, timing.collect_every) = (Duration::from_millis(10), Duration::from_millis(50));
+    };
+    let things = Things::timed(&store, |_| {}, hurry).await;
+    things.set_recovery(true).await;
+    things.set_recovery(false).await;
+    eventually("its own, younger history is gone", async || {
+        archives().await.iter().all(|it| history.contains(it))
+    })
+    .await;
+    assert_eq!(archives().await, history);
+}
+
+/// A mutant is active on one thread, so these tests run their routers on it.
+#[cfg(feature = "mutants")]
+#[test]
+fn mistakes_that_cost_a_history_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    assert!(is_noticed(
+        Mutant::ResolvedDespiteUnread,
+        no_time_is_offered_whose_changes_could_not_be_read
+    ));
+    assert!(is_noticed(
+        Mutant::GcOfAllClusters,
+        a_cluster_collects_only_its_own_garbage
+    ));
 }

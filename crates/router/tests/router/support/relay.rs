@@ -61,6 +61,8 @@ pub enum Fate {
     Hold,
     /// The node executes it, but the connection breaks before the answer.
     LoseAnswer,
+    /// It arrives without its content, so the node refuses it at once.
+    Spoil,
 }
 
 type Rule = Arc<dyn Fn(ShardId, &Operation) -> Fate + Send + Sync>;
@@ -295,6 +297,10 @@ async fn pass(
                 _ if is_silent => held.push(operation),
                 Fate::Pass => batch.operations.push(operation),
                 Fate::Hold => held.push(operation),
+                Fate::Spoil => batch.operations.push(internal::Operation {
+                    kind: None,
+                    ..operation
+                }),
                 Fate::LoseAnswer => {
                     doomed = Some(operation.correlation);
                     batch.operations.push(operation);

@@ -87,7 +87,11 @@ pub(super) fn after(key: &[u8]) -> Vec<u8> {
 impl Shortcuts {
     /// Whether a put of this key changes a gap.
     pub(super) fn has_gap_at(&self, key: &[u8]) -> bool {
-        self.at(key).is_some_and(|(_, it)| it.kind != Kind::Hot)
+        self.at(key).is_some_and(|(_, it)| match it.kind {
+            Kind::Watched(_) => !mutant!(WatchedRangeSurvivesPut),
+            Kind::Gap(_) => true,
+            Kind::Hot => false,
+        })
     }
 
     fn at(&self, key: &[u8]) -> Option<(&Vec<u8>, &Shortcut)> {
@@ -192,8 +196,12 @@ impl Shortcuts {
             {
                 last.used
                     .fetch_max(next.used.into_inner(), Ordering::Relaxed);
-                (last.end, last.kind, last.keeps) =
-                    (next.end, Kind::Gap(one.max(other)), Keeps::Both);
+                let view = if mutant!(JoinedGapTakesOlderView) {
+                    one.min(other)
+                } else {
+                    one.max(other)
+                };
+                (last.end, last.kind, last.keeps) = (next.end, Kind::Gap(view), Keeps::Both);
             } else if next.kind != Kind::Hot || now - next.learnt < HOT_FOR {
                 kept.push((start, next));
             }

@@ -16,6 +16,13 @@ fn with_gap(shortcuts: &mut Shortcuts, range: &KeyRange) {
     shortcuts.settle(range, watch, Some(0));
 }
 
+fn join(shortcuts: &mut Shortcuts) {
+    for gap in shortcuts.by_start.values_mut() {
+        gap.learnt -= JOIN_AFTER;
+    }
+    shortcuts.tidy();
+}
+
 #[test]
 fn a_run_of_puts_leaves_the_two_ends_of_a_gap() {
     let mut shortcuts = Shortcuts::default();
@@ -37,10 +44,7 @@ fn the_gaps_of_a_queue_are_joined_and_their_number_is_bounded() {
         shortcuts.pieces(&range(0, 30), 0, true),
         [Piece::Range(range(20, 30))]
     );
-    for gap in shortcuts.by_start.values_mut() {
-        gap.learnt -= JOIN_AFTER;
-    }
-    shortcuts.tidy();
+    join(&mut shortcuts);
     assert_eq!(shortcuts.by_start.len(), 1);
     for number in 0..MOST_SHORTCUTS as u32 + 64 {
         shortcuts.add_hot(&(number | 1 << 31).to_be_bytes());
@@ -48,6 +52,39 @@ fn the_gaps_of_a_queue_are_joined_and_their_number_is_bounded() {
     }
     assert!(shortcuts.by_start.len() < MOST_SHORTCUTS);
     assert!(shortcuts.has_gap_at(&[5]), "it is in use");
+}
+
+#[test]
+fn a_joined_gap_holds_only_for_the_views_that_both_parts_hold_for() {
+    for views in [[3, 7], [7, 3]] {
+        let mut shortcuts = Shortcuts::default();
+        for (part, view) in [range(0, 1), range(1, 2)].iter().zip(views) {
+            let watch = shortcuts.watch(part).unwrap();
+            shortcuts.settle(part, watch, Some(view));
+        }
+        join(&mut shortcuts);
+        let pieces = |view| shortcuts.pieces(&range(0, 2), view, false);
+        assert_eq!(pieces(6), [Piece::Range(range(0, 2))]);
+        assert_eq!(pieces(7), []);
+    }
+}
+
+#[test]
+fn a_key_that_is_put_while_its_range_is_watched_stays_out_of_the_gap() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = FjallStore::open(dir.path(), &FjallOptions::small()).unwrap();
+    let (shortcuts, watched) = (&store.shared.shortcuts, range(0, 9));
+    let watch = shortcuts.write().watch(&watched).unwrap();
+    let mut batch = Batch::new();
+    batch.put(vec![5], Bytes::new());
+    store.write(batch).unwrap();
+    shortcuts.write().settle(&watched, watch, Some(0));
+    let keys: Vec<_> = store
+        .view()
+        .scan(&watched)
+        .map(|it| it.unwrap().0)
+        .collect();
+    assert_eq!(keys, [vec![5]]);
 }
 
 /// Every step counts as slow, so the store learns all that it can. Views and scans are used after
@@ -115,9 +152,22 @@ fn scans_with_shortcuts_return_what_their_views_have() {
 #[cfg(feature = "mutants")]
 #[test]
 fn gaps_that_hide_keys_are_noticed() {
-    use mutants::Mutant::{GapForOlderView, GapSurvivesPut, GapUnverified};
-    for mutant in [GapForOlderView, GapSurvivesPut, GapUnverified] {
-        let test = scans_with_shortcuts_return_what_their_views_have;
+    use mutants::Mutant;
+    let scans = scans_with_shortcuts_return_what_their_views_have;
+    let cases: [(Mutant, fn()); 5] = [
+        (Mutant::GapForOlderView, scans),
+        (Mutant::GapSurvivesPut, scans),
+        (Mutant::GapUnverified, scans),
+        (
+            Mutant::WatchedRangeSurvivesPut,
+            a_key_that_is_put_while_its_range_is_watched_stays_out_of_the_gap,
+        ),
+        (
+            Mutant::JoinedGapTakesOlderView,
+            a_joined_gap_holds_only_for_the_views_that_both_parts_hold_for,
+        ),
+    ];
+    for (mutant, test) in cases {
         assert!(mutants::is_noticed(mutant, test), "{mutant}");
     }
 }
