@@ -32,17 +32,37 @@ fn links(text: &str) -> Vec<&str> {
     targets.filter(|target| !target.contains("://")).collect()
 }
 
+/// The anchors that GitHub gives to the headings of a page.
+fn anchors(text: &str) -> Vec<String> {
+    let prose = text.split("```").step_by(2).flat_map(str::lines);
+    let headings = prose.filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let mut words = heading.trim_start_matches('#').trim().to_lowercase();
+        words.retain(|letter| letter.is_alphanumeric() || " -_".contains(letter));
+        words.replace(' ', "-")
+    };
+    headings.map(anchor).collect()
+}
+
 #[test]
-fn every_link_leads_to_a_file() {
+fn every_link_leads_to_a_file_and_its_heading() {
     let mut documents = Vec::new();
     files(&root(), ".md", &mut documents);
     assert!(documents.len() > 10, "{documents:?}");
     for document in documents {
         let text = fs::read_to_string(&document).unwrap();
         for link in links(&text) {
-            let file = link.split('#').next().unwrap_or_default();
-            let target = document.parent().unwrap().join(file);
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = match file {
+                "" => document.clone(),
+                _ => document.parent().unwrap().join(file),
+            };
             assert!(target.exists(), "{}: {link}", document.display());
+            if !anchor.is_empty() {
+                let known = anchors(&fs::read_to_string(target).unwrap());
+                let is_known = known.iter().any(|known| known == anchor);
+                assert!(is_known, "{}: {link}", document.display());
+            }
         }
     }
 }
@@ -105,7 +125,9 @@ fn upper_snake(name: &str) -> String {
 }
 
 #[test]
-fn links_are_found() {
+fn links_and_anchors_are_found() {
+    let page = "# A shard's `read_mode`, step-wise\n```sh\n# a comment\n```\n## 2. Keys\n";
+    assert_eq!(anchors(page), ["a-shards-read_mode-step-wise", "2-keys"]);
     let text = "see [a](docs/a.md), [b](https://example.org/b) and [c](c.md#d)";
     assert_eq!(links(text), ["docs/a.md", "c.md#d"]);
 }
