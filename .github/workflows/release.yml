@@ -35,7 +35,7 @@ jobs:
           python3 -m venv /tmp/wheel
           /tmp/wheel/bin/pip install target/packages/*.whl
           for prefix in /tmp/archive /usr /tmp/wheel; do
-            test "$("$prefix/bin/minidynamo" --version)" = "minidynamo ${GITHUB_REF_NAME#v}"
+            test "$("$prefix/bin/minidynamo" --version | cut -d' ' -f1,2)" = "minidynamo ${GITHUB_REF_NAME#v}"
           done
       - uses: actions/upload-artifact@v4
         with:

@@ -37,12 +37,20 @@ use commands::Context;
 use failure::Failure;
 
 /// Runs a command line and returns the exit code of the process. The first argument is the
-/// program's name.
-pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+/// program's name. `--version` names the `commit`.
+pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) -> ExitCode {
     tls::install_provider();
     let arguments: Vec<_> = arguments.into_iter().collect();
     let (json, result) = match Cli::read(&arguments) {
         Ok(cli) => (cli.client.output == OutputFormat::Json, dispatch(cli)),
+        Err(error) if error.kind() == clap::error::ErrorKind::DisplayVersion => {
+            let commit = commit.map(|it| format!(" ({it})")).unwrap_or_default();
+            let version = env!("CARGO_PKG_VERSION");
+            (
+                false,
+                output::print(&format!("minidynamo {version}{commit}")),
+            )
+        }
         Err(error) => (
             cli::wants_json(&arguments),
             cli::usage::report_for(&error, &arguments),

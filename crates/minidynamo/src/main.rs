@@ -9,5 +9,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    minidynamo::run(std::env::args_os())
+    minidynamo::run(std::env::args_os(), commit::hash!())
 }

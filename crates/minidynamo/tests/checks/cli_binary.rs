@@ -92,6 +92,19 @@ fn help_and_version_go_to_standard_output() {
 }
 
 #[test]
+fn the_version_names_the_commit_where_git_knows_it() {
+    let mut git = std::process::Command::new("git");
+    git.args(["--git-dir=../../.git", "rev-parse", "--short=8", "HEAD"]);
+    let known = git.output().ok().filter(|it| it.status.success());
+    let commit = known.map(|it| format!(" ({})", text(&it.stdout).trim()));
+    let (number, commit) = (env!("CARGO_PKG_VERSION"), commit.unwrap_or_default());
+    assert_eq!(
+        text(&run(&["--version"]).stdout),
+        format!("minidynamo {number}{commit}\n")
+    );
+}
+
+#[test]
 fn mistakes_in_the_command_line_have_exit_code_2() {
     for arguments in [
         &["frobnicate"][..],

@@ -32,7 +32,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["tonic", "object_store"],
     ),
     // It compiles slowly, so only the binary depends on this crate.
-    ("objects", &["backup"], &["tonic", "fjall"]),
+    ("objects", &["backup", "environment"], &["tonic", "fjall"]),
     ("transfer", &["items"], &["tokio", "tonic"]),
     (
         "legacy",
@@ -69,6 +69,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("api", &["model"], &["fjall", "zookeeper-client"]),
     // Generates the code of `api`, so it must work while `api` does not compile.
     ("api-codegen", &[], &["fjall", "zookeeper-client"]),
+    ("commit", &[], &[]),
     ("environment", &["mutants"], &["fjall", "zookeeper-client"]),
     // Only with the feature of the same name, see `a_plain_build_has_no_mutants`.
     ("mutants", &[], &["tokio", "tonic", "futures", "rand"]),
@@ -127,6 +128,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "api",
             "backup",
             "client",
+            "commit",
             "coordination",
             "datanode",
             "dynamodb",
