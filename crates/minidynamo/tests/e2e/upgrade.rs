@@ -8,12 +8,15 @@
 //! ```
 //!
 //! `upgrade/dev-263a3af.tar.xz` has three nodes, and a table with indexes, a stream and expiry.
+//! `upgrade/dev-1df121f6.tar.xz` has the same, and a backup and a history of that table.
 
 mod orders;
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+
+use serde_json::json;
 
 use self::orders::Orders;
 use crate::replacing::{TABLE, all_work, load};
@@ -72,8 +75,46 @@ async fn a_data_directory_of_the_version_before_is_opened() {
 async fn indexes_a_stream_and_expiry_of_the_version_before_go_on() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
-    let sample = Sample::of("263a3af", &directory);
-    let mut dev = crate::support::dev(&directory)
+    open_and_write(&Sample::of("263a3af", &directory), &directory).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_of_the_version_before_are_restored_and_its_histories_go_on() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let sample = Sample::of("1df121f6", &directory);
+    let dev = open_and_write(&sample, &directory).await;
+    let (cli, orders) = (Cli::new(dev.address()), Orders::at(dev.address()));
+    let items = async |table: &str| {
+        let scan = json!({ "TableName": table, "ConsistentRead": true });
+        orders.call("Scan", scan).await["Items"].take()
+    };
+    for (source, target, expected) in [
+        (
+            "--backup=kept",
+            "kept",
+            &sample.expected["backups"]["kept"]["items"],
+        ),
+        ("orders", "latest", &items("orders").await),
+    ] {
+        cli.ok(&["restore", source, "--to", target]).await;
+        let found = items(target).await;
+        let (found, expected) = (found.as_array().unwrap(), expected.as_array().unwrap());
+        assert_eq!(found.len(), expected.len(), "{target}");
+        for item in expected {
+            assert!(found.contains(item), "{target} lacks {item}");
+        }
+    }
+    let listed = cli.ok(&["backup", "list"]).await;
+    assert!(!listed.to_lowercase().contains("broken"), "{listed}");
+    let store = format!("file://{}/backups", sample.data.display());
+    cli.ok(&["backup", "verify", "--backup-store", &store])
+        .await;
+}
+
+/// Checks a sample's data, and that its indexes, stream and expiry follow new writes.
+async fn open_and_write(sample: &Sample, directory: &Directory) -> Process {
+    let mut dev = crate::support::dev(directory)
         .with_variable("MINIDYNAMO_DATA_DIR", sample.data.to_str().unwrap());
     dev.start().await;
     sample.assert_plain_values(dev.address()).await;
@@ -90,6 +131,7 @@ async fn indexes_a_stream_and_expiry_of_the_version_before_go_on() {
     }
     assert_eq!(orders.describe().await["DeletionProtectionEnabled"], true);
     orders.assert_expires().await;
+    dev
 }
 
 #[tokio::test(flavor = "multi_thread")]
