@@ -175,7 +175,7 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
     let minidynamo = arguments.minidynamo.clone().unwrap_or(beside);
     if !minidynamo.exists() {
         return Err(Failure::new(format!(
-            "{} is missing: `cargo build --release -p minidynamo` makes it",
+            "{} is missing: `cargo build --profile dist -p minidynamo` makes it",
             minidynamo.display()
         )));
     }
