@@ -137,6 +137,16 @@ impl Client {
         answer.await.map(|answer| answer.nodes)
     }
 
+    /// Makes the backup store of the router that answers the cluster's store. Routers refuse every
+    /// other store from then on.
+    pub async fn adopt_backup_store(&self) -> Result<v1::AdoptBackupStoreResponse, Error> {
+        self.admin(Kind::Once, |attempt| {
+            let request = attempt.request(v1::AdoptBackupStoreRequest {});
+            async move { attempt.cluster().adopt_backup_store(request).await }
+        })
+        .await
+    }
+
     /// Forgets a data node that will never return. Fails while the node is alive.
     pub async fn forget_node(&self, node: &str) -> Result<v1::ForgetNodeResponse, Error> {
         let message = v1::ForgetNodeRequest {

@@ -13,6 +13,20 @@ pub trait Connect: Send + Sync + 'static {
     /// Opens a new session with each call. Fails with [`Error::Unavailable`] if the store is
     /// unreachable; the caller then retries.
     async fn connect(&self) -> Result<Arc<dyn Coordination>, Error>;
+
+    /// The store's servers as they were last seen. Empty if nothing watches them.
+    fn servers(&self) -> Vec<Server> {
+        Vec::new()
+    }
+}
+
+/// One server of a ZooKeeper ensemble.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Server {
+    /// As the connect string names it.
+    pub address: String,
+    /// Why it does not serve. `None` if it does.
+    pub trouble: Option<String>,
 }
 
 #[async_trait]

@@ -23,7 +23,7 @@
 //! Three rules handle this, and [`registry`] applies them:
 //!
 //! 1. Every write is conditional: it expects a version, creates a znode, or is part of a `multi`
-//!    that checks something.
+//!    that checks something. Reports for `status` are excepted, because they decide nothing.
 //! 2. After [`Error::ConnectionLoss`] the writer syncs and reads. It relies only on what it reads.
 //! 3. Ids are random and never reused. A znode that is deleted and created again starts at version
 //!    0, so a late write that expects version 0 would modify the new znode.
@@ -60,7 +60,7 @@ pub mod tree;
 mod tree_state;
 pub mod watch;
 
-pub use connect::Connect;
+pub use connect::{Connect, Server};
 pub use error::Error;
 pub use joined::Joined;
 pub use store::{

@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use model::job::Job;
 use model::table::InvalidTable;
 use model::{ClusterId, Level, NodeId, TableId, TableName};
 use serde::de::DeserializeOwned;
@@ -19,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::tree::Node;
 
+mod job;
 mod ledger;
 mod table;
 
@@ -165,6 +165,12 @@ pub struct RouterRecord {
     /// How it is protected.
     #[serde(default, skip_serializing_if = "RouterSecurity::is_open")]
     pub security: RouterSecurity,
+    /// The URL of its backup store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_store: Option<String>,
+    /// Why it can't use the cluster's backup store. The router updates this while it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_store_trouble: Option<String>,
 }
 
 /// What `status` says about the security of a router. The router updates it while it runs.
@@ -211,6 +217,13 @@ pub struct BackupsRecord {
     pub restorable: BTreeMap<TableId, u64>,
     /// What keeps the archives of some tables from growing.
     pub troubles: BTreeMap<TableId, String>,
+}
+
+/// At `/backup-store`: how routers recognise the cluster's backup store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupStoreRecord {
+    /// The path of a file that only this store has.
+    pub mark: String,
 }
 
 /// A record together with its format number.
@@ -273,7 +286,7 @@ record_in_envelope! {
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
     BackupsRecord: |_, node| *node == Node::Backups,
-    Job: |job, node| *node == Node::Job(job.id),
+    BackupStoreRecord: |_, node| *node == Node::BackupStore,
 }
 
 impl Record for ClusterRecord {
@@ -362,6 +375,8 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    backup_store: None,
+                    backup_store_trouble: None,
                     security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),
@@ -372,6 +387,8 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    backup_store: None,
+                    backup_store_trouble: None,
                     security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),

@@ -12,7 +12,7 @@
 //!
 //! # How writes work
 //!
-//! All writes follow one pattern. They are conditional. If a write fails or its answer is lost, the
+//! All writes but [`update_router`] are conditional. If a write fails or its answer is lost, the
 //! writer syncs and reads the current state. Then it has reached its goal, knows that the goal is
 //! impossible, or tries again. So each of these functions can be called again after any error. An
 //! error with an unknown outcome ([`Error::outcome_unknown`]) is returned only if that read was

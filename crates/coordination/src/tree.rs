@@ -13,6 +13,7 @@
 //! | `/controller/<router>-<number>` | ephemeral, sequential | a candidate for controller; the lowest number leads |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
 //! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first archive |
+//! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
 //! | `/jobs/<job>` | persistent | [`Job`](model::job::Job): an export or an import; the first one creates `/jobs`, and each one writes it |
 //!
 //! Tables and transactions are stored under random ids, never under names. A znode that is deleted
@@ -71,6 +72,8 @@ pub enum Node {
     Transaction(TransactionId),
     /// The controller's report on archives.
     Backups,
+    /// The mark of the cluster's backup store.
+    BackupStore,
     /// Parent of the jobs.
     Jobs,
     /// An export or an import.
@@ -137,6 +140,7 @@ impl fmt::Display for Node {
         match self {
             Self::Cluster => f.write_str("/cluster"),
             Self::Backups => f.write_str("/backups"),
+            Self::BackupStore => f.write_str("/backup-store"),
             Self::Jobs => f.write_str("/jobs"),
             Self::Job(job) => write!(f, "/jobs/{job}"),
             Self::Members => f.write_str("/members"),
@@ -187,6 +191,7 @@ fn parse_components(components: &[&str]) -> Option<Node> {
     Some(match *components {
         ["cluster"] => Node::Cluster,
         ["backups"] => Node::Backups,
+        ["backup-store"] => Node::BackupStore,
         ["jobs"] => Node::Jobs,
         ["jobs", job] => Node::Job(job.parse().ok()?),
         ["members"] => Node::Members,

@@ -15,6 +15,8 @@
 //! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the controller |
 //! | [`load`] | fills a restored table | the controller |
 //! | [`report`] | tells all routers how far the archives reach | both |
+//! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
+//! | [`store_check`] | reports a router that can't use that store | every router |
 //! | [`record`], [`shards`] | change a table's archives, and talk to its shards | both |
 
 pub(crate) mod archiver;
@@ -23,21 +25,26 @@ pub(crate) mod continuous;
 pub(crate) mod copy;
 pub(crate) mod deletion;
 pub(crate) mod load;
+pub(crate) mod mark;
+mod marked_store;
 pub(crate) mod on_demand;
 pub(crate) mod record;
 pub(crate) mod report;
 pub(crate) mod restore;
 mod round;
 mod shards;
+pub(crate) mod store_check;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use backup::{Folder, Repository};
 use model::{ArchiveId, ClusterId, TableId, TableName};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
+use self::marked_store::MarkedStore;
 use crate::admin::Admin;
 use crate::directory::unavailable;
 
@@ -76,6 +83,9 @@ pub(crate) enum Error {
 /// for a few files.
 pub(crate) struct Shared {
     pub(crate) reports: report::Reports,
+    mark: mark::Known,
+    /// What [`store_check`] has found.
+    pub(crate) store_trouble: Mutex<Option<String>>,
     rounds: Semaphore,
     copies: Arc<Semaphore>,
     pub(crate) loads: Semaphore,
@@ -85,6 +95,8 @@ impl Default for Shared {
     fn default() -> Self {
         Self {
             reports: report::Reports::default(),
+            mark: mark::Known::default(),
+            store_trouble: Mutex::default(),
             rounds: Semaphore::new(3),
             copies: Arc::new(Semaphore::new(3)),
             loads: Semaphore::new(2),
@@ -95,6 +107,7 @@ impl Default for Shared {
 pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
     let options = &admin.options;
     let store = options.backup_store.clone().ok_or(Error::NoStore)?;
+    let store = Arc::new(MarkedStore::new(admin.clone(), store));
     let timeout = options.timing.backups.store_timeout;
     Ok(Repository::new(store, options.environment.offload, timeout))
 }

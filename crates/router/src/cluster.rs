@@ -5,4 +5,5 @@ pub(crate) mod drain_node;
 pub(crate) mod forget_node;
 pub(crate) mod list_nodes;
 mod security;
+mod shards;
 pub(crate) mod status;

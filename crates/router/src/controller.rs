@@ -13,8 +13,9 @@
 //!
 //! # Caveats
 //!
-//! A router may not know yet that it is no longer the controller. This is harmless: its writes are
-//! version-checked, and it seals and destroys only tables whose deletion can't be undone.
+//! A router may not know yet that it is no longer the controller. This is harmless: its changes are
+//! version-checked, and it seals and destroys only tables whose deletion can't be undone. Only its
+//! report on backups is written without a check, and the next controller corrects that.
 
 mod backups;
 mod deletion;

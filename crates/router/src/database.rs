@@ -128,6 +128,8 @@ impl Database {
             moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
             backups: report::tables(&self.admin),
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
+            down_zookeeper_servers: self.zookeeper_troubles().count(),
+            has_backup_store_trouble: self.backup_store_trouble().is_some(),
         }
     }
 
@@ -146,8 +148,20 @@ impl Database {
                     .to_owned(),
             );
         }
+        troubles.extend(self.zookeeper_troubles());
+        troubles.extend(self.backup_store_trouble());
         troubles.extend(self.notices());
         troubles
+    }
+
+    fn zookeeper_troubles(&self) -> impl Iterator<Item = String> {
+        let servers = self.options.coordination.servers().into_iter();
+        servers.filter_map(|server| status::zookeeper_trouble(&server))
+    }
+
+    /// Why this router can't use the cluster's backup store.
+    pub(crate) fn backup_store_trouble(&self) -> Option<String> {
+        self.admin.backups.store_trouble.lock().clone()
     }
 
     /// What this router does not do, and why.

@@ -1,6 +1,7 @@
 //! The gRPC services. They translate between protobuf messages and the [`Database`]: one file per
 //! call, or per group of small calls. [`call`] contains what all calls share.
 
+mod backup_store;
 pub(crate) mod batch_get;
 pub(crate) mod batch_put;
 pub(crate) mod call;
@@ -183,6 +184,14 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::StatusResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
         accepted.respond(status::status(&self.database, message, accepted.call()).await)
+    }
+
+    async fn adopt_backup_store(
+        &self,
+        request: Request<v1::AdoptBackupStoreRequest>,
+    ) -> Result<Response<v1::AdoptBackupStoreResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(backup_store::adopt(&self.database, message, accepted.call()).await)
     }
 
     async fn list_nodes(

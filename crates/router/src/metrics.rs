@@ -28,6 +28,10 @@ pub struct Metrics {
     pub moving_shards: usize,
     /// Data nodes that don't answer this router.
     pub unreachable_nodes: usize,
+    /// Servers of ZooKeeper that don't serve this router.
+    pub down_zookeeper_servers: usize,
+    /// This router can't use the cluster's backup store.
+    pub has_backup_store_trouble: bool,
     /// The tables that have an archive or are loading.
     pub backups: Vec<TableBackups>,
 }

@@ -10,7 +10,7 @@ use crate::access::Access;
 use crate::dynamodb::sources::Sources;
 use crate::own_writes;
 
-/// Keeps a router below 512 MiB: a request that is being forwarded is in memory twice for a moment.
+/// Keeps requests below 512 MiB: a request that is being forwarded is in memory twice for a moment.
 pub const DEFAULT_REQUEST_MEMORY: usize = 256 * 1024 * 1024;
 
 /// With less memory, one connection's share would be smaller than the largest message.
@@ -84,6 +84,8 @@ pub struct Options {
     pub request_memory: usize,
     /// Holds the backups. All routers of a cluster need the same. `None`: there are no backups.
     pub backup_store: Option<Arc<dyn backup::Store>>,
+    /// The URL of that store. Until the first backup, routers compare their stores by it.
+    pub backup_store_url: Option<String>,
     /// The buckets that exports may write and imports may read, by the names that clients use. All
     /// routers of a cluster need the same.
     pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
@@ -111,6 +113,7 @@ impl Options {
             recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
             backup_store: None,
+            backup_store_url: None,
             export_buckets: BTreeMap::new(),
             local_nodes: rpc::local::LocalNodes::default(),
             timing: Timing::default(),
@@ -163,7 +166,7 @@ pub struct Timing {
     pub balance_every: Duration,
     /// Pause between attempts to connect to the coordination store: initial and maximum.
     pub coordination_backoff: (Duration, Duration),
-    /// How often the router tells the others what has changed in its security, for `status`.
+    /// How often the router tells the others what has changed in its record, for `status`.
     pub announce_every: Duration,
     pub transactions: TransactionTiming,
     pub backups: BackupTiming,

@@ -29,7 +29,7 @@ use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::backups::report as backups;
+use crate::backups::{report as backups, store_check};
 use crate::controller;
 use crate::database::Database;
 use crate::directory::sync::DirectorySync;
@@ -201,18 +201,20 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &Router
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>
             "the watch on other routers has ended".to_owned(),
+        never = Box::pin(store_check::run(database.own_admin(), &*session.store)) => match never {},
         never = announce(database, session, record.clone()) => match never {},
     }
 }
 
-/// Keeps the security in the router's record up to date.
+/// Keeps the router's record up to date.
 async fn announce(database: &Database, session: &Session, mut record: RouterRecord) -> Infallible {
     let mut is_written = true;
     loop {
         tokio::time::sleep(database.options.timing.announce_every).await;
         let security = database.security();
-        if security != record.security || !is_written {
-            record.security = security;
+        let trouble = database.backup_store_trouble();
+        if security != record.security || trouble != record.backup_store_trouble || !is_written {
+            (record.security, record.backup_store_trouble) = (security, trouble);
             let written = registry::update_router(&*session.store, session.router, &record);
             is_written = written.await.is_ok();
         }

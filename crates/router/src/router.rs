@@ -70,10 +70,10 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         source,
     };
     let network = &options.environment.network;
-    let mut incoming = network.listen(listen).await.map_err(failed)?;
+    let mut incoming = network.listen_for_http2(listen).await.map_err(failed)?;
     let address = incoming.local_addr().map_err(failed)?;
     if let Some(also) = options.also_listen {
-        match network.listen(also).await {
+        match network.listen_for_http2(also).await {
             Ok(second) => incoming = incoming.and(second),
             Err(error) => {
                 warn!("can't listen on {also} too ({error}): commands need --router {address}");
@@ -146,6 +146,8 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     let health = server::report_health(reporter, database.health.subscribe());
     let health = tokio::spawn(health);
     let record = RouterRecord {
+        backup_store: database.options.backup_store_url.clone(),
+        backup_store_trouble: None,
         level: model::Level::CURRENT,
         security: RouterSecurity::default(),
         address: advertised.clone(),

@@ -40,11 +40,7 @@ pub(super) async fn connect(options: &ConnectOptions) -> Result<Connected, Error
         options,
         hosts,
         chroot,
-        tls: options
-            .tls
-            .as_ref()
-            .map(|tls| tls.load(options.tls_texts.as_ref()))
-            .transpose()?,
+        tls: load_tls(options).await?,
         last: Mutex::new("no server has answered".to_owned()),
     };
     let deadline = Instant::now() + options.connect_timeout;
@@ -55,6 +51,17 @@ pub(super) async fn connect(options: &ConnectOptions) -> Result<Connected, Error
         }
         refused = attempts.doubt() => Err(refused),
     }
+}
+
+/// The files may be on a share that hangs. There is no timeout, so that it holds only one thread.
+async fn load_tls(options: &ConnectOptions) -> Result<Option<Loaded>, Error> {
+    let (Some(tls), texts) = (options.tls.clone(), options.tls_texts.clone()) else {
+        return Ok(None);
+    };
+    let loaded = tokio::task::spawn_blocking(move || tls.load(texts.as_ref()).map(Some)).await;
+    loaded.map_err(|error| Error::Unavailable {
+        reason: error.to_string(),
+    })?
 }
 
 impl Attempts<'_> {

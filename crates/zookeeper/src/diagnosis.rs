@@ -105,11 +105,11 @@ fn whose(error: &io::Error) -> String {
     }
 }
 
-fn is_timeout(kind: ErrorKind) -> bool {
+pub(super) fn is_timeout(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
-fn reach(host: &str, port: u16) -> Result<TcpStream, String> {
+pub(super) fn reach(host: &str, port: u16) -> Result<TcpStream, String> {
     let addresses = (host, port).to_socket_addrs();
     let addresses = addresses.map_err(|error| format!("unknown host: {error}"))?;
     let mut last = "the host has no address".to_owned();

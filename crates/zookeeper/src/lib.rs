@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | lost watches | the client does not restore a watch after a reconnect, and no watch reports the changes made during the outage | every [`Watch`] is set again, and then reports [`Change::Everything`](coordination::Change) |
 //! | a silent server | after a silent connection, the client may try the same server first | it waits for a server for 1/5 of the session timeout, so two waits leave time for the others |
-//! | late writes | a write whose connection was lost, or that was queued during an outage, may be applied after the reconnect | such a write returns [`Error::ConnectionLoss`], whose contract allows this; all writes are conditional |
+//! | late writes | a write whose connection was lost, or that was queued during an outage, may be applied after the reconnect | such a write returns [`Error::ConnectionLoss`], whose contract allows this; writes that decide anything are conditional |
 //! | late expiry | the client reports the end of a session after 7/5 of the timeout, but the server ends it after one timeout | [`SessionState::Disconnected`] is reported when the connection was silent for 1/5 of the timeout, and means "stop acting" |
 //!
 //! ZooKeeper's own `sync` has a limitation: a leader that was replaced and does not know it yet
@@ -40,6 +40,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use zookeeper_client as zk;
 
 pub use crate::credentials::Credentials;
+pub use crate::monitor::ServerMonitor;
 pub use crate::options::ConnectOptions;
 pub use crate::tls::{Tls, TlsTexts};
 pub use crate::traffic::{Traffic, TrafficCounts};
@@ -50,6 +51,7 @@ mod connect;
 mod credentials;
 mod diagnosis;
 mod errors;
+mod monitor;
 mod multi;
 mod options;
 mod reading;

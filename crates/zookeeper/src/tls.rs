@@ -122,7 +122,11 @@ fn certificates(file: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 fn text(file: &Path) -> Result<String, Error> {
-    crate::small_file::read(file).map_err(|error| unusable(file, &error))
+    let pem = crate::small_file::read(file).map_err(|error| unusable(file, &error))?;
+    // The parser silently skips a block after a byte order mark, or without a line break before it.
+    Ok(pem
+        .replace('\u{feff}', "")
+        .replace("----------BEGIN ", "-----\n-----BEGIN "))
 }
 
 fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {

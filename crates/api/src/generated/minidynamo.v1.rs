@@ -546,6 +546,10 @@ pub struct Verification {
     pub equal: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdoptBackupStoreRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdoptBackupStoreResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
@@ -595,6 +599,17 @@ pub struct StatusResponse {
     /// The tables that have point-in-time restore or a running backup, or are being loaded, by name.
     #[prost(message, repeated, tag = "17")]
     pub backups: ::prost::alloc::vec::Vec<TableBackups>,
+    /// The servers of the ZooKeeper ensemble, as this router last saw them. Empty if there is only one.
+    #[prost(message, repeated, tag = "18")]
+    pub zookeeper_servers: ::prost::alloc::vec::Vec<ZookeeperServer>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ZookeeperServer {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// Why it does not serve. Empty if it does.
+    #[prost(string, tag = "2")]
+    pub trouble: ::prost::alloc::string::String,
 }
 /// The state of a table's backups. Times are up to a few seconds old.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -654,6 +669,9 @@ pub struct RouterStatus {
     /// Where the router speaks DynamoDB's protocol. Empty if it does not.
     #[prost(string, tag = "4")]
     pub dynamodb_address: ::prost::alloc::string::String,
+    /// Why the router can't use the cluster's backup store. Empty if it can.
+    #[prost(string, tag = "5")]
+    pub backup_store_trouble: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeStatus {
@@ -2647,6 +2665,32 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "Status"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes this router's backup store the cluster's store. Routers refuse every other store from
+        /// then on. Fails with CONDITION_FAILED if the router can't write to a store. Safe to repeat.
+        pub async fn adopt_backup_store(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AdoptBackupStoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdoptBackupStoreResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/AdoptBackupStore",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "AdoptBackupStore"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists all data nodes that are members, and forgotten ones that still have replicas in a table's
         /// placement.
         pub async fn list_nodes(
@@ -2878,6 +2922,15 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
+        /// Makes this router's backup store the cluster's store. Routers refuse every other store from
+        /// then on. Fails with CONDITION_FAILED if the router can't write to a store. Safe to repeat.
+        async fn adopt_backup_store(
+            &self,
+            request: tonic::Request<super::AdoptBackupStoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdoptBackupStoreResponse>,
+            tonic::Status,
+        >;
         /// Lists all data nodes that are members, and forgotten ones that still have replicas in a table's
         /// placement.
         async fn list_nodes(
@@ -3056,6 +3109,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/AdoptBackupStore" => {
+                    #[allow(non_camel_case_types)]
+                    struct AdoptBackupStoreSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::AdoptBackupStoreRequest>
+                    for AdoptBackupStoreSvc<T> {
+                        type Response = super::AdoptBackupStoreResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AdoptBackupStoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::adopt_backup_store(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AdoptBackupStoreSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -15,8 +15,8 @@
 //!
 //! A router can't be certain that it leads. A router that is disconnected stops acting as leader at
 //! once, but a slow one may overlap with its successor. So correctness does not depend on a single
-//! controller: each of the controller's writes is conditional, and its `multi` contains
-//! [`Leadership::fence`], which fails once its candidate is gone.
+//! controller: it changes tables, jobs and transactions only if their znodes have the versions that
+//! it has read.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ use super::Error;
 use super::attempts::Attempts;
 use super::reading::children;
 use crate::tree::{Candidate, Node};
-use crate::{ANY_VERSION, Coordination, CreateMode, MultiOp, SessionState, SharedCoordination};
+use crate::{ANY_VERSION, Coordination, CreateMode, SessionState, SharedCoordination};
 
 /// The pause before a retry if the store could not be read.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -48,18 +48,6 @@ impl Leadership {
     /// Whether this router is the controller, as far as it knows.
     pub fn is_leader(self) -> bool {
         matches!(self, Self::Leader(_))
-    }
-
-    /// The first operation of each `multi` that the controller sends. It fails if another router
-    /// has taken over. `None` for a follower, which must not write.
-    pub fn fence(self) -> Option<MultiOp> {
-        match self {
-            Self::Leader(candidate) => {
-                let path = Node::Candidate(candidate).path();
-                Some(MultiOp::check(path, ANY_VERSION))
-            }
-            Self::Follower => None,
-        }
     }
 }
 

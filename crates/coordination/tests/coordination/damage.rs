@@ -194,6 +194,8 @@ async fn damaged_members_live_nodes_and_routers_are_named_and_not_replaced() {
             data_dir: "/d".into(),
         };
         let router = RouterRecord {
+            backup_store: None,
+            backup_store_trouble: None,
             security: coordination::records::RouterSecurity::default(),
             level: model::Level::CURRENT,
             address: "h:9".into(),

@@ -15,9 +15,7 @@ use coordination::registry::{
     set_table_state, sweep_tombstones, tombstones_of,
 };
 use coordination::tree::Node;
-use coordination::{
-    Coordination, CreateMode, Error as StoreError, MultiOp, SessionState, SharedCoordination,
-};
+use coordination::{Coordination, CreateMode, SessionState, SharedCoordination};
 use futures::future::join_all;
 use model::{NodeId, RouterId, Table, TableId, TableState};
 use tokio::sync::watch;
@@ -542,12 +540,10 @@ async fn exactly_one_router_is_the_controller_and_the_next_one_follows_it() {
         for end in 0..4 {
             let (session, election) = routers.remove(0);
             let mut leadership = election.leadership();
-            let leader = until(&mut leadership, true).await;
+            until(&mut leadership, true).await;
             for (_, other) in &routers {
                 assert!(!other.leadership().borrow().is_leader());
             }
-            let fence = leader.fence().unwrap();
-            assert!(session.multi(vec![fence.clone()]).await.is_ok());
             match end {
                 0 => {
                     session.close().await;
@@ -557,21 +553,6 @@ async fn exactly_one_router_is_the_controller_and_the_next_one_follows_it() {
                 _ => drop(election),
             }
             until(&mut leadership, false).await;
-            // The late write of a replaced controller fails.
-            if let Some((other, _)) = routers.first() {
-                let next = routers[0].1.leadership();
-                until(&mut next.clone(), true).await;
-                other.sync("/").await.unwrap();
-                let late = vec![fence, MultiOp::create("/late", "", CreateMode::Persistent)];
-                let error = other.multi(late).await.unwrap_err();
-                assert!(matches!(
-                    error,
-                    StoreError::NoNode {
-                        operation: Some(0),
-                        ..
-                    }
-                ));
-            }
         }
         let session = stores.session(0).await;
         eventually("no candidate is left", DEADLINE, || async {
@@ -615,7 +596,7 @@ async fn a_controller_that_is_disconnected_does_not_lead_and_its_successor_does(
     let well: SharedCoordination = Arc::new(ZooKeeper::connect(options).await.unwrap());
     let election = Election::join(cut.clone(), RouterId(1)).await.unwrap();
     let mut first = election.leadership();
-    let fence = until(&mut first, true).await.fence().unwrap();
+    until(&mut first, true).await;
     let second = Election::join(well.clone(), RouterId(2)).await.unwrap();
     let mut second_leads = second.leadership();
 
@@ -624,8 +605,6 @@ async fn a_controller_that_is_disconnected_does_not_lead_and_its_successor_does(
     assert_eq!(*cut.session().borrow(), SessionState::Disconnected);
     // The session may still recover, so no other router leads before it has expired.
     until(&mut second_leads, true).await;
-    let fenced = well.multi(vec![fence]).await;
-    assert!(matches!(fenced, Err(StoreError::NoNode { .. })));
     proxy.restore();
     let mut state = cut.session();
     let expired = state.wait_for(|state| *state == SessionState::Expired);

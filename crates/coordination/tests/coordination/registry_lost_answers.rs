@@ -260,6 +260,8 @@ async fn nodes_and_routers_are_registered_once() {
             data_dir: "/d".into(),
         };
         let router = RouterRecord {
+            backup_store: None,
+            backup_store_trouble: None,
             security: coordination::records::RouterSecurity::default(),
             level: model::Level::CURRENT,
             address: "h:2".into(),

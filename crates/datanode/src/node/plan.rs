@@ -2,9 +2,9 @@
 //! coordination store wants and what the node holds.
 //!
 //! Nodes converge instead of following commands. Whatever happened, and whatever a node has missed,
-//! the next comparison finds the difference. **Only a tombstone destroys data**: if a table is
-//! merely not listed, because the coordination store is empty, older or another one, no data is
-//! deleted.
+//! the next comparison finds the difference. **Only a recorded deletion or replacement destroys
+//! data**: if a table is merely not listed, because the coordination store is empty, older or
+//! another one, no data is deleted.
 //!
 //! | the table is | nothing held | half made | held | destroyed before |
 //! |---|---|---|---|---|

@@ -1,11 +1,13 @@
-//! `backup create`, `list`, `delete`, `enable`, `disable` and `verify`
+//! `backup create`, `list`, `delete`, `enable`, `disable`, `verify` and `adopt-store`
 //!
-//! All but `verify` send DynamoDB's calls for backups to a router. The cluster does the work, and
-//! the commands only wait for it.
+//! All but the last two send DynamoDB's calls for backups to a router. The cluster does the work,
+//! and the commands only wait for it.
 
+mod adopt_store;
 pub(crate) mod catalog;
 mod continuous;
 mod create;
+mod delays;
 mod delete;
 mod list;
 mod verify;
@@ -48,6 +50,8 @@ enum Command {
     Disable(continuous::DisableArgs),
     /// Check the files of backups. Needs no cluster
     Verify(verify::Args),
+    /// Accept the routers' new --backup-store, and refuse the old one
+    AdoptStore,
 }
 
 /// Runs one of the commands.
@@ -59,6 +63,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         Command::Enable(args) => continuous::enable(args, context).await,
         Command::Disable(args) => continuous::disable(args, context).await,
         Command::Verify(args) => verify::run(args, context).await,
+        Command::AdoptStore => adopt_store::run(context).await,
     }
 }
 

@@ -171,7 +171,8 @@ fn exists(table: &str) -> Failure {
         exit: reason.exit_code(),
         reason: reason.as_str(),
         message: format!(
-            "{reason}: table {table} exists, and a restore never overwrites one: give another name with --to or --suffix"
+            "{reason}: table {table} exists, and a restore never overwrites one: give another name with --to or --suffix. \
+             To get the old name, check that copy, run `minidynamo delete-table {table}`, and restore again with --with-settings"
         ),
     }
 }

@@ -184,6 +184,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         outdated: &'a str,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         backups: Vec<Backups<'a>>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        down_zookeeper_servers: Vec<&'a str>,
     }
     /// What does not apply is null.
     #[derive(Serialize)]
@@ -209,6 +211,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         controller: bool,
         #[serde(skip_serializing_if = "str::is_empty")]
         dynamodb_address: &'a str,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        backup_store_trouble: &'a str,
     }
     #[derive(Serialize)]
     struct Problem<'a> {
@@ -219,6 +223,12 @@ pub fn status(status: &v1::StatusResponse) -> String {
     }
     render(&Document {
         cluster_id: &status.cluster_id,
+        down_zookeeper_servers: status
+            .zookeeper_servers
+            .iter()
+            .filter(|it| !it.trouble.is_empty())
+            .map(|it| it.address.as_str())
+            .collect(),
         tables: status.tables,
         shards: status.shards,
         routers: status
@@ -229,6 +239,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
                 address: &router.address,
                 controller: router.controller,
                 dynamodb_address: &router.dynamodb_address,
+                backup_store_trouble: &router.backup_store_trouble,
             })
             .collect(),
         nodes: status.nodes.iter().map(Node::from).collect(),

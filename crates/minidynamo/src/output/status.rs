@@ -2,6 +2,7 @@
 
 mod backups;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api::v1::{NodeStatus, StatusResponse, TransactionCounters};
@@ -60,6 +61,17 @@ fn troubles(status: &StatusResponse) -> String {
     let problems = status.problems.len() as u32;
     let held_up = status.backups.iter().filter(|it| !it.trouble.is_empty());
     let held_up = held_up.count() as u32;
+    let servers = status.zookeeper_servers.len();
+    let silent = status
+        .zookeeper_servers
+        .iter()
+        .filter(|it| !it.trouble.is_empty())
+        .count() as u32;
+    let storeless = status
+        .routers
+        .iter()
+        .filter(|it| !it.backup_store_trouble.is_empty())
+        .count() as u32;
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
         (
@@ -67,6 +79,10 @@ fn troubles(status: &StatusResponse) -> String {
             count(status.under_replicated_shards, "shard") + " UNDER-REPLICATED",
         ),
         (down as u32, format!("{down} of {nodes} data nodes DOWN")),
+        (
+            silent,
+            format!("{silent} of {servers} ZooKeeper servers DOWN"),
+        ),
         (
             unwell as u32,
             format!("{unwell} of {nodes} data nodes IN TROUBLE"),
@@ -80,6 +96,10 @@ fn troubles(status: &StatusResponse) -> String {
             count(status.quarantined_replicas, "replica") + " QUARANTINED",
         ),
         (held_up, count(held_up, "table") + " with BACKUP TROUBLE"),
+        (
+            storeless,
+            count(storeless, "router") + " with BACKUP STORE TROUBLE",
+        ),
     ];
     super::lines_above_0(troubles)
 }
@@ -148,6 +168,9 @@ fn routers(status: &StatusResponse) -> String {
 }
 
 fn nodes(status: &StatusResponse, wide: bool) -> String {
+    // Only the id tells a node from its predecessor at the same address.
+    let addresses: BTreeSet<_> = status.nodes.iter().map(|node| &node.address).collect();
+    let ids = wide || addresses.len() < status.nodes.len();
     let zones = status.nodes.iter().any(|node| !node.zone.is_empty());
     let mut columns = vec![Column::Text("DATA NODE")];
     if zones {
@@ -160,7 +183,7 @@ fn nodes(status: &StatusResponse, wide: bool) -> String {
         Column::Number("ITEMS"),
         Column::Number("SIZE"),
     ]);
-    if wide {
+    if ids {
         columns.push(Column::Text("ID"));
     }
     let mut shown = table::new(&columns);
@@ -181,7 +204,7 @@ fn nodes(status: &StatusResponse, wide: bool) -> String {
             // The node has replicas, but can't say what is in them.
             row.extend(["?"; 4].map(cell));
         }
-        if wide {
+        if ids {
             row.push(cell(&node.id));
         }
         shown.add_row(row);
@@ -229,6 +252,7 @@ pub(super) mod tests {
                 address: "127.0.0.1:7400".to_owned(),
                 controller: true,
                 dynamodb_address: "127.0.0.1:8000".to_owned(),
+                ..RouterStatus::default()
             }],
             nodes: vec![
                 node("0000000000000001", 1, true, true),
@@ -311,6 +335,14 @@ table people NO_QUORUM in shards 4-5: 1 of 3 replicas answers
             "cluster 00000000000000cc: 1 table, 12 shards, every shard can serve\n\n"
         ));
         assert!(text.contains("ZONE") && text.contains("east"));
+    }
+
+    #[test]
+    fn nodes_with_one_address_show_their_ids() {
+        let mut status = example();
+        status.nodes[1].address = status.nodes[0].address.clone();
+        let text = cluster(&status, false);
+        assert!(text.contains("?  0000000000000002\n"), "{text}");
     }
 
     #[test]

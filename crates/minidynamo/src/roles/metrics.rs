@@ -159,6 +159,16 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
             "Data nodes that don't answer this router.",
             metrics.unreachable_nodes,
         ),
+        (
+            "minidynamo_zookeeper_servers_down",
+            "Servers of the ZooKeeper ensemble that don't serve this router.",
+            metrics.down_zookeeper_servers,
+        ),
+        (
+            "minidynamo_backup_store_trouble",
+            "1 if this router's backup store is missing, fails, or is not the cluster's.",
+            usize::from(metrics.has_backup_store_trouble),
+        ),
     ] {
         text.gauge(name, help, value);
     }

@@ -12,16 +12,16 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use coordination::{Connect, Error, SessionState, SharedCoordination};
+use coordination::{Connect, Error, Server, SessionState, SharedCoordination};
 use model::address::is_loopback;
 use tls::Files;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use zookeeper::{ConnectOptions, Tls, TlsTexts};
+use zookeeper::{ConnectOptions, ServerMonitor, Tls, TlsTexts};
 
 use super::security::Security;
 use crate::config::zookeeper::Settings;
@@ -49,6 +49,7 @@ pub(super) struct Sessions {
     complained: AtomicBool,
     /// Why ZooKeeper has refused this process for good.
     refusal: watch::Sender<Option<String>>,
+    monitor: OnceLock<ServerMonitor>,
 }
 
 impl Sessions {
@@ -106,7 +107,17 @@ impl Sessions {
             servers: servers.to_owned(),
             complained: AtomicBool::new(false),
             refusal: watch::Sender::new(None),
+            monitor: OnceLock::new(),
         }))
+    }
+
+    /// Begins to check each server of the ensemble. Only routers do, because servers log each check.
+    pub(super) fn monitor_servers(&self) -> Result<(), Failure> {
+        let monitor = ServerMonitor::start(&self.options).map_err(|error| {
+            Failure::new(format!("can't check the servers of ZooKeeper: {error}"))
+        })?;
+        self.monitor.get_or_init(|| monitor);
+        Ok(())
     }
 
     /// Logs once that ZooKeeper does not answer, before the connection attempt ends. So a user who
@@ -236,6 +247,13 @@ impl Connect for Sessions {
             Err(_) => {}
         }
         session
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        self.monitor
+            .get()
+            .map(ServerMonitor::servers)
+            .unwrap_or_default()
     }
 }
 

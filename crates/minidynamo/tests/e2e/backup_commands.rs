@@ -52,7 +52,16 @@ async fn restores_share_one_time_continue_overwrite_nothing_and_name_damaged_fil
     ok(&cli, "put one key second").await;
     let time = DateTime::from_timestamp_millis(restored[0]["time_millis"].as_i64().unwrap());
     let time = time.unwrap().format("%FT%T%.3fZ").to_string();
-    ok(&cli, &format!("restore one --at {time} --to two-b")).await;
+    let plain = cli
+        .run(&["restore", "one", "--at", &time, "--to", "two-b"])
+        .await;
+    assert!(
+        plain.code == 0
+            && plain
+                .stderr
+                .contains("source's expiry, point-in-time restore"),
+        "{plain:?}"
+    );
     assert_eq!(ok(&cli, "get two-b key --consistent").await, "first");
     fails(&cli, "restore one two --suffix -b", 4, "two-b exists").await;
     fails(&cli, "describe-table one-b", 7, "one-b").await;
@@ -127,4 +136,42 @@ async fn restores_share_one_time_continue_overwrite_nothing_and_name_damaged_fil
     // The table that holds an index needs no backup.
     assert_eq!(ok(&cli, "backup create --all").await.lines().count(), 2);
     ok(&cli, &verify).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_share_that_is_not_mounted_takes_no_backup_until_it_is_adopted() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let folder = directory.path().join("store");
+    fs::create_dir(&folder).unwrap();
+    let store = format!("file://{}", folder.display());
+    let data = directory.path().join("data");
+    let mut dev = crate::support::dev(&directory)
+        .with_variable("MINIDYNAMO_DATA_DIR", data.to_str().unwrap())
+        .with_variable("MINIDYNAMO_BACKUP_STORE", &store);
+    dev.start().await;
+    let cli = Cli::new(dev.address());
+    ok(&cli, "create-table one 1").await;
+    ok(&cli, "put one key value").await;
+    ok(&cli, "backup enable one").await;
+
+    dev.terminate().await;
+    fs::rename(&folder, directory.path().join("share")).unwrap();
+    fs::create_dir(&folder).unwrap();
+    dev.start().await;
+    let cli = Cli::new(dev.address());
+    for line in ["backup create one", "backup enable one", "backup list"] {
+        fails(&cli, line, 6, "mount its share").await;
+    }
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+    let status = ok(&cli, "status").await;
+    assert!(
+        status.contains("1 router with BACKUP STORE TROUBLE"),
+        "{status}"
+    );
+
+    ok(&cli, "backup adopt-store").await;
+    ok(&cli, "backup enable one").await;
+    ok(&cli, "restore one --to two").await;
+    assert_eq!(ok(&cli, "get two key --consistent").await, "value");
 }

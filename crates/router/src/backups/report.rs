@@ -208,6 +208,8 @@ fn next_record(admin: &Admin) -> BackupsRecord {
     let mut troubles = BTreeMap::new();
     for ((table, _), (since, text)) in &*reports.troubles.lock() {
         if since.elapsed() >= GRACE && troubles.len() < MAX_TROUBLES.0 {
+            // Other routers show the text.
+            let text = text.replace("this router", "the controller");
             troubles
                 .entry(*table)
                 .or_insert_with(|| text.chars().take(MAX_TROUBLES.1).collect());

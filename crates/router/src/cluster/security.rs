@@ -56,7 +56,7 @@ pub(super) fn notices(
     notices
 }
 
-fn named(mut addresses: Vec<&str>) -> String {
+pub(super) fn named(mut addresses: Vec<&str>) -> String {
     addresses.sort_unstable();
     addresses.dedup();
     match addresses.split_at_checked(MOST_NAMED) {
@@ -78,6 +78,8 @@ mod tests {
             .map(|(&(host, tls, keys, warnings), id)| {
                 let warnings = warnings.iter().map(ToString::to_string).collect();
                 let record = RouterRecord {
+                    backup_store: None,
+                    backup_store_trouble: None,
                     address: format!("{host}:7400"),
                     dynamodb: Some(format!("{host}:8000")),
                     level: model::Level::CURRENT,

@@ -1,26 +1,25 @@
 //! Reports the processes of the cluster, and the shards that can't serve.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::{ReplicaState, ReplicaStatus};
-use api::{Error, Reason};
+use api::Error;
 use coordination::records::{EntryState, MemberRecord, RouterRecord, RouterSecurity};
-use coordination::registry;
 use coordination::tree::Node;
-use model::{ClusterId, NodeId, RouterId, Table, TableName, TableState};
+use coordination::{Server, registry};
+use model::{ClusterId, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::list_nodes::NodeReport;
 use super::security;
+use super::shards::{self, Shards};
 use crate::admin::Admin;
 use crate::backups::report::{self, TableBackups};
 use crate::data_nodes::describe::Answers;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::placement::{Cluster, too_many_away};
 use crate::session::Session;
-use crate::tables::progress::is_whole;
 use crate::tables::quarantined::{by_table, table_of};
 use crate::transaction::counters::{Counters, Counts};
 
@@ -32,6 +31,7 @@ pub(crate) struct Status {
     pub(crate) routers: BTreeMap<RouterId, RouterRecord>,
     pub(crate) controller: Option<RouterId>,
     pub(crate) nodes: Vec<NodeReport>,
+    pub(crate) zookeeper: Vec<Server>,
     /// Has the tables.
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) shards: Shards,
@@ -72,15 +72,21 @@ pub(crate) async fn status(
     let snapshot = Arc::clone(&admin.directory.snapshot());
     let mut tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
     tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-    let shards = judge(&tables, &answers);
     let placed = Cluster::new(&snapshot, &answers);
+    let shards = shards::examine(admin, &placed, deadline).await;
     if let Some(own) = admin
         .sessions
         .router()
         .and_then(|id| cluster.routers.get_mut(&id))
     {
         own.security = security;
+        own.backup_store_trouble
+            .clone_from(&admin.backups.store_trouble.lock());
     }
+    let zookeeper = admin.options.coordination.servers();
+    let down = zookeeper.iter().filter_map(zookeeper_trouble);
+    notices.extend(down.map(|trouble| format!("{trouble}. Start it, or replace it.")));
+    notices.extend(backup_stores(&cluster));
     notices.extend(security::notices(
         &cluster.routers,
         &cluster.members,
@@ -103,6 +109,7 @@ pub(crate) async fn status(
         routers: cluster.routers,
         controller: cluster.controller,
         nodes: nodes.collect(),
+        zookeeper,
         snapshot,
         shards,
         transactions: counters.show(),
@@ -111,6 +118,24 @@ pub(crate) async fn status(
         notices,
         outdated,
     })
+}
+
+/// Names a server of ZooKeeper if it does not serve.
+pub(crate) fn zookeeper_trouble(server: &Server) -> Option<String> {
+    let (address, trouble) = (&server.address, server.trouble.as_ref()?);
+    Some(format!("ZooKeeper server {address} is down: {trouble}"))
+}
+
+/// Names the routers that can't use the cluster's backup store, with each reason once.
+fn backup_stores(cluster: &Processes) -> Vec<String> {
+    let mut troubles = BTreeMap::<&str, Vec<&str>>::new();
+    for router in cluster.routers.values() {
+        if let Some(trouble) = &router.backup_store_trouble {
+            troubles.entry(trouble).or_default().push(&router.address);
+        }
+    }
+    let notice = |(trouble, routers)| format!("Router {}: {trouble}.", security::named(routers));
+    troubles.into_iter().map(notice).collect()
 }
 
 /// Says so if the controller replaces no replicas, because too many nodes are away.
@@ -327,139 +352,4 @@ async fn controller(session: &Session) -> Result<Option<RouterId>, registry::Err
                 Ok(_) | Err(_) => None,
             });
     Ok(candidates.min().map(|candidate| candidate.router))
-}
-
-/// The shards of available tables that have a problem.
-#[derive(Default)]
-pub(crate) struct Shards {
-    /// Shards that can't serve writes and consistent reads.
-    pub(crate) problems: Vec<ShardProblem>,
-    /// Number of shards that serve, but lack a replica.
-    pub(crate) under_replicated: u32,
-}
-
-pub(crate) struct ShardProblem {
-    pub(crate) table: TableName,
-    pub(crate) shard: u32,
-    pub(crate) reason: Reason,
-    pub(crate) detail: String,
-}
-
-fn judge(tables: &[&Table], answers: &Answers) -> Shards {
-    let statuses: HashMap<(NodeId, u64, u32), &ReplicaStatus> = answers
-        .iter()
-        .filter_map(|(&node, answer)| Some((node, answer.as_ref().ok()?)))
-        .flat_map(|(node, answer)| {
-            let replicas = answer.replicas.iter();
-            replicas.map(move |replica| ((node, replica.table, replica.shard), replica))
-        })
-        .collect();
-    let mut shards = Shards::default();
-    for table in tables {
-        if table.state != TableState::Available {
-            continue;
-        }
-        for (id, shard) in table.shard_ids() {
-            let key = |node: &NodeId| (*node, id.table.0, id.number);
-            let replicas: Vec<Option<&ReplicaStatus>> = shard
-                .nodes
-                .iter()
-                .map(|node| statuses.get(&key(node)).copied())
-                .collect();
-            if let Some((reason, detail)) = problem(&replicas) {
-                shards.problems.push(ShardProblem {
-                    table: table.name.clone(),
-                    shard: id.number,
-                    reason,
-                    detail,
-                });
-            } else if replicas.len() < table.replicas as usize
-                || !replicas
-                    .iter()
-                    .all(|replica| replica.is_some_and(|replica| is_whole(replica.state())))
-            {
-                shards.under_replicated += 1;
-            }
-        }
-    }
-    shards
-}
-
-/// The problem of a shard, derived from the status of its replicas. `None` in `replicas` stands for
-/// a replica that does not answer.
-fn problem(replicas: &[Option<&ReplicaStatus>]) -> Option<(Reason, String)> {
-    let answering: Vec<&ReplicaStatus> = replicas.iter().copied().flatten().collect();
-    let serves =
-        |replica: &&&ReplicaStatus| replica.state() == ReplicaState::Leader && !replica.no_quorum;
-    if answering.iter().any(|replica| serves(&replica)) {
-        return None;
-    }
-    let stopped = answering
-        .iter()
-        .filter(|replica| replica.state() == ReplicaState::Stopped);
-    let stopped: Vec<&str> = stopped.map(|replica| replica.detail.as_str()).collect();
-    let working = answering.len() - stopped.len();
-    let majority = replicas.len() / 2 + 1;
-    let counted = format!("{working} of {} replicas work and answer", replicas.len());
-    if let Some(detail) = stopped.first()
-        && working < majority
-    {
-        return Some((Reason::Corruption, format!("{counted}: {detail}")));
-    }
-    let no_quorum = answering.iter().any(|replica| replica.no_quorum);
-    if working < majority || no_quorum {
-        return Some((Reason::NoQuorum, counted));
-    }
-    Some((Reason::NoLeader, counted))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn replica(state: ReplicaState, no_quorum: bool) -> ReplicaStatus {
-        ReplicaStatus {
-            state: state.into(),
-            no_quorum,
-            detail: if state == ReplicaState::Stopped {
-                "hash differs".to_owned()
-            } else {
-                String::new()
-            },
-            ..ReplicaStatus::default()
-        }
-    }
-
-    #[test]
-    fn a_shard_is_judged_by_what_its_replicas_say() {
-        use ReplicaState::{Candidate, Follower, Leader, Stopped};
-        let leader = replica(Leader, false);
-        let lonely = replica(Leader, true);
-        let follower = replica(Follower, false);
-        let candidate = replica(Candidate, false);
-        let stopped = replica(Stopped, false);
-        let cases = [
-            ([Some(&leader), Some(&follower), Some(&follower)], None),
-            ([Some(&leader), Some(&follower), None], None),
-            (
-                [Some(&lonely), Some(&follower), Some(&follower)],
-                Some(Reason::NoQuorum),
-            ),
-            (
-                [Some(&follower), Some(&candidate), Some(&follower)],
-                Some(Reason::NoLeader),
-            ),
-            ([Some(&follower), None, None], Some(Reason::NoQuorum)),
-            ([None, None, None], Some(Reason::NoQuorum)),
-            (
-                [Some(&stopped), Some(&stopped), Some(&follower)],
-                Some(Reason::Corruption),
-            ),
-            ([Some(&stopped), Some(&leader), Some(&follower)], None),
-        ];
-        for (replicas, expected) in cases {
-            let found = problem(&replicas).map(|(reason, _)| reason);
-            assert_eq!(found, expected, "{replicas:?}");
-        }
-    }
 }

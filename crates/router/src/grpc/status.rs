@@ -3,6 +3,7 @@
 use api::Error;
 use api::v1::{
     RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups, TransactionCounters,
+    ZookeeperServer,
 };
 use model::TableState;
 
@@ -21,6 +22,11 @@ pub(crate) async fn status(
         address: router.address,
         dynamodb_address: router.dynamodb.unwrap_or_default(),
         controller: status.controller == Some(id),
+        backup_store_trouble: router.backup_store_trouble.unwrap_or_default(),
+    });
+    let zookeeper = status.zookeeper.into_iter().map(|it| ZookeeperServer {
+        address: it.address,
+        trouble: it.trouble.unwrap_or_default(),
     });
     let problems = status.shards.problems.into_iter().map(|it| ShardProblem {
         table: it.table.to_string(),
@@ -41,8 +47,6 @@ pub(crate) async fn status(
     let in_state = |state| tables().filter(|table| table.state == state).count() as u32;
     let nodes: Vec<_> = status.nodes.iter().map(node_status).collect();
     let down = nodes.iter().filter(|node| !node.live || !node.reachable);
-    let answers = status.nodes.iter().filter_map(|node| node.answer.as_ref());
-    let replicas = answers.flat_map(|answer| &answer.replicas);
     let cancelled = status.transactions.cancelled.into_iter();
     Ok(StatusResponse {
         cluster_id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),
@@ -65,9 +69,10 @@ pub(crate) async fn status(
             oldest_in_doubt_millis: status.in_doubt_millis.into_iter().max().unwrap_or_default(),
         }),
         nodes,
-        behind_replicas: replicas.filter(|replica| replica.behind).count() as u32,
+        behind_replicas: status.shards.behind_replicas,
         notices: status.notices,
         outdated: status.outdated,
         backups: backups.collect(),
+        zookeeper_servers: zookeeper.collect(),
     })
 }

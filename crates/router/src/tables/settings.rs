@@ -80,7 +80,7 @@ pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Erro
 }
 
 /// Whether all live processes know a level.
-async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error> {
+pub(crate) async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error> {
     let routers = registry::read_routers(&*admin.sessions.connected()?.store).await;
     let routers = routers.map_err(unavailable)?.entries.into_values();
     let snapshot = admin.directory.snapshot();

@@ -308,3 +308,27 @@ async fn status_advises_to_undo_the_draining_of_the_only_spare_node() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_planned_move_raises_no_alarm() {
+    let cluster = Cluster::start(4).await;
+    let client = cluster.router().await;
+    client.create("people", 1).await.unwrap();
+    client.put("people", "k", "v").await.unwrap();
+    cluster.until_applied().await;
+    let nodes = client.status().await.unwrap().nodes;
+    let node = nodes.into_iter().find(|it| it.leaders == 1).unwrap().id;
+    let request = DrainNodeRequest { node, undo: false };
+    client.operator().drain_node(request).await.unwrap();
+    eventually("the leader's node is empty", async || {
+        let status = client.status().await.unwrap();
+        let alarms = (
+            status.problems.len(),
+            status.under_replicated_shards,
+            status.behind_replicas,
+        );
+        assert_eq!(alarms, (0, 0, 0), "{status:?}");
+        status.notices.concat().contains("is empty")
+    })
+    .await;
+}

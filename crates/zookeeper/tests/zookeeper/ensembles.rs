@@ -11,7 +11,7 @@ use coordination::{Change, CreateMode, SessionState, SharedCoordination};
 use model::{NodeId, RouterId};
 use tokio::time::timeout;
 use zookeeper::testing::{Ensemble, ZooKeeperServer, eventually};
-use zookeeper::{ConnectOptions, ZooKeeper};
+use zookeeper::{ConnectOptions, ServerMonitor, ZooKeeper};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
@@ -67,6 +67,15 @@ async fn a_session_goes_on_with_another_server_when_its_own_dies_or_falls_silent
         } else {
             ensemble.stop(server);
         }
+        let monitor = ServerMonitor::start(&options).unwrap();
+        eventually("only that server is reported", DEADLINE, || async {
+            let down = monitor
+                .servers()
+                .into_iter()
+                .filter(|it| it.trouble.is_some());
+            down.map(|it| it.address).eq([ensemble.host(server)])
+        })
+        .await;
         // The session continues on another server, with its ephemeral znodes.
         eventually("the session goes on elsewhere", DEADLINE, || async {
             let elsewhere = ensemble.server_of(before).await;
@@ -159,7 +168,6 @@ async fn a_session_that_the_ensemble_has_ended_is_followed_by_a_new_one_and_its_
     let mut leadership = first.leadership();
     let leads = leadership.wait_for(|leadership| leadership.is_leader());
     assert!(timeout(DEADLINE, leads).await.unwrap().is_ok());
-    let fence = first.leadership().borrow().fence().unwrap();
     let second = Election::join(Arc::clone(&other), RouterId(2)).await;
     let second = second.unwrap();
 
@@ -168,10 +176,6 @@ async fn a_session_that_the_ensemble_has_ended_is_followed_by_a_new_one_and_its_
     let leads = succeeds.wait_for(|leadership| leadership.is_leader());
     assert!(timeout(DEADLINE, leads).await.unwrap().is_ok());
     assert!(!first.leadership().borrow().is_leader());
-    assert_eq!(
-        other.multi(vec![fence]).await.unwrap_err().operation(),
-        Some(0)
-    );
     let path = Node::Live(NodeId(1)).path();
     eventually("the registration is gone", DEADLINE, || async {
         other.get(&path).await.unwrap().is_none()

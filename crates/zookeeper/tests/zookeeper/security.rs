@@ -75,6 +75,8 @@ async fn furnish(session: SharedCoordination) -> Election {
     };
     registry::register_member(&*session, &member).await.unwrap();
     let router = RouterRecord {
+        backup_store: None,
+        backup_store_trouble: None,
         security: coordination::records::RouterSecurity::default(),
         level: model::Level::CURRENT,
         address: "127.0.0.1:2".into(),

@@ -47,7 +47,7 @@ pub(super) async fn enable(args: &EnableArgs, context: &Context) -> Result<(), F
             has_ended,
         }
     };
-    let waiting = wait::for_all(context, (DESCRIBE, &requests), "tables", progress);
+    let waiting = wait::for_all(context, (DESCRIBE, &requests), &tables, "tables", progress);
     let ended = wait::interruptible(waiting).await;
     let ended = ended.map_err(|failure| failure.with_advice(GOES_ON))?;
     for (table, response) in tables.iter().zip(ended) {

@@ -40,7 +40,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let details = std::iter::once(&response["BackupDetails"]).chain(others);
     let mut backups: Vec<_> = details.map(Backup::of).collect();
     if !args.no_wait {
-        let ended = wait::interruptible(completed(context, &backups)).await;
+        let ended = wait::interruptible(completed(context, &tables, &backups)).await;
         backups = ended.map_err(|failure| failure.with_advice(GOES_ON))?;
     }
     let failed = backups.iter().filter(|it| it.status == Status::Failed);
@@ -62,7 +62,11 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
 }
 
 /// The backups when none of them is being created any more.
-async fn completed(context: &Context, backups: &[Backup]) -> Result<Vec<Backup>, Failure> {
+async fn completed(
+    context: &Context,
+    tables: &[String],
+    backups: &[Backup],
+) -> Result<Vec<Backup>, Failure> {
     let requests = backups.iter().map(|it| json!({ "BackupArn": it.arn }));
     let requests: Vec<_> = requests.collect();
     let progress = |_, response: &Value| {
@@ -78,7 +82,14 @@ async fn completed(context: &Context, backups: &[Backup]) -> Result<Vec<Backup>,
             has_ended: backup["BackupStatus"] != "CREATING",
         }
     };
-    let ended = wait::for_all(context, ("DescribeBackup", &requests), "items", progress).await?;
+    let ended = wait::for_all(
+        context,
+        ("DescribeBackup", &requests),
+        tables,
+        "items",
+        progress,
+    )
+    .await?;
     let backup = |it: &Value| Backup::of(&it["BackupDescription"]["BackupDetails"]);
     Ok(ended.iter().map(backup).collect())
 }

@@ -1,6 +1,7 @@
 //! `backup list [--table NAME]`
 
-use super::catalog;
+use super::catalog::{self, Status};
+use super::delays::Delays;
 use crate::commands::{Context, pages};
 use crate::failure::Failure;
 use crate::output;
@@ -21,6 +22,14 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     backups.extend(catalog::written(context, &cluster, &tables).await?);
     if context.json() {
         return output::print(&output::backups::json(&backups));
+    }
+    // A history also looks unfinished to a router that can't read the store.
+    let unfinished = backups.iter().filter(|it| it.status == Status::Creating);
+    let unfinished: Vec<_> = unfinished.map(|it| it.table.clone()).collect();
+    if !unfinished.is_empty() {
+        for reason in Delays::default().news(context, &unfinished).await {
+            output::remark(&format!("some are shown as `creating`: {reason}"));
+        }
     }
     if backups.is_empty() {
         output::remark("no backups; `minidynamo backup create TABLE` makes one");

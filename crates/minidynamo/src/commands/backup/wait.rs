@@ -7,11 +7,15 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::call;
+use super::delays::Delays;
 use crate::commands::Context;
 use crate::failure::Failure;
+use crate::output;
 
 /// Pause between two checks: initial and maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+/// After this time without progress, the command asks for the reason.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 /// The exit codes for "unavailable or busy" and "outcome unknown".
 const TEMPORARY: [u8; 2] = [5, 6];
 
@@ -25,10 +29,12 @@ pub(crate) struct Progress {
 }
 
 /// Repeats each request until `progress` finds in the response that its work has ended. Returns
-/// these last responses. `progress` also gets the request's index, and counts in `unit`s.
+/// these last responses. `progress` also gets the request's index, and counts in `unit`s. While
+/// nothing advances, it prints what holds up the `tables`.
 pub(crate) async fn for_all(
     context: &Context,
     (operation, requests): (&str, &[Value]),
+    tables: &[String],
     unit: &'static str,
     progress: impl Fn(usize, &Value) -> Progress,
 ) -> Result<Vec<Value>, Failure> {
@@ -36,6 +42,7 @@ pub(crate) async fn for_all(
     let mut latest: Vec<Option<(Progress, Value)>> = requests.iter().map(|_| None).collect();
     let is_open = |it: &Option<(Progress, Value)>| it.as_ref().is_none_or(|it| !it.0.has_ended);
     let mut pause = PAUSE.0;
+    let (mut delays, mut quiet_since) = (Delays::default(), Instant::now());
     loop {
         for (index, slot) in latest.iter_mut().enumerate().filter(|it| is_open(it.1)) {
             let response = retried(context, operation, &requests[index]).await?;
@@ -46,7 +53,16 @@ pub(crate) async fn for_all(
         }
         let all = latest.iter().flatten().map(|it| &it.0);
         bar.set_length(all.clone().map(|it| it.total.max(it.done)).sum());
-        bar.set_position(all.map(|it| it.done).sum());
+        let done: u64 = all.map(|it| it.done).sum();
+        if done != bar.position() {
+            quiet_since = Instant::now();
+        } else if quiet_since.elapsed() >= EXPLAIN_AFTER {
+            for reason in delays.news(context, tables).await {
+                bar.suspend(|| output::remark(&format!("waiting: {reason}")));
+            }
+            quiet_since = Instant::now();
+        }
+        bar.set_position(done);
         sleep(pause).await;
         pause = (pause * 2).min(PAUSE.1);
     }

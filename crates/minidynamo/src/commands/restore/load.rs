@@ -123,7 +123,15 @@ pub(super) async fn all(
         let total = sources[index]["SourceItemCount"].as_u64();
         progress(&response["Table"], total.unwrap_or_default())
     };
-    let ended = wait::for_all(context, ("DescribeTable", &requests), "items", progress).await?;
+    let targets: Vec<_> = restores.iter().map(|it| it.target.clone()).collect();
+    let ended = wait::for_all(
+        context,
+        ("DescribeTable", &requests),
+        &targets,
+        "items",
+        progress,
+    )
+    .await?;
     let times: BTreeSet<_> = ended.iter().map(|it| restored_time(&it["Table"])).collect();
     if times.len() > 1 {
         output::remark("warning: the times differ, so a transaction may be restored in part");
@@ -139,6 +147,10 @@ pub(super) async fn all(
         }
         if with_settings {
             settings::apply(context, table, &source["SourceSettings"]).await?;
+        } else if let Some(names) = settings::names(&source["SourceSettings"]) {
+            output::remark(&format!(
+                "note: without --with-settings, table {name} does not get its source's {names}"
+            ));
         }
         output::print(&restore.line(table, context.json()))?;
     }

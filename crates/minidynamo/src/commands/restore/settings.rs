@@ -55,3 +55,22 @@ pub(super) async fn apply(context: &Context, table: &Value, wanted: &Value) -> R
     }
     Ok(())
 }
+
+/// Names what is on in `SourceSettings`. `None` if nothing is.
+pub(super) fn names(settings: &Value) -> Option<String> {
+    let all = [
+        ("expiry", settings["TimeToLiveAttribute"].is_string()),
+        ("stream", settings[STREAM]["StreamEnabled"] == true),
+        ("tags", !settings["Tags"][0].is_null()),
+        ("deletion protection", settings[PROTECTION] == true),
+        (
+            "point-in-time restore",
+            settings["RecoveryPeriodInDays"].is_u64(),
+        ),
+    ];
+    let names: Vec<_> = all
+        .into_iter()
+        .filter_map(|(name, is_on)| is_on.then_some(name))
+        .collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}

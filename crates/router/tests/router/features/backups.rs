@@ -194,7 +194,7 @@ async fn backups_are_listed_in_pages_and_a_deleted_one_leaves_nothing() {
             .await
             .unwrap()
             .iter()
-            .all(|file| file.path.contains("clock"))
+            .all(|file| file.path.contains("clock") || file.path.contains("/mark-"))
     })
     .await;
 }
@@ -393,7 +393,8 @@ async fn a_backup_is_cancelled_although_the_store_has_lost_it() {
     let (things, store) = Things::with_store(|_| {}).await;
     store.refuse(Some("copies"));
     let backup = things.begin_backup().await;
-    let files = store.list("", "").await.unwrap();
+    let mut files = store.list("", "").await.unwrap();
+    files.retain(|it| !it.path.contains("/mark-"));
     store
         .delete(&files.into_iter().map(|it| it.path).collect::<Vec<_>>())
         .await
@@ -409,6 +410,54 @@ async fn a_backup_is_cancelled_although_the_store_has_lost_it() {
         .refuses("DeleteBackup", backup, "Backup not found")
         .await;
     things.call("DeleteTable", json!({})).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn routers_with_another_backup_store_or_none_are_named() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    let mut routers = Vec::new();
+    for given in [
+        Some((store, "file:///a")),
+        Some((Refusing::new(), "file:///a")),
+        None,
+    ] {
+        let mut options = things.cluster.options();
+        options.timing.announce_every = Duration::from_millis(20);
+        if let Some((store, url)) = given {
+            options.backup_store = Some(store);
+            options.backup_store_url = Some(url.to_owned());
+        }
+        routers.push(Client::start(options).await);
+    }
+    let are_named = async |expected: [bool; 3]| {
+        let notices = things.router.status().await.unwrap().notices.concat();
+        routers.iter().zip(expected).all(|(it, expected)| {
+            let signs = [
+                notices.contains(&format!("Router {}:", it.router.address())),
+                it.router.trouble()().concat().contains("backup store"),
+                it.router.metrics()().has_backup_store_trouble,
+            ];
+            signs == [expected; 3]
+        })
+    };
+    eventually("the URLs differ", async || {
+        are_named([false, false, true]).await
+    })
+    .await;
+    things.begin_backup().await;
+    eventually("the stores differ", async || {
+        are_named([false, true, true]).await
+    })
+    .await;
+
+    let (session, path) = (things.cluster.store.session(), Node::BackupStore.path());
+    let record = async || session.get(&path).await.unwrap().map(|it| it.data);
+    let lost = record().await;
+    session.delete(&path, ANY_VERSION).await.unwrap();
+    eventually("ZooKeeper has the mark again", async || {
+        record().await == lost
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -1,0 +1,138 @@
+//! Finds the servers of an ensemble that don't serve.
+//!
+//! A session works while a majority serves, so it does not show that the next failure will end it.
+//! This module sends `srvr` to each server. ZooKeeper allows that command by default, and it opens
+//! no session. Each server has its own thread, so a server or a name lookup that hangs delays
+//! nothing else.
+
+use std::io::{self, Read, Write};
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::Duration;
+
+use coordination::Server;
+use parking_lot::Mutex;
+use rustls::{ClientConnection, StreamOwned};
+use tracing::{info, warn};
+
+use crate::ConnectOptions;
+use crate::diagnosis::{is_timeout, reach};
+use crate::tls::check_host;
+
+/// The pause after a good answer. The server logs each question.
+const CHECK_EVERY: Duration = Duration::from_secs(10);
+/// The pause after a failure.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// A server is reported after this many failures in a row. An election causes fewer.
+const FAILURES: u32 = 3;
+const MAX_ANSWER_BYTES: u64 = 4096;
+
+/// Checks the servers of a connect string until it is dropped.
+pub struct ServerMonitor(Vec<Arc<Mutex<Server>>>);
+
+impl ServerMonitor {
+    /// A single server is not checked, because the state of the session says the same.
+    pub fn start(options: &ConnectOptions) -> io::Result<Self> {
+        let (hosts, _) = options.split_hosts().map_err(io::Error::other)?;
+        let mut servers = Vec::new();
+        if !hosts.contains(',') {
+            return Ok(Self(servers));
+        }
+        let parsed = options.servers().map_err(io::Error::other)?;
+        for (address, (host, port)) in hosts.split(',').zip(parsed) {
+            let server = Arc::new(Mutex::new(Server {
+                address: address.to_owned(),
+                trouble: None,
+            }));
+            let (weak, options) = (Arc::downgrade(&server), options.clone());
+            let thread = thread::Builder::new().name("zookeeper-check".to_owned());
+            thread.spawn(move || follow(&weak, &options, &host, port))?;
+            servers.push(server);
+        }
+        Ok(Self(servers))
+    }
+
+    /// The servers as they were last seen.
+    pub fn servers(&self) -> Vec<Server> {
+        self.0.iter().map(|it| it.lock().clone()).collect()
+    }
+}
+
+fn follow(server: &Weak<Mutex<Server>>, options: &ConnectOptions, host: &str, port: u16) {
+    let mut failures = 0_u32;
+    while let Some(server) = server.upgrade() {
+        let Some(reason) = trouble(ask(options, host, port)) else {
+            failures = 0;
+            if server.lock().trouble.take().is_some() {
+                info!(host, port, "a ZooKeeper server serves again");
+            }
+            thread::sleep(CHECK_EVERY);
+            continue;
+        };
+        failures = failures.saturating_add(1);
+        if failures == FAILURES {
+            warn!(host, port, reason, "a ZooKeeper server does not serve");
+        }
+        if failures >= FAILURES {
+            server.lock().trouble = Some(reason);
+        }
+        thread::sleep(RETRY_AFTER);
+    }
+}
+
+fn ask(options: &ConnectOptions, host: &str, port: u16) -> io::Result<String> {
+    let socket = reach(host, port).map_err(io::Error::other)?;
+    let Some(tls) = &options.tls else {
+        return exchange(socket);
+    };
+    let loaded = tls
+        .load(options.tls_texts.as_ref())
+        .map_err(io::Error::other)?;
+    let name = check_host(host).map_err(io::Error::other)?;
+    let connection = ClientConnection::new(loaded.config, name).map_err(io::Error::other)?;
+    exchange(StreamOwned::new(connection, socket))
+}
+
+fn exchange(mut stream: impl Read + Write) -> io::Result<String> {
+    stream.write_all(b"srvr")?;
+    let mut answer = Vec::new();
+    match stream.take(MAX_ANSWER_BYTES).read_to_end(&mut answer) {
+        // An error after the answer only means that the server did not close cleanly.
+        Err(error) if answer.is_empty() => Err(error),
+        _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
+    }
+}
+
+fn trouble(answer: io::Result<String>) -> Option<String> {
+    let reason = match answer {
+        Err(error) if is_timeout(error.kind()) => "it does not answer",
+        Err(error) => return Some(error.to_string()),
+        Ok(text) if text.contains("not currently serving") || text.contains("Mode: read-only") => {
+            "it runs, but has not joined the other servers"
+        }
+        // A server that forbids the command is at least alive.
+        Ok(text) if text.contains("Mode: ") || text.contains("whitelist") => return None,
+        Ok(_) => "it does not answer like ZooKeeper",
+    };
+    Some(reason.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_answers_need_not_serve() {
+        for (answer, serves) in [
+            ("Zxid: 0x1\nMode: follower\n", true),
+            ("Zxid: 0x1\nMode: read-only\n", false),
+            (
+                "This ZooKeeper instance is not currently serving requests\n",
+                false,
+            ),
+            ("", false),
+        ] {
+            assert_eq!(trouble(Ok(answer.to_owned())).is_none(), serves, "{answer}");
+        }
+    }
+}
