@@ -5,7 +5,7 @@
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use crate::support::{BINARY, Machine, Output};
+use crate::support::{BINARY, Machine, Output, Scale};
 
 /// The exit code of `check.py` if this user or kernel can't create the machines.
 const SKIPPED: i32 = 77;
@@ -16,6 +16,8 @@ async fn the_page_leads_to_a_cluster_that_survives_a_dead_machine_and_admits_no_
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/three_machines");
     let mut python = tokio::process::Command::new("python3");
     python.arg("-B").arg(folder.join("check.py")).arg(BINARY);
+    let machines = Scale::from_environment().count(3, 4);
+    python.args((machines == 4).then_some("--all"));
     // The program has its own time limit, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {

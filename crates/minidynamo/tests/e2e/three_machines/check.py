@@ -1,6 +1,7 @@
 """Runs the commands of docs/three-machines.md as written, and checks the cluster that they make.
 
-Usage: python3 check.py BINARY, as root. It exits with 77 if it can't create the machines.
+Usage: python3 check.py BINARY [--all], as root. It exits with 77 if it can't create the machines.
+Only `--all` adds the fourth machine, whose recipe uses the same functions as the replacement.
 """
 
 import os
@@ -27,13 +28,14 @@ from botocore.config import Config  # noqa: E402
 from botocore.exceptions import BotoCoreError, ClientError  # noqa: E402
 
 SERVERS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
+REPLACEMENT, FOURTH = "10.0.0.5", "10.0.0.4"
 BALANCER, NAME, OWN_ADDRESS = "10.0.0.10", "db.example.com", "10.0.0.100"
 TABLE = "shop-orders"
 HOME = SITE / "home"
 FOLDER = HOME / "my-cluster"
 CERTS = FOLDER / "certs/cluster"
 # Several times what the test takes. After so many seconds it fails, and prints the logs.
-TIME_LIMIT = 240
+TIME_LIMIT = 360
 BEGUN = time.monotonic()
 
 # The first bytes of a client. A server that admits it answers them.
@@ -151,7 +153,7 @@ class Writer(threading.Thread):
 
 def tls_context(certificate=None):
     context = ssl.create_default_context(cafile=CERTS / "ca.pem")
-    context.set_alpn_protocols(["h2"])
+    context.set_alpn_protocols(["h2", "http/1.1"])
     if certificate:
         context.load_cert_chain(certificate)
     return context
@@ -247,6 +249,37 @@ def rotate_the_key(reader, writer):
     reader.follow("Rotating a key")
     until(lambda: all(refusal(each.list_tables) for each in old))
     writer.await_writes()
+
+
+def new_server(address):
+    return Machine(address, {"/var/backups/minidynamo": SITE / "backups"})
+
+
+def replace_a_dead_machine(reader, servers, writer):
+    dead, servers[0] = servers[0], new_server(REPLACEMENT)
+    dead.kill()
+    servers[0].boot()
+    reader.follow("Replacing a dead machine")
+    # The other servers still have the dead address.
+    named, admin = f"ZooKeeper server {dead.address}:2281 is down", "curl -fs http://127.0.0.1:7480"
+    until(lambda: named in servers[1].run(f"{admin}/health/ready"))
+    status = servers[1].run("minidynamo status")
+    assert named in status and "of 3 ZooKeeper servers DOWN" in status, status
+    until(lambda: 'zookeeper_servers_down{part="router"} 1' in servers[1].run(f"{admin}/metrics"))
+
+    reader.follow("Replacing a dead machine")
+    alarms = re.compile(f"DOWN|TROUBLE|UNDER-REPLICATED|CAN'T|{dead.address}:")
+    until(lambda: not any(alarms.search(server.run("minidynamo status")) for server in servers))
+    assert sorted(map(zookeeper_mode, servers)) == ["follower", "follower", "leader"]
+    writer.await_writes()
+
+
+def add_a_fourth_machine(reader, servers):
+    servers.append(new_server(FOURTH))
+    servers[3].boot()
+    status = reader.follow("Adding a fourth machine")
+    assert f"{FOURTH}:7400" in status and "STORE TROUBLE" not in status, status
+    until(lambda: re.search(f"{FOURTH}:7500 +up", reader.type("db status")))
 
 
 def try_client_ports(server):
@@ -345,14 +378,18 @@ def check(binary, reader, servers, balancer):
     survive_a_dead_machine(servers, writer)
     renew_the_certificate(reader, writer)
     rotate_the_key(reader, writer)
-    assert not reader.blocks, reader.blocks
     try_every_port(reader, servers)
+    check_logs(servers)
+    replace_a_dead_machine(reader, servers, writer)
+    assert len(reader.blocks) == 1, reader.blocks
+    if "--all" in sys.argv:
+        add_a_fourth_machine(reader, servers)
     writer.await_writes()
     writer.stopping.set()
     writer.join()
     assert not writer.failures, writer.failures
     writer.check_nothing_is_lost()
-    check_logs(servers)
+    assert not any("panicked" in server.journals()["minidynamo"] for server in servers)
     upgrade_and_purge(servers[0])
     say(f"passed, with {len(writer.confirmed)} confirmed writes")
 
@@ -388,7 +425,7 @@ def main():
     machines.prepare_site(OWN_ADDRESS, {NAME: BALANCER}, binary)
     HOME.mkdir()
     (SITE / "backups").mkdir()
-    servers = [Machine(address, {"/var/backups/minidynamo": SITE / "backups"}) for address in SERVERS]
+    servers = [new_server(address) for address in SERVERS]
     balancer = Machine(BALANCER)
     reader = Reader((ROOT / "docs/three-machines.md").read_text())
     try:

@@ -18,7 +18,7 @@ SITE = Path("/dev/shm")
 PATH = f"{SITE}/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 UNITS = Path("/usr/lib/systemd/system")
 ENABLED = Path("/etc/systemd/system/multi-user.target.wants")
-# The test starts ZooKeeper seven times. These options shorten each start.
+# The test starts ZooKeeper ten times. These options shorten each start.
 QUICK_JAVA = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote"
 
 
@@ -154,9 +154,14 @@ class Service:
             for line in self.values("ExecReload"):
                 subprocess.run(self.command(line), env=self.environment(), cwd="/", check=True)
 
+    def reload(self):
+        assert self.pid(), f"{self.name} does not run"
+        self.try_reload_or_restart()
+
     def enable(self):
         assert self.values("WantedBy") == ["multi-user.target"]
         ENABLED.mkdir(parents=True, exist_ok=True)
+        (ENABLED / self.file.name).unlink(missing_ok=True)
         (ENABLED / self.file.name).symlink_to(self.file)
 
 
