@@ -5,22 +5,26 @@
 //!
 //! The gate checks the right before it looks for the table. So a refusal does not show whether the
 //! table exists.
+//!
+//! The name of a hidden table gives no rights. An index table has those of its *owner*, the table
+//! whose index it holds. Only operators may use other hidden tables.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use items::KeySchema;
-use model::TableName;
 use model::limits::MAX_LIST_PAGE;
+use model::{Table, TableId, TableName};
 
 use super::Database;
 use super::call::Call;
 use crate::access::limits::Use;
 use crate::access::visit::Visit;
 use crate::admin::Admin;
-use crate::directory::{TableEntry, not_found};
+use crate::directory::{Snapshot, TableEntry, not_found};
 use crate::metrics::Kind;
 use crate::tables::list::TablePage;
 use crate::tables::{describe, list};
@@ -98,6 +102,18 @@ impl Database {
         self.check(call, |visit| visit.demand(right, table))
     }
 
+    /// The same for a table that may be hidden.
+    fn permit_table(&self, call: Call<'_>, table: &Table, right: Right) -> Result<(), Error> {
+        let snapshot = self.directory.snapshot();
+        let owners = if table.is_index() {
+            owners(&snapshot)
+        } else {
+            Owners::new()
+        };
+        let (right, name) = needed(table, right, &owners);
+        self.permit(call, Some(name.as_str()), right)
+    }
+
     /// Fails while the caller's key is in debt. Only the beginning of an operation checks this.
     pub(super) fn check_rate(&self, call: Call<'_>, of: Use) -> Result<(), Error> {
         self.check(call, |visit| visit.check_rate(of))
@@ -122,6 +138,9 @@ impl Database {
         self.permit(call, Some(name), right)?;
         let find = || self.directory.table_for_data(name, call.deadline);
         let entry = call.retry_until_leader(find).await?;
+        if may_be_hidden(name) {
+            self.permit_table(call, &entry.value, right)?;
+        }
         Ok(OpenTable { entry, right })
     }
 
@@ -149,8 +168,13 @@ impl Database {
         name: &TableName,
         right: Right,
     ) -> Result<(OpenTable, String), Error> {
-        let admin = self.admin(call, Some(name), right)?;
-        let (entry, outdated) = describe::find(admin, name, call.deadline).await?;
+        let known = self.directory.snapshot().by_name(name.as_str()).cloned();
+        match known {
+            Some(entry) => self.permit_table(call, &entry.value, right)?,
+            None => self.permit(call, Some(name.as_str()), right)?,
+        }
+        let (entry, outdated) = describe::find(&self.admin, name, call.deadline).await?;
+        self.permit_table(call, &entry.value, right)?;
         Ok((OpenTable { entry, right }, outdated))
     }
 
@@ -163,6 +187,7 @@ impl Database {
     ) -> Result<Option<OpenTable>, Error> {
         self.permit(call, Some(name), right)?;
         let entry = self.directory.snapshot().by_name(name).cloned();
+        let entry = entry.filter(|entry| !entry.value.is_hidden());
         Ok(entry.map(|entry| OpenTable { entry, right }))
     }
 
@@ -174,6 +199,38 @@ impl Database {
         right: Right,
     ) -> Result<&Admin, Error> {
         self.permit(call, table.map(TableName::as_str), right)?;
+        Ok(&self.admin)
+    }
+
+    /// The same for an open table, which may be hidden.
+    pub(crate) fn admin_of(&self, call: Call<'_>, table: &OpenTable) -> Result<&Admin, Error> {
+        self.permit_table(call, &table.value, table.right)?;
+        Ok(&self.admin)
+    }
+
+    /// The same for deleting a table that may be hidden. An owner protects its index tables.
+    pub(crate) async fn admin_to_delete(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+    ) -> Result<&Admin, Error> {
+        if !may_be_hidden(name.as_str()) {
+            return self.admin(call, Some(name), Right::Admin);
+        }
+        let (table, _) = self.open_latest(call, name, Right::Admin).await?;
+        let owner = owners(&self.directory.snapshot())
+            .remove(&table.value.id)
+            .cloned();
+        if let Some(owner) = owner {
+            let (latest, _) = self.open_latest(call, &owner, Right::Admin).await?;
+            if latest.value.settings.protected {
+                let message = format!(
+                    "{name} holds an index of table {owner}, which is protected against deletion: \
+                     switch that off with UpdateTable of DynamoDB's protocol"
+                );
+                return Err(Error::invalid("name", message).with("table", name));
+            }
+        }
         Ok(&self.admin)
     }
 
@@ -191,16 +248,19 @@ impl Database {
     ) -> Result<TablePage, Error> {
         let admin = self.admin(call, None, Right::Read)?;
         let limit = limit.min(MAX_LIST_PAGE);
-        let is_visible = |name: &TableName| call.caller.allows(Right::Read, Some(name.as_str()));
         let mut page = list::list(admin, after, limit, call.deadline).await?;
-        page.tables.retain(|entry| is_visible(&entry.value.name));
+        self.keep_readable(call, &mut page);
         // The name that ends the page must not be that of another client's table.
-        while let Some(hidden) = page.next.take_if(|name| !is_visible(name)) {
+        while let Some(hidden) = page.next.take_if(|name| {
+            page.tables
+                .last()
+                .is_none_or(|last| last.value.name != *name)
+        }) {
             if let Some(last) = page.tables.last() {
                 page.next = Some(last.value.name.clone());
             } else {
                 page = list::list(admin, hidden.as_str(), MAX_LIST_PAGE, call.deadline).await?;
-                page.tables.retain(|entry| is_visible(&entry.value.name));
+                self.keep_readable(call, &mut page);
                 if let Some(last) = limit.checked_sub(1).filter(|_| page.tables.len() > limit) {
                     page.tables.truncate(limit);
                     page.next = Some(page.tables[last].value.name.clone());
@@ -209,6 +269,49 @@ impl Database {
         }
         Ok(page)
     }
+
+    fn keep_readable(&self, call: Call<'_>, page: &mut TablePage) {
+        let snapshot = self.directory.snapshot();
+        let owners = owners(&snapshot);
+        page.tables.retain(|entry| {
+            let (right, name) = needed(&entry.value, Right::Read, &owners);
+            call.caller.allows(right, Some(name.as_str()))
+        });
+    }
+}
+
+/// The owner of each index table. An index table's name does not tell: names may have dots, and long
+/// ones are cut off.
+type Owners<'a> = BTreeMap<TableId, &'a TableName>;
+
+fn owners(snapshot: &Snapshot) -> Owners<'_> {
+    let mut owners = Owners::new();
+    for table in snapshot.tables().map(|entry| &entry.value) {
+        owners.extend(
+            table
+                .features
+                .index_tables()
+                .map(|(id, _)| (id, &table.name)),
+        );
+    }
+    owners
+}
+
+/// The right that a key needs to use a table with `right`, and for which name.
+fn needed<'a>(table: &'a Table, right: Right, owners: &Owners<'a>) -> (Right, &'a TableName) {
+    match owners.get(&table.id) {
+        Some(owner) => (right, owner),
+        None if table.is_hidden() => (Right::Operator, &table.name),
+        None => (right, &table.name),
+    }
+}
+
+/// Each hidden table has a dot in its name, and its id at the end.
+fn may_be_hidden(name: &str) -> bool {
+    let end = name
+        .rsplit_once('.')
+        .and_then(|(_, end)| end.split_once('-'));
+    end.is_some_and(|(_, id)| id.parse::<TableId>().is_ok())
 }
 
 /// The error for plain values in a table with other key attributes.

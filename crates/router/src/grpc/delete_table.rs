@@ -1,6 +1,5 @@
 //! `Tables.DeleteTable`.
 
-use ::dynamodb::access::Right;
 use api::v1::{DeleteTableRequest, DeleteTableResponse};
 use api::{Error, convert};
 
@@ -14,7 +13,7 @@ pub(crate) async fn delete_table(
     call: Call<'_>,
 ) -> Result<DeleteTableResponse, Error> {
     let name = convert::table_name("name", &request.name)?;
-    let admin = database.admin(call, Some(&name), Right::Admin)?;
+    let admin = database.admin_to_delete(call, &name).await?;
     delete::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
     Ok(DeleteTableResponse {})
 }

@@ -20,7 +20,7 @@ pub(crate) async fn describe_table(
 ) -> Result<TableDescription, Error> {
     let name = convert::table_name("name", &request.name)?;
     let (entry, outdated) = database.open_latest(call, &name, Right::Read).await?;
-    let admin = database.admin(call, Some(&name), Right::Read)?;
+    let admin = database.admin_of(call, &entry)?;
     let report = admin.describe_table(&entry.value, request.verify, call.deadline);
     Ok(description(&entry.value, report.await, outdated))
 }

@@ -144,7 +144,7 @@ fn sample(route: &str) -> (Right, Vec<u8>) {
             of!(DescribeTableRequest { name: table }).encode_to_vec(),
         ),
         "ListTables" => (Read, Vec::new()),
-        "Status" | "ListNodes" | "ListQuarantined" => (Operator, Vec::new()),
+        "Status" | "ListNodes" | "ListQuarantined" | "AdoptBackupStore" => (Operator, Vec::new()),
         "ForgetNode" | "DrainNode" | "DropQuarantined" | "KeepQuarantined" => {
             (Operator, node.to_owned().encode_to_vec())
         }
@@ -268,6 +268,49 @@ async fn no_page_of_tables_names_one_of_another_client() {
             "{text}"
         );
     }
+}
+
+#[tokio::test]
+async fn an_index_table_has_the_rights_and_the_protection_of_its_table() {
+    let keys = r#"key = [
+        { id = "owner", secret = "secret", rights = "admin", tables = ["app"] },
+        { id = "team", secret = "secret", rights = "admin", tables = ["app.*"] },
+        { id = "operator", secret = "secret", rights = "operator" },
+    ]"#;
+    let (_cluster, router, _) = start(keys, |_| {}).await;
+    let key = json!([{"AttributeName": "p", "KeyType": "HASH"}]);
+    let table = json!({
+        "TableName": "app", "BillingMode": "PAY_PER_REQUEST", "KeySchema": key,
+        "AttributeDefinitions": [{"AttributeName": "p", "AttributeType": "S"}],
+        "GlobalSecondaryIndexes": [{"IndexName": "by-p", "KeySchema": key, "Projection": {"ProjectionType": "ALL"}}],
+        "Tags": [{"Key": "minidynamo:shards", "Value": "1"}], "DeletionProtectionEnabled": true,
+    });
+    send(&router, "owner", "CreateTable", &table).await;
+    let [owner, team, operator] = ["owner", "team", "operator"].map(|id| client(&router, id));
+    let index = owner.list_tables().await.unwrap().tables.remove(1).name;
+    assert_eq!(team.list_tables().await.unwrap().tables, []);
+    let name = index.encode_to_vec();
+    for (key, route, code) in [
+        ("owner:secret", "DescribeTable", "0"),
+        ("team:secret", "DescribeTable", "7"),
+        ("team:secret", "DeleteTable", "7"),
+    ] {
+        let route = format!("/minidynamo.v1.Tables/{route}");
+        assert_eq!(
+            call(&router, Some(key), &route, &name).await.0,
+            code,
+            "{key} {route}"
+        );
+    }
+    let scan = send(&router, "team", "Scan", &json!({"TableName": index})).await;
+    assert!(scan.to_string().contains("AccessDenied"), "{scan}");
+    for client in [&owner, &operator] {
+        let error = client.delete_table(&index).await.unwrap_err().to_string();
+        assert!(error.contains("table app, which is protected"), "{error}");
+    }
+    let off = json!({"TableName": "app", "DeletionProtectionEnabled": false});
+    send(&router, "owner", "UpdateTable", &off).await;
+    owner.delete_table(&index).await.unwrap();
 }
 
 #[tokio::test]
