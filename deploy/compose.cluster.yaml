@@ -113,7 +113,7 @@ services:
     networks: { default: { ipv4_address: 172.29.0.23 } }
     volumes: ["certs:/etc/minidynamo:ro", "zookeeper3-data:/data", "zookeeper3-log:/datalog"]
 
-# The addresses are fixed, because ZooKeeper's servers look for each other's addresses in the certificate.
+# The addresses are fixed, because the settings and the certificate name them.
 networks:
   default:
     ipam:

@@ -2,6 +2,7 @@
 
 mod connections;
 mod lingering;
+mod names;
 mod tcp;
 
 use std::fmt;
@@ -20,6 +21,7 @@ use connections::Accepted;
 use lingering::Lingering;
 
 pub use connections::Connection;
+pub use names::look_up;
 pub use tcp::Tcp;
 
 /// Opens and accepts connections.
@@ -29,6 +31,11 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
 
     /// Listens on an address. Port 0 selects any free port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>>;
+
+    /// The same for a server of HTTP/2. TLS offers that protocol only on such ports.
+    fn listen_for_http2(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
+        self.listen(address)
+    }
 
     /// How its connections are protected.
     fn protection(&self) -> Protection {

@@ -24,6 +24,14 @@ pub(crate) const PUBLIC: u32 = 0o644;
 
 pub(crate) fn read(path: &Path) -> Result<String, Failure> {
     zookeeper::small_file::read(path).map_err(|error| {
+        if error.kind() == io::ErrorKind::InvalidData {
+            let advice = if path.extension().is_some_and(|it| it == "toml") {
+                ""
+            } else {
+                ": convert a certificate or key from DER or PKCS #12 to PEM, with openssl"
+            };
+            return invalid(path, format!("it is not text in UTF-8{advice}"));
+        }
         let inner = path.with_file_name(CLUSTER);
         let advice = match path.file_name() {
             Some(name) if inner.join(name).exists() => format!("; use --certs {}", inner.display()),

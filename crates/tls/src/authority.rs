@@ -8,6 +8,7 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 use ring::digest::{SHA256, digest};
+use ring::rand::{SystemRandom, generate};
 use rustls::pki_types::ServerName;
 
 use crate::Error;
@@ -50,7 +51,12 @@ impl Authority {
 
     /// Its own certificate, as PEM. It is `valid` during these seconds since the Unix epoch.
     pub fn certificate(&self, valid: Range<u64>) -> Result<String, Error> {
-        Ok(during(self.subject(), valid).self_signed(&self.key)?.pem())
+        // By default the serial number follows from the key, but a renewal must have another one.
+        let serial = generate::<[u8; 16]>(&SystemRandom::new());
+        let serial = serial.map_err(|_| Error("the system gives no random numbers".to_owned()))?;
+        let mut params = during(self.subject(), valid);
+        params.serial_number = Some(serial.expose().to_vec().into());
+        Ok(params.self_signed(&self.key)?.pem())
     }
 
     /// Issues a certificate for servers and clients with these host names and IP addresses.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 
 use crate::identity::Identity;
-use crate::{Error, Files};
+use crate::{Error, Files, pem};
 
 const DAY: u64 = 86_400;
 /// Connections outlive their certificate, so an expired one would be noticed only at a restart.
@@ -37,9 +37,13 @@ impl Certificates {
         Ok(true)
     }
 
-    /// The files in use.
+    /// The files in use, in a form that other parsers of PEM read too.
     pub fn files(&self) -> Files {
-        self.identity().files.clone()
+        let mut files = self.identity().files.clone();
+        for text in [&mut files.ca, &mut files.cert, &mut files.key] {
+            *text = pem::normalized(text);
+        }
+        files
     }
 
     /// When the first of the certificates expires.

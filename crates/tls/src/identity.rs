@@ -55,6 +55,8 @@ pub(crate) struct Identity {
     pub(crate) files: Files,
     /// For a data node's port.
     pub(crate) for_members: Arc<ServerConfig>,
+    /// For a router's port of gRPC.
+    pub(crate) for_grpc: Arc<ServerConfig>,
     /// For all other ports.
     pub(crate) for_clients: Arc<ServerConfig>,
     /// For connections to data nodes.
@@ -109,11 +111,14 @@ impl Identity {
         let mut for_clients = ServerConfig::builder()
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(ByName { own, public }));
-        // gRPC's clients offer only HTTP/2. All others get HTTP/1.1, so this fits every port.
-        for_clients.alpn_protocols = ["http/1.1", "http/1.0", "h2"].map(Vec::from).into();
+        for_clients.alpn_protocols = ["http/1.1", "http/1.0"].map(Vec::from).into();
+        // The server's order decides. A client without HTTP/2 gets an answer that explains the port.
+        let mut for_grpc = for_clients.clone();
+        for_grpc.alpn_protocols.insert(0, b"h2".to_vec());
         Ok(Self {
             files,
             for_members: Arc::new(for_members),
+            for_grpc: Arc::new(for_grpc),
             for_clients: Arc::new(for_clients),
             as_member: Arc::new(as_member),
             expiries,
@@ -143,7 +148,7 @@ fn explain(error: &rustls::Error) -> String {
                 Files::PUBLIC_CERT
             )
         }
-        error => error.to_string(),
+        error => pem::in_plain_words(error),
     }
 }
 

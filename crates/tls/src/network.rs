@@ -71,6 +71,22 @@ impl Secured {
             logged: Mutex::default(),
         }))
     }
+
+    fn listen_with(
+        &self,
+        address: SocketAddr,
+        has_http2: bool,
+    ) -> BoxFuture<'static, io::Result<Incoming>> {
+        let shared = Arc::clone(&self.0);
+        Box::pin(async move {
+            let incoming = shared.inner.listen(address).await?;
+            Ok(Incoming::new(Listener {
+                incoming,
+                shared,
+                has_http2,
+            }))
+        })
+    }
 }
 
 impl Network for Secured {
@@ -91,11 +107,11 @@ impl Network for Secured {
     }
 
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
-        let shared = Arc::clone(&self.0);
-        Box::pin(async move {
-            let incoming = shared.inner.listen(address).await?;
-            Ok(Incoming::new(Listener { incoming, shared }))
-        })
+        self.listen_with(address, false)
+    }
+
+    fn listen_for_http2(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
+        self.listen_with(address, true)
     }
 
     fn protection(&self) -> Protection {
@@ -111,6 +127,7 @@ impl Network for Secured {
 struct Listener {
     incoming: Incoming,
     shared: Arc<Shared>,
+    has_http2: bool,
 }
 
 impl Listen for Listener {
@@ -121,10 +138,14 @@ impl Listen for Listener {
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>> {
         let socket = ready!(Pin::new(&mut self.incoming).poll_next(cx));
         let socket = socket.ok_or(io::ErrorKind::NotConnected)??;
-        let shared = Arc::clone(&self.shared);
+        let (shared, has_http2) = (Arc::clone(&self.shared), self.has_http2);
         Poll::Ready(Ok(socket.layered(|stream, connection| {
             let opening = async move {
-                timeout(HANDSHAKE_TIMEOUT, shared.accept(stream, &connection)).await?
+                timeout(
+                    HANDSHAKE_TIMEOUT,
+                    shared.accept(stream, &connection, has_http2),
+                )
+                .await?
             };
             Lazy::opening(opening.boxed())
         })))
@@ -136,6 +157,7 @@ impl Shared {
         &self,
         mut stream: Box<dyn Stream>,
         connection: &Connection,
+        has_http2: bool,
     ) -> io::Result<Box<dyn Stream>> {
         let first = stream.read_u8().await?;
         let mut stream = Lazy::open(stream, Some(first));
@@ -150,6 +172,7 @@ impl Shared {
             let identity = self.certificates.identity();
             let config = match self.admits {
                 Admits::Members => &identity.for_members,
+                Admits::Clients if has_http2 => &identity.for_grpc,
                 Admits::Clients => &identity.for_clients,
             };
             let accepting = TlsAcceptor::from(Arc::clone(config)).accept(stream);

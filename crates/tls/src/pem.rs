@@ -4,10 +4,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, RootCertStore};
@@ -24,8 +24,38 @@ pub(crate) fn unusable(name: &str, why: impl Display) -> Error {
     Error(format!("{name} can't be used: {why}"))
 }
 
+/// Removes byte order marks, and separates files that were joined without a line break. The parser
+/// would silently skip such blocks.
+pub(crate) fn normalized(text: &str) -> String {
+    text.replace('\u{feff}', "")
+        .replace("----------BEGIN ", "-----\n-----BEGIN ")
+}
+
+/// What is wrong with a certificate. rustls passes some errors of its verifier on only by name.
+pub(crate) fn in_plain_words(error: &rustls::Error) -> String {
+    let text = error.to_string();
+    if text.contains("UnsupportedCertVersion") {
+        "it is not of X.509 version 3: issue it again with its hosts in subjectAltName".to_owned()
+    } else if text.contains("CaUsedAsEndEntity") {
+        "it is the certificate of a CA: issue one for the server, with CA:FALSE".to_owned()
+    } else {
+        text
+    }
+}
+
 pub(crate) fn certificates((name, text): File<'_>) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let text = normalized(text);
+    let lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let begun = lines
+        .filter(|line| line.contains("-BEGIN CERTIFICATE-"))
+        .count();
     match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(found) if found.len() < begun => Err(unusable(
+            name,
+            "one of its certificates is incomplete, or does not begin at the start of a line",
+        )),
         Ok(found) if found.is_empty() => Err(unusable(name, "it has no certificate in PEM format")),
         Ok(found) => Ok(found),
         // The parser's error may quote a line of a key.
@@ -44,15 +74,60 @@ pub(crate) fn roots(file: File<'_>) -> Result<Arc<RootCertStore>, Error> {
 /// A chain of certificates with the key of its first one.
 pub(crate) fn certified(chain: File<'_>, key: File<'_>) -> Result<Arc<CertifiedKey>, Error> {
     let certificates = certificates(chain)?;
-    let secret = PrivateKeyDer::from_pem_slice(key.1.as_bytes())
+    let secret = PrivateKeyDer::from_pem_slice(normalized(key.1).as_bytes())
         .map_err(|_| unusable(key.0, "it has no complete private key without a password"))?;
-    match CertifiedKey::from_der(certificates, secret, &default_provider()) {
-        Ok(certified) => Ok(Arc::new(certified)),
+    let secret = default_provider().key_provider.load_private_key(secret);
+    let secret = secret.map_err(|_| {
+        let kinds = "RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519";
+        unusable(
+            key.0,
+            format!("its kind of key is not supported: use {kinds}"),
+        )
+    })?;
+    let has_key = |certificate: &CertificateDer<'static>| {
+        CertifiedKey::new(vec![certificate.clone()], Arc::clone(&secret))
+            .keys_match()
+            .is_ok()
+    };
+    let certified = CertifiedKey::new(certificates, Arc::clone(&secret));
+    match certified.keys_match() {
+        Ok(()) => Ok(Arc::new(certified)),
+        Err(_) if certified.cert.iter().any(has_key) => Err(unusable(
+            chain.0,
+            "its certificates are in the wrong order: put the server's first, and then its issuers",
+        )),
         Err(rustls::Error::InconsistentKeys(_)) => {
             Err(unusable(key.0, format!("it is not the key of {}", chain.0)))
         }
-        Err(error) => Err(unusable(&format!("{} with {}", chain.0, key.0), error)),
+        Err(error) => Err(unusable(chain.0, in_plain_words(&error))),
     }
+}
+
+/// The host names and IP addresses that the `old` certificate has, and the `new` one lacks.
+pub fn dropped_hosts(old: &str, new: &str) -> Vec<String> {
+    let [mut old, new] = [old, new].map(|text| hosts(text).unwrap_or_default());
+    old.retain(|host| !new.iter().any(|kept| kept.eq_ignore_ascii_case(host)));
+    old
+}
+
+/// The verifier lists a certificate's hosts if it lacks the wanted one, like `DnsName("a.example")`.
+fn hosts(text: &str) -> Option<Vec<String>> {
+    let chain = certificates(("", text)).ok()?;
+    let first = ParsedCertificate::try_from(chain.first()?).ok()?;
+    let error = verify_server_name(&first, &ServerName::try_from("invalid").ok()?).err()?;
+    let rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+        presented,
+        ..
+    }) = error
+    else {
+        return None;
+    };
+    let names = presented.iter().filter_map(|name| name.split_once('('));
+    Some(
+        names
+            .map(|(_, name)| name.trim_matches(['"', ')']).to_owned())
+            .collect(),
+    )
 }
 
 /// Checks that one of the roots has signed the chain, and that it is valid at this second.

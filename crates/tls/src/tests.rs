@@ -51,7 +51,10 @@ fn network(certificates: &Arc<Certificates>, admits: Admits, plaintext: bool) ->
 /// Starts a server that answers `ping` with `pong`, and waits for the end of the connection.
 async fn serve(network: &dyn Network) -> String {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    let mut incoming = network.listen(any).await.unwrap();
+    answer(network.listen(any).await.unwrap())
+}
+
+fn answer(mut incoming: environment::Incoming) -> String {
     let address = incoming.local_addr().unwrap();
     tokio::spawn(async move {
         while let Some(Ok(mut socket)) = incoming.next().await {
@@ -317,4 +320,83 @@ fn the_key_of_an_authority_is_enough_to_renew_its_certificates() {
     ] {
         assert!(again.issue(&[host.to_owned()], days(1)).is_err(), "{host}");
     }
+}
+
+#[tokio::test]
+async fn only_the_port_of_grpc_chooses_http2() {
+    let own = files(&authority());
+    let network = network(&load(&own), Admits::Clients, false);
+    let grpc = answer(
+        network
+            .listen_for_http2(([127, 0, 0, 1], 0).into())
+            .await
+            .unwrap(),
+    );
+    let other = serve(&network).await;
+    let mut config = ClientConfig::builder()
+        .with_root_certificates(pem::roots(("", &own.ca)).unwrap())
+        .with_no_client_auth();
+    config.alpn_protocols = ["h2", "http/1.1"].map(Vec::from).into();
+    let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
+    for (address, chosen) in [(&grpc, "h2"), (&other, "http/1.1")] {
+        let socket = Tcp.connect(address).await.unwrap();
+        let stream = connector
+            .connect(MEMBER.try_into().unwrap(), socket)
+            .await
+            .unwrap();
+        assert_eq!(stream.get_ref().1.alpn_protocol(), Some(chosen.as_bytes()));
+    }
+    let refusal = ping_trusting(&Trust::members(&own.ca).unwrap().for_http2(), &other, "").await;
+    assert!(refusal.contains("does not serve gRPC"), "{refusal}");
+}
+
+#[test]
+fn no_certificate_of_a_file_is_lost_and_mistakes_are_named() {
+    let authority = authority();
+    let Files { ca, cert, key, .. } = files(&authority);
+    let marked = format!("\u{feff}{key}");
+    let unknown = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----";
+    for (chain, key, expected) in [
+        (format!("{}{ca}", cert.trim_end()), &*key, "has 2"),
+        (format!("\u{feff}{cert}\u{feff}{ca}"), &marked, "has 2"),
+        (format!("{cert}#{}", ca.replace('\n', "\n#")), &key, "has 1"),
+        (format!("{cert} {ca}"), &key, "start of a line"),
+        (format!("{ca}{cert}"), &key, "wrong order"),
+        (cert.clone(), unknown, "P-256 or P-384"),
+    ] {
+        let found = pem::certified(("", &chain), ("", key));
+        let found = found.map_or_else(|error| error.0, |it| format!("has {}", it.cert.len()));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+    let of_ca = Files {
+        cert: ca.clone(),
+        ca,
+        key: authority.key(),
+        public: None,
+    };
+    assert!(
+        Certificates::new(of_ca, now())
+            .unwrap_err()
+            .0
+            .contains("certificate of a CA")
+    );
+}
+
+#[test]
+fn a_renewal_has_a_new_serial_number_and_names_the_hosts_that_it_drops() {
+    let authority = authority();
+    // The serial number follows the lengths and the version.
+    let serial = || pem::certificates(("", &files(&authority).ca)).unwrap()[0][16..28].to_vec();
+    assert_ne!(serial(), serial());
+    let old = files_with(
+        &authority,
+        &["a", "*.b.example", "10.0.0.1", "fd00::7", "::1"],
+        days(1),
+    );
+    let new = files_with(&authority, &["A", "c", "::1"], days(1));
+    assert_eq!(
+        dropped_hosts(&old.cert, &new.cert),
+        ["*.b.example", "10.0.0.1", "fd00::7"]
+    );
+    assert_eq!(dropped_hosts("", &new.cert), [""; 0]);
 }

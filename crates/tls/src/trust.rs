@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use environment::Socket;
 use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig, ClientConnection, RootCertStore};
+use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use crate::network::HANDSHAKE;
@@ -97,16 +97,23 @@ pub(crate) async fn handshake(
 
 /// Says in plain words why a handshake has failed.
 fn explained(error: io::Error) -> io::Error {
-    use rustls::Error::{InvalidCertificate, InvalidMessage};
+    use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
     let untrusted = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(InvalidMessage(_)) => {
             return io::Error::new(io::ErrorKind::Unsupported, "the server does not use TLS");
+        }
+        Some(AlertReceived(AlertDescription::NoApplicationProtocol)) => {
+            let message = "this port does not serve gRPC: use the router's, by default 7400";
+            return io::Error::new(io::ErrorKind::InvalidData, message);
         }
         Some(InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         )) => "is from an unknown CA: use the ca.pem of its cluster".to_owned(),
         Some(InvalidCertificate(CertificateError::ExpiredContext { .. })) => {
             "has expired".to_owned()
+        }
+        Some(error @ InvalidCertificate(CertificateError::Other(_))) => {
+            format!("is not trusted: {}", pem::in_plain_words(error))
         }
         Some(InvalidCertificate(other)) => format!("is not trusted: {other}"),
         _ => return error,

@@ -14,6 +14,8 @@ use crate::{moment, number, output};
 const CA_KEY: &str = "ca.key";
 const DAY: u64 = 86_400;
 const CA_DAYS: u64 = 3653;
+/// Apple's systems refuse more than 825 days, and the certificate begins a day early.
+const DEFAULT_DAYS: u32 = 824;
 /// Every certificate has these names too, so that the programs of a machine reach its server.
 const ALWAYS: [&str; 4] = [tls::MEMBER, "localhost", "127.0.0.1", "::1"];
 
@@ -35,7 +37,7 @@ pub struct CreateArgs {
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', required = true)]
     hosts: Vec<String>,
     /// How long the certificate is valid
-    #[arg(long, value_name = "N", default_value_t = 1826,
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_DAYS,
         value_parser = number::within::<u32>(1..=3650))]
     days: u32,
     /// Where the servers will have the folder `cluster`, for the paths in zoo.cfg
@@ -45,7 +47,10 @@ pub struct CreateArgs {
 
 pub fn run(Command::Create(args): &Command) -> Result<(), Failure> {
     let cluster = args.folder.join(CLUSTER);
+    let certificate = || folder::read(&cluster.join(Files::CERT)).unwrap_or_default();
+    let old = certificate();
     let is_new = create(args, &cluster, moment::now() / 1000)?;
+    let dropped = tls::dropped_hosts(&old, &certificate());
     let (hosts, days, cluster) = (args.hosts.join(", "), args.days, cluster.display());
     let (made, keep) = if is_new {
         let key = args.folder.join(CA_KEY);
@@ -63,6 +68,13 @@ pub fn run(Command::Create(args): &Command) -> Result<(), Failure> {
         "{made} certificate for {hosts}, valid for {days} days. Copy the files in {cluster} to {} on each machine.{keep}",
         args.installed_at
     ));
+    if !dropped.is_empty() {
+        output::remark(&format!(
+            "warning: the new certificate drops {}: if clients or servers still use them, run this \
+             again with all hosts",
+            dropped.join(", ").escape_debug()
+        ));
+    }
     Ok(())
 }
 
@@ -166,6 +178,8 @@ ssl.clientAuth=need
 sslQuorum=true
 ssl.quorum.keyStore.location={folder}/{ZOOKEEPER_PEM}
 ssl.quorum.trustStore.location={folder}/ca.pem
+# All members share one certificate, so its names prove nothing more. This check would need reverse DNS.
+ssl.quorum.hostnameVerification=false
 admin.enableServer=false
 "
     )

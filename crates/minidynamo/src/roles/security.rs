@@ -292,6 +292,10 @@ impl Network for Reporting {
         self.inner.listen(address)
     }
 
+    fn listen_for_http2(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
+        self.inner.listen_for_http2(address)
+    }
+
     fn protection(&self) -> Protection {
         let mut protection = self.inner.protection();
         protection.warnings.extend(self.security.warnings());
