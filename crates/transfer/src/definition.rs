@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::error::quoted;
 use crate::json as text;
 
 /// No definition is longer. The limit bounds the memory of its tree.
@@ -19,13 +20,33 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Reads a table's description, or a request to create it.
+    /// Reads a table's description, a request to create it, or its properties in CloudFormation.
     pub(crate) fn parse(description: &str) -> Result<Self, String> {
-        let table = tree(description)?;
+        let mut table = tree(description)?;
+        if let Some(function) = function_in(&table) {
+            return Err(format!(
+                "the definition uses CloudFormation's function {}: replace it by its value",
+                quoted(function)
+            ));
+        }
+        // CloudFormation has no such switch, and allows text for all other ones.
+        if let Some(Value::Object(stream)) = table.get_mut("StreamSpecification")
+            && stream.contains_key("StreamViewType")
+        {
+            let is_enabled = stream.get("StreamEnabled").is_none_or(is_true);
+            stream.insert("StreamEnabled".into(), is_enabled.into());
+        }
+        if let Some(protected) = table.get_mut("DeletionProtectionEnabled") {
+            *protected = is_true(protected).into();
+        }
+        let expiry = &table["TimeToLiveSpecification"];
+        let expiry = expiry["AttributeName"]
+            .as_str()
+            .filter(|_| is_true(&expiry["Enabled"]));
         Ok(Self {
             tags: list(&table["Tags"]).cloned().collect(),
+            expiry: expiry.map(str::to_owned),
             table,
-            expiry: None,
         })
     }
 
@@ -34,7 +55,9 @@ impl Definition {
         let member = |name| text::member(model, name).map_or(Ok(Value::Null), tree);
         let mut attributes = Vec::new();
         let mut table = Map::new();
-        table.insert("TableName".into(), member("TableName")?);
+        for name in ["TableName", "ProvisionedCapacitySettings"] {
+            table.insert(name.into(), member(name)?);
+        }
         let keys = key_schema(&member("KeyAttributes")?, &mut attributes);
         table.insert("KeySchema".into(), keys);
         let indexes = member("GlobalSecondaryIndexes")?;
@@ -58,6 +81,38 @@ impl Definition {
     pub fn name(&self) -> Option<&str> {
         self.table["TableName"].as_str()
     }
+}
+
+fn is_true(value: &Value) -> bool {
+    value == true
+        || value
+            .as_str()
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+}
+
+/// The first function of CloudFormation in a setting that would silently count as switched off.
+fn function_in(table: &Value) -> Option<&str> {
+    let (expiry, stream) = (
+        &table["TimeToLiveSpecification"],
+        &table["StreamSpecification"],
+    );
+    let settings = [
+        expiry,
+        &expiry["AttributeName"],
+        &expiry["Enabled"],
+        stream,
+        &table["DeletionProtectionEnabled"],
+        &table["GlobalSecondaryIndexes"],
+        &table["LocalSecondaryIndexes"],
+        &table["Tags"],
+    ];
+    let names = settings
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(Map::keys);
+    names
+        .map(String::as_str)
+        .find(|name| *name == "Ref" || name.starts_with("Fn::"))
 }
 
 fn tree(text: &str) -> Result<Value, String> {

@@ -1,9 +1,13 @@
 //! Reads a file of JSON: any number of values, each in any of the forms of [`Shape`], or an array
 //! of them. Arrays, pages and batches are streamed.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use crate::definition::Definition;
 use crate::error::Problem;
 use crate::input::Receiver;
+use crate::item::Item;
 use crate::json;
 use crate::scanner::{self, Scanner};
 use crate::shape::{self, Shape};
@@ -11,25 +15,33 @@ use crate::text::Bytes;
 
 /// How deep arrays may be nested around items.
 const MAX_ARRAYS: usize = 4;
+/// How much of a file that is no JSON is searched for the resources of a template in YAML.
+const YAML_BYTES: usize = 64 << 10;
 
 /// Returns the number of lines.
 pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Problem> {
     let mut scanner = Scanner::new(text);
     while let Some(first) = scanner.peek()? {
-        if to.skips(scanner.line) && skip_line(&mut scanner)? {
+        if to.skips(scanner.line) && skip_line(&mut scanner, to)? {
             to.count += 1;
         } else if matches!(first, b'{' | b'[') {
             document(&mut scanner, to, 0)?;
         } else {
-            return Err(no_json(&scanner));
+            return Err(no_json(&mut scanner));
         }
     }
     Ok(scanner.lines())
 }
 
-fn no_json(scanner: &Scanner<'_>) -> Problem {
+fn no_json(scanner: &mut Scanner<'_>) -> Problem {
+    let is_type = |line: &str| line.trim_start().starts_with("Type:") && line.contains("AWS::");
+    let is_template = scanner.line == 1
+        && scanner
+            .look_ahead(YAML_BYTES)
+            .is_ok_and(|start| start.lines().any(is_type));
     let text = match shape::foreign(scanner.unread()) {
         Some(reason) => reason,
+        None if is_template => shape::TEMPLATE,
         None if scanner.line == 1 => "this is no JSON object or array. For CSV, add --format csv",
         None => "this is no JSON object or array",
     };
@@ -38,7 +50,7 @@ fn no_json(scanner: &Scanner<'_>) -> Problem {
 
 /// Passes a skipped line without checking it, since it may be damaged. Returns `false` for a line
 /// that defines a table, or that begins a value of several lines.
-fn skip_line(scanner: &mut Scanner<'_>) -> Result<bool, Problem> {
+fn skip_line(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>) -> Result<bool, Problem> {
     let Some(length) = scanner.measure_line()? else {
         return Ok(false);
     };
@@ -52,6 +64,7 @@ fn skip_line(scanner: &mut Scanner<'_>) -> Result<bool, Problem> {
         (first, _) => matches!(first, Some(b'{' | b'[')),
     };
     if !is_needed {
+        to.selection.announce(shape::table_of_put(line));
         scanner.advance(length);
     }
     Ok(!is_needed)
@@ -67,6 +80,7 @@ fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> R
     }
     let (line, length) = (scanner.line, scanner.measure()?);
     match shape::of(scanner.preview(length)) {
+        Shape::Item(part) if part.start > 0 => wrapped_item(scanner, to, length, part)?,
         Shape::Item(part) => to.item(line, &scanner.value(length)?[part])?,
         Shape::Definition(part) => {
             let definition = Definition::parse(&scanner.value(length)?[part]);
@@ -82,6 +96,41 @@ fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> R
         Shape::Refused(reason) => return Err(Problem::at(line, reason)),
     }
     scanner.advance(length);
+    Ok(())
+}
+
+/// Takes the item in this part of the next value, which may be a request of `PutItem`.
+fn wrapped_item(
+    scanner: &mut Scanner<'_>,
+    to: &mut Receiver<'_>,
+    length: usize,
+    part: Range<usize>,
+) -> Result<(), Problem> {
+    let (line, text) = (scanner.line, scanner.value(length)?);
+    // Exports have nothing around their items that is worth a search.
+    if length - part.len() < r#"{"Item":,"TableName":""}"#.len() {
+        return to.item(line, &text[part]);
+    }
+    if json::member(text, "ConditionExpression").is_some() {
+        to.warn_once(
+            line,
+            "the items are written without their ConditionExpression",
+        );
+    }
+    let Some(table) = shape::table_of_put(text) else {
+        return to.item(line, &text[part]);
+    };
+    // Only the later requests tell whether a wanted table replaces this name, or selects another.
+    if to.selection.may_rename(&table) {
+        let requests = json::values(scanner.look_ahead(scanner::MAX_VALUE_BYTES)?);
+        let names: BTreeSet<_> = requests.filter_map(shape::table_of_put).collect();
+        to.selection.announce(names);
+    }
+    let outer = to.name.replace(table);
+    // Also for a skipped line, so that this is decided once.
+    to.table(line)?;
+    to.item(line, &scanner.value(length)?[part])?;
+    to.name = outer;
     Ok(())
 }
 
@@ -189,7 +238,7 @@ fn model(mut line: u64, text: &str, to: &mut Receiver<'_>) -> Result<(), Problem
                 _ => continue,
             };
             for item in lists.into_iter().flat_map(json::elements) {
-                to.item(line_of(item), item)?;
+                to.item_with(line_of(item), item, Item::parse_of_model)?;
             }
         }
     }

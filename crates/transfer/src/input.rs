@@ -68,7 +68,7 @@ pub trait Sink {
     fn item(&mut self, table: &str, item: Item, at: Place) -> Result<(), String>;
     /// Returns a table's keys, which give columns of CSV their types.
     fn schema(&mut self, table: &str) -> Result<Schema, String>;
-    /// Takes a hint that the input may be incomplete.
+    /// Takes a hint that the input may be incomplete, or may not be imported as it was meant.
     fn warn(&mut self, warning: String);
 }
 
@@ -130,6 +130,7 @@ impl Input {
             name: None,
             count: 0,
             has_next_page: false,
+            warned: Vec::new(),
         };
         let names = self.sources.iter().filter_map(|it| it.name.clone());
         to.selection.announce(names);
@@ -251,6 +252,7 @@ pub(crate) struct Receiver<'a> {
     pub(crate) count: u64,
     /// Whether the last page of a scan had a continuation key.
     pub(crate) has_next_page: bool,
+    warned: Vec<&'static str>,
 }
 
 impl Receiver<'_> {
@@ -288,8 +290,25 @@ impl Receiver<'_> {
         defined.map_err(|text| Problem::at(line, text))
     }
 
+    /// Warns only about the first line with this problem.
+    pub(crate) fn warn_once(&mut self, line: u64, problem: &'static str) {
+        if !self.warned.contains(&problem) {
+            self.warned.push(problem);
+            self.sink.warn(format!("{}: {problem}", self.place(line)));
+        }
+    }
+
     /// Takes valid JSON.
     pub(crate) fn item(&mut self, line: u64, json: &str) -> Result<(), Problem> {
+        self.item_with(line, json, Item::parse)
+    }
+
+    pub(crate) fn item_with(
+        &mut self,
+        line: u64,
+        json: &str,
+        parse: fn(&str) -> Result<Item, String>,
+    ) -> Result<(), Problem> {
         self.count += 1;
         if self.skips(line) {
             return Ok(());
@@ -298,7 +317,7 @@ impl Receiver<'_> {
             return Ok(());
         };
         let place = self.place(line);
-        let taken = Item::parse(json).and_then(|item| self.sink.item(&table, item, place));
+        let taken = parse(json).and_then(|item| self.sink.item(&table, item, place));
         taken.map_err(|text| Problem::at(line, text))
     }
 }

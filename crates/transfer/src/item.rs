@@ -25,24 +25,42 @@ pub struct Item {
     pub size: usize,
 }
 
+/// Which values of the input have a type.
+#[derive(Clone, Copy, PartialEq)]
+enum Types {
+    None,
+    All,
+    /// All, except those in a map that clearly has plain JSON.
+    OutsideMaps,
+}
+
 impl Item {
     /// Reads valid JSON. A key attribute without a type is no object. So an item has types if all
     /// its attributes are objects.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        Self::read(text, Types::All)
+    }
+
+    /// The same for a model of NoSQL Workbench, which does not check what a map contains.
+    pub(crate) fn parse_of_model(text: &str) -> Result<Self, String> {
+        Self::read(text, Types::OutsideMaps)
+    }
+
+    fn read(text: &str, types: Types) -> Result<Self, String> {
         if !text.starts_with('{') {
             return Err(format!("an item is a JSON object, not {}", quoted(text)));
         }
         let has_types = json::members(text).all(|(_, value)| value.starts_with('{'));
         let mut item = Self::default();
         item.json.reserve(text.len().min(MAX_ITEM_BYTES));
-        item.map(text, has_types, 0)?;
+        item.map(text, if has_types { types } else { Types::None }, 0)?;
         Ok(item)
     }
 
     /// Gives types to a valid JSON value.
     pub(crate) fn with_types(value: &str) -> Result<String, String> {
         let mut item = Self::default();
-        item.value(value, false, 1)?;
+        item.value(value, Types::None, 1)?;
         Ok(item.json)
     }
 
@@ -61,7 +79,7 @@ impl Item {
         }
     }
 
-    fn map(&mut self, text: &str, has_types: bool, depth: usize) -> Result<(), String> {
+    fn map(&mut self, text: &str, types: Types, depth: usize) -> Result<(), String> {
         self.json.push('{');
         for (quoted_name, value) in json::members(text) {
             let name = string(quoted_name)?;
@@ -71,7 +89,7 @@ impl Item {
             self.grow(name.len() + usize::from(depth > 0))?;
             self.separate();
             self.json.extend([quoted_name, ":"]);
-            self.value(value, has_types, depth + 1)
+            self.value(value, types, depth + 1)
                 .map_err(|problem| match depth {
                     0 => format!("attribute {}: {problem}", quoted(&name)),
                     _ => problem,
@@ -81,10 +99,11 @@ impl Item {
         Ok(())
     }
 
-    fn value(&mut self, text: &str, has_types: bool, depth: usize) -> Result<(), String> {
+    fn value(&mut self, text: &str, types: Types, depth: usize) -> Result<(), String> {
         if depth > MAX_DEPTH {
             return Err(format!("a value has more than {MAX_DEPTH} levels"));
         }
+        let has_types = types != Types::None;
         let (kind, content) = if has_types {
             typed(text).ok_or_else(|| {
                 let text = quoted(text);
@@ -113,13 +132,14 @@ impl Item {
                 for element in json::elements(content) {
                     self.grow(1)?;
                     self.separate();
-                    self.value(element, has_types, depth + 1)?;
+                    self.value(element, types, depth + 1)?;
                 }
                 self.json.push(']');
             }
             (Kind::M, [b'{', ..]) => {
                 self.grow(3)?;
-                self.map(content, has_types, depth)?;
+                let is_plain = types == Types::OutsideMaps && is_plain_map(content);
+                self.map(content, if is_plain { Types::None } else { types }, depth)?;
             }
             _ => return Err(format!("{} is no {}", quoted(content), kind.name())),
         }
@@ -157,6 +177,12 @@ pub(crate) fn typed(text: &str) -> Option<(Kind, &str)> {
     let (name, content) = members.next()?;
     let kind = Kind::from_name(&json::string(name)?)?;
     members.next().is_none().then_some((kind, content))
+}
+
+/// Whether no member has a type, and one can't even be meant to have one.
+fn is_plain_map(text: &str) -> bool {
+    let values = || json::members(text).map(|(_, value)| value);
+    values().all(|it| typed(it).is_none()) && values().any(|it| !it.starts_with('{'))
 }
 
 fn untyped(text: &str) -> (Kind, &str) {

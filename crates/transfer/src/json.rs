@@ -44,9 +44,13 @@ impl End {
 
 /// The values between the brackets of an array or object. Names count as values.
 fn parts(text: &str, bracket: char) -> impl Iterator<Item = &str> {
-    let mut rest = text.strip_prefix(bracket).unwrap_or_default();
+    values(text.strip_prefix(bracket).unwrap_or_default())
+}
+
+/// The values with which a text begins, up to a closing bracket.
+pub(crate) fn values(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
-        rest = rest.trim_start_matches([' ', '\t', '\r', '\n', ',', ':']);
+        rest = rest.trim_start_matches([' ', '\t', '\r', '\n', ',', ':', '\u{feff}']);
         let length = End::default().find(rest.as_bytes()).unwrap_or(rest.len());
         let part;
         (part, rest) = rest.split_at_checked(length)?;

@@ -19,6 +19,7 @@ const MAX_ROW_BYTES: usize = 4 << 20;
 /// How much of the file is searched for the delimiter.
 const HEADER_BYTES: u64 = 64 << 10;
 const MISQUOTED: &str = "text follows a closing quote: quote the whole cell, and double its quotes";
+const PADDED: &str = "a blank follows each delimiter, and stays in the strings";
 
 /// Returns the number of lines.
 pub(crate) fn read(
@@ -58,6 +59,9 @@ pub(crate) fn read(
         if !to.skips(line) {
             if is_misquoted {
                 return Err(Problem::at(line, MISQUOTED));
+            }
+            if is_padded(&row, &columns) {
+                to.warn_once(line, PADDED);
             }
             let item = item_of(&row, &columns).map_err(|text| Problem::at(line, text))?;
             to.item(line, &item)?;
@@ -111,22 +115,54 @@ fn columns(
         return Err("there are more than 65,536 columns".to_owned());
     }
     let (mut columns, mut names) = (Vec::new(), BTreeSet::new());
-    for name in header {
-        let name = str::from_utf8(name).map_err(|_| NO_UTF_8)?.trim();
+    let cells = header
+        .iter()
+        .map(|cell| str::from_utf8(cell).map(str::trim));
+    let cells: Vec<_> = cells.collect::<Result<_, _>>().map_err(|_| NO_UTF_8)?;
+    // A single name like `volume (L)` is only a name.
+    let is_key = |cell: &str| schema.keys.iter().any(|it| it.0 == cell);
+    let has_types = cells
+        .iter()
+        .all(|cell| with_type(cell).is_some() && !is_key(cell));
+    for cell in &cells {
+        let declared = with_type(cell).filter(|_| has_types);
+        let name = declared.map_or(*cell, |it| it.0);
         if !names.insert(name) && !name.is_empty() {
             return Err(format!("two columns are named {}", quoted(name)));
         }
         let given = types.iter().find(|it| it.0 == name).map(|it| it.1);
+        let given = given.or(declared.map(|it| it.1));
         let kind = given.or_else(|| schema.type_of(name)).unwrap_or(Kind::S);
         columns.push((name.to_owned(), kind));
     }
     for (needed, by) in [(&schema.keys[..], "the table's key"), (types, "--types")] {
         if let Some((name, _)) = needed.iter().find(|it| !names.contains(it.0.as_str())) {
             let name = quoted(name);
-            return Err(format!("this row must name the column {name}, for {by}"));
+            let found: Vec<_> = cells.iter().take(10).map(|it| quoted(it)).collect();
+            let more = if cells.len() > found.len() {
+                ", …"
+            } else {
+                ""
+            };
+            let found = found.join(", ");
+            return Err(format!(
+                "this row must name the column {name}, for {by}, but has {found}{more}"
+            ));
         }
     }
     Ok(columns)
+}
+
+/// The name and the type in `price (N)`, as AWS's older console names a column.
+fn with_type(cell: &str) -> Option<(&str, Kind)> {
+    let (name, kind) = cell.strip_suffix(')')?.rsplit_once(" (")?;
+    Some((name, Kind::from_name(kind)?))
+}
+
+/// Whether a blank follows each delimiter, and one of them begins a string.
+fn is_padded(row: &ByteRecord, columns: &[(String, Kind)]) -> bool {
+    row.iter().skip(1).all(|cell| cell.starts_with(b" "))
+        && columns.iter().skip(1).any(|(_, kind)| *kind == Kind::S)
 }
 
 /// The row in DynamoDB's JSON.
@@ -139,7 +175,8 @@ fn item_of(row: &ByteRecord, columns: &[(String, Kind)]) -> Result<String, Strin
     }
     let is_name = |(cell, (name, _)): (&[u8], &(String, Kind))| {
         let cell = str::from_utf8(cell).unwrap_or_default();
-        cell.trim_matches(['\u{feff}', '"', ' ']) == name.as_str()
+        let cell = cell.trim_matches(['\u{feff}', '"', ' ']);
+        cell == name || with_type(cell).is_some_and(|it| it.0 == name)
     };
     if columns.len() > 1 && row.iter().zip(columns).all(is_name) {
         return Err("the row repeats the names of the columns: remove it".to_owned());
@@ -176,6 +213,10 @@ fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
                 return Item::with_types(cell);
             }
             cell.to_owned()
+        }
+        // AWS's older console writes `{ "a", "b" }`.
+        Kind::SS | Kind::NS | Kind::BS if cell.starts_with('{') && cell.ends_with('}') => {
+            return value_of(&format!("[{}]", &cell[1..cell.len() - 1]), kind);
         }
         Kind::SS | Kind::NS | Kind::BS if is_json('[') => {
             let mut set = String::from("[");

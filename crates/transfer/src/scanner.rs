@@ -143,6 +143,12 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// The following text, with at least this many bytes if there are so many.
+    pub(crate) fn look_ahead(&mut self, bytes: usize) -> Result<&str, Problem> {
+        while self.unread().len() < bytes && self.read_more()? {}
+        Ok(self.preview(self.unread().len()))
+    }
+
     /// The measured value up to its first byte that is no UTF-8. It may be no JSON.
     pub(crate) fn preview(&self, length: usize) -> &str {
         let bytes = &self.unread()[..length];

@@ -30,6 +30,12 @@ impl Selection {
         self.names.extend(names.into_iter().take(room));
     }
 
+    /// Whether it is still open if the wanted table replaces this name.
+    pub(crate) fn may_rename(&self, name: &str) -> bool {
+        let is_unknown = |wanted: &String| wanted != name && !self.names.contains(wanted);
+        !self.has_renamed && self.wanted.as_ref().is_some_and(is_unknown)
+    }
+
     /// The table for what has this name in the input. `None` if it is not selected.
     pub(crate) fn table(&mut self, name: Option<&str>) -> Result<Option<String>, String> {
         let (wanted, name) = match (self.wanted.clone(), name) {

@@ -34,6 +34,23 @@ const WRAPPER: [&str; 8] = [
     "ReturnValuesOnConditionCheckFailure",
 ];
 
+/// The sections of a template of CloudFormation or SAM.
+const SECTIONS: [&str; 11] = [
+    "AWSTemplateFormatVersion",
+    "Conditions",
+    "Description",
+    "Globals",
+    "Mappings",
+    "Metadata",
+    "Outputs",
+    "Parameters",
+    "Resources",
+    "Rules",
+    "Transform",
+];
+
+pub(crate) const TEMPLATE: &str = "templates of CloudFormation and SAM are not supported: import \
+                                   the Properties of each table as JSON";
 pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
 pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
 pub(crate) const MANIFEST: &str =
@@ -121,6 +138,8 @@ pub(crate) fn of(text: &str) -> Shape {
         Shape::Definition(0..text.len())
     } else if is_list("DataModel") && has("ModelName") && is_model {
         Shape::Model
+    } else if has_only(&SECTIONS) && get("Resources").is_some_and(has_resources) {
+        Shape::Refused(TEMPLATE)
     } else if is_change && has("Metadata") && has("Keys") {
         Shape::Refused(INCREMENTAL)
     } else if has("DeleteRequest") && members.len() == 1 {
@@ -134,6 +153,18 @@ pub(crate) fn of(text: &str) -> Shape {
     } else {
         Shape::Item(0..text.len())
     }
+}
+
+fn has_resources(section: &str) -> bool {
+    let mut types = json::members(section).filter_map(|(_, it)| json::member(it, "Type"));
+    types.any(|name| name.starts_with("\"AWS::"))
+}
+
+/// The table that a request of `PutItem` names. `None` for all other shapes.
+pub(crate) fn table_of_put(text: &str) -> Option<String> {
+    let name = json::string(json::member(text, "TableName")?)?;
+    let name = name.split_once(":table/").map_or(&*name, |(_, name)| name);
+    matches!(of(text), Shape::Item(part) if part.start > 0).then(|| name.to_owned())
 }
 
 /// Whether the member `Item` is the item, and not one of its attributes.

@@ -79,6 +79,9 @@ fn every_form_of_json_has_the_same_items() {
         "ADA\nBOB",
         "\u{feff}{\"Item\":ADA}\r\n\r\n\u{feff}{\"Item\": BOB}\r\n",
         "[ADA,\n BOB]",
+        r#"{"TableName":"old","Item":ADA} {"TableName":"old","Item":BOB}"#,
+        r#"[{"TableName":"u","Item":BOB}, {"TableName":"t","Item":ADA},
+            {"Item":BOB,"TableName":"arn:aws:dynamodb:a:1:table/t"}, {"TableName":"v","Item":ADA}]"#,
         r#"{"Count":2,"Items":[ADA,BOB],"ConsumedCapacity":null}"#,
         r#"{"Items":[ADA],"LastEvaluatedKey":BOB}{"Items":[]}[{"Items":[BOB]}]"#,
         r#"{"old":[{"PutRequest":{"Item":ADA}},{"PutRequest":{"Item":BOB}}]}"#,
@@ -148,6 +151,38 @@ fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
         ("$ion_1_0 {Item:{}}", "Ion"),
         ("id,n", "--format csv"),
         (
+            r#"{"Resources":{"T":{"Type":"AWS::DynamoDB::Table"}}}"#,
+            "CloudFormation",
+        ),
+        (
+            "Resources:\n  T:\n    Type: AWS::Serverless::SimpleTable",
+            "CloudFormation",
+        ),
+        (
+            r#"{"id":"a","Resources":{"T":{"Type":"AWS::X"}}}"#,
+            r#"t {"id""#,
+        ),
+        (
+            r#"{KEYS,"DeletionProtectionEnabled":{"Ref":"P"}}"#,
+            "function `Ref`",
+        ),
+        (
+            r#"{"Item":BOB,"ConditionExpression":"a = b"}"#,
+            "warning t BOB",
+        ),
+        (
+            r#"{"TableName":"u","Item":ADA}{"TableName":"v","Item":BOB}"#,
+            "line 1: the input has several",
+        ),
+        (
+            r#"{"id":{"S":"a"},"m":{"M":{"b":1}}}"#,
+            "no value with one type",
+        ),
+        (
+            &model.replace("ADA", r#"{"id":{"S":"a"},"m":{"M":{"b":1}}}"#),
+            r#"{"M":{"b":{"N":"1"}}}"#,
+        ),
+        (
             "{\"Table\":{\"TableName\":\"a\",KEYS}}{\"TableName\":\"b\",KEYS}",
             "several tables",
         ),
@@ -164,6 +199,10 @@ fn skipped_lines_may_be_damaged_and_still_define_the_table() {
         ("{\"Table\":{KEYS}}\n{\"id\":{\"S\nBOB", "t defined t BOB"),
         ("{\n\"Items\":[ADA,\nBOB]}", "t BOB"),
         ("ADA\n\nBOB", "t BOB"),
+        (
+            "{\"TableName\":\"t\",\"Item\":ADA}\n\n{\"TableName\":\"u\",\"Item\":BOB}",
+            "",
+        ),
     ] {
         let options = Options {
             skip: 2,
@@ -213,6 +252,15 @@ fn csv_has_any_delimiter_and_the_given_types() {
             "line 3: the row repeats",
         ),
         ("id,m\na,b", Kind::S, "column `n`, for --types"),
+        ("ID,n\na,b", Kind::S, "but has `ID`, `n`"),
+        ("id, n\na, b", Kind::S, "warning t"),
+        (
+            "id (S);n (S);m (NS)\na;b;{ 1, 2 }",
+            Kind::S,
+            r#""m":{"NS":["1","2"]}"#,
+        ),
+        ("id;n;m (L)\na;b;1", Kind::S, r#""m (L)":{"S":"1"}"#),
+        ("id (S);n (S)\nid (S);n (S)", Kind::S, "the row repeats"),
     ] {
         let options = Options {
             format: Format::Csv(vec![("n".to_owned(), kind)]),
@@ -280,4 +328,17 @@ fn a_dump_needs_its_only_page() {
     ];
     let found = read_folder(&files, &Options::default());
     assert!(found.contains("0001.json: this part"), "{found}");
+}
+
+#[test]
+fn properties_of_cloudformation_keep_their_stream_expiry_and_protection() {
+    let properties = json!({
+        "StreamSpecification": {"StreamViewType": "KEYS_ONLY"},
+        "TimeToLiveSpecification": {"AttributeName": "until", "Enabled": true},
+        "DeletionProtectionEnabled": "true",
+    });
+    let Definition { table, expiry, .. } = Definition::parse(&properties.to_string()).unwrap();
+    assert_eq!(table["StreamSpecification"]["StreamEnabled"], true);
+    assert_eq!(table["DeletionProtectionEnabled"], true);
+    assert_eq!(expiry.as_deref(), Some("until"));
 }

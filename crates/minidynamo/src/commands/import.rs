@@ -5,6 +5,7 @@
 
 mod batches;
 mod large;
+mod left_out;
 mod pipeline;
 mod seed;
 mod tables;
@@ -154,6 +155,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 fn advice(failure: &Failure, import: &Import<'_>, is_dry: bool) -> String {
     let is_missing = failure.reason == Reason::TableNotFound.as_str();
     let remedy = match import.missing.as_ref().filter(|_| is_missing) {
+        Some(table) if Path::new(table).exists() => {
+            format!(
+                "write ./{table} to import that file or folder, or create the table {table} first"
+            )
+        }
         Some(table) => format!("create the table {table} first"),
         None => "remove the cause".to_owned(),
     };

@@ -9,7 +9,7 @@ use serde_json::Value;
 use transfer::{Definition, Input, Options, Place, Schema};
 
 use super::batches::{self, Batch, Event};
-use super::{tables, write};
+use super::{left_out, tables, write};
 use crate::failure::Failure;
 
 /// How many requests run at the same time.
@@ -221,6 +221,13 @@ impl<'a> Import<'a> {
                 described
             }
         };
+        let left_out = left_out::settings(&definition.table).join(", ");
+        if !left_out.is_empty() {
+            self.warnings.push(format!(
+                "{at}: these settings of table {name} are left out: {}",
+                left_out.escape_debug()
+            ));
+        }
         let table = self.table(name, &described);
         if !table.definitions.contains(&definition.table) {
             table.definitions.push(definition.table);

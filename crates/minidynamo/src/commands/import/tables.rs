@@ -70,12 +70,13 @@ fn creation(name: &str, definition: &Definition) -> Value {
         "AttributeDefinitions": attributes.collect::<Vec<_>>(),
         "KeySchema": table["KeySchema"],
         PROTECTION: table[PROTECTION] == true,
-        "TableClass": table["TableClassSummary"]["TableClass"],
+        "TableClass": table.get("TableClassSummary").unwrap_or(table)["TableClass"],
     });
     match throughput(table) {
         Some(units) => request[THROUGHPUT] = units,
         None => request["BillingMode"] = "PAY_PER_REQUEST".into(),
     }
+    copy_limits(table, &mut request);
     if elements(&table[LOCAL]).next().is_some() {
         request[LOCAL] = elements(&table[LOCAL]).map(index_of).collect();
     }
@@ -96,9 +97,35 @@ fn index_of(index: &Value) -> Value {
 
 /// The throughput of a table or an index. `None` on demand, where descriptions have zeros.
 fn throughput(of: &Value) -> Option<Value> {
-    let units = |name: &str| of[THROUGHPUT][name].as_u64().filter(|units| *units > 0);
+    let units = |name: &str| units(&of[THROUGHPUT][name]);
     let (read, write) = (units("ReadCapacityUnits")?, units("WriteCapacityUnits")?);
     Some(json!({ "ReadCapacityUnits": read, "WriteCapacityUnits": write }))
+}
+
+/// A positive number. CloudFormation also allows it as text.
+fn units(value: &Value) -> Option<u64> {
+    let units = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+    units.filter(|units| *units > 0)
+}
+
+/// Copies the warm and the maximum throughput of a table or an index to the request that creates it.
+fn copy_limits(from: &Value, request: &mut Value) {
+    let warm = (
+        "WarmThroughput",
+        ["ReadUnitsPerSecond", "WriteUnitsPerSecond"],
+    );
+    let most = (
+        "OnDemandThroughput",
+        ["MaxReadRequestUnits", "MaxWriteRequestUnits"],
+    );
+    let most = request.get(THROUGHPUT).is_none().then_some(most);
+    for (member, names) in most.into_iter().chain([warm]) {
+        for name in names {
+            if let Some(units) = units(&from[member][name]) {
+                request[member][name] = units.into();
+            }
+        }
+    }
 }
 
 async fn expiry(client: &Client, table: &Value) -> Result<Value, Failure> {
@@ -174,6 +201,7 @@ pub(super) async fn add_global_indexes(
             if let Some(units) = throughput(&table) {
                 create[THROUGHPUT] = throughput(index).unwrap_or(units);
             }
+            copy_limits(index, &mut create);
             let request = json!({
                 "TableName": name,
                 "AttributeDefinitions": definition["AttributeDefinitions"],
@@ -195,4 +223,34 @@ pub(super) async fn delete(client: &Client, table: &str) -> Result<(), Failure> 
         execute(client, "UpdateTable", &request).await?;
     }
     Ok(client.delete_table(table).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_table_gets_the_class_and_the_limits_of_its_definition() {
+        let table = json!({
+            "TableClass": "STANDARD_INFREQUENT_ACCESS",
+            "OnDemandThroughput": {"MaxReadRequestUnits": "70", "MaxWriteRequestUnits": -1},
+            "WarmThroughput": {"WriteUnitsPerSecond": 5000, "Status": "ACTIVE"},
+        });
+        let request = creation(
+            "new",
+            &Definition {
+                table,
+                ..Definition::default()
+            },
+        );
+        assert_eq!(request["TableClass"], "STANDARD_INFREQUENT_ACCESS");
+        assert_eq!(
+            request["OnDemandThroughput"],
+            json!({"MaxReadRequestUnits": 70})
+        );
+        assert_eq!(
+            request["WarmThroughput"],
+            json!({"WriteUnitsPerSecond": 5000})
+        );
+    }
 }
