@@ -48,7 +48,7 @@ fn meant_for_local(error: &clap::Error, arguments: &[OsString]) -> Option<String
     let is_dev_port = |word: &str| first == "dev" && word.starts_with("--port");
     let flag = words.find(|word| local::is_its_flag(word) && !is_dev_port(word))?;
     let flag = flag.split('=').next()?;
-    let is_meant = first == "dev" || first.starts_with(flag) || first == "-jar";
+    let is_meant = first == "dev" || first.starts_with(flag) || local::is_for_java(first);
     let or_dev = if flag.ends_with("port") {
         ", or `minidynamo dev --port PORT`"
     } else {
@@ -154,6 +154,11 @@ mod tests {
                 "minidynamo local -inmemory",
                 "A similar argument exists: '--in-memory'",
             ),
+            (
+                "minidynamo -Xmx1g -jar DynamoDBLocal.jar",
+                "use `minidynamo local`",
+            ),
+            ("minidynamo local -DbPath=data", "unexpected argument"),
             ("minidynamo local -port 80000", "65535"),
             (
                 "minidynamo local -cors *.example.com",

@@ -16,7 +16,8 @@ Examples:
   minidynamo local -port 8001 -dbPath data";
 
 /// The flags of DynamoDB Local, without their dash.
-const FLAGS: [&str; 8] = [
+const FLAGS: [&str; 9] = [
+    "jar",
     "port",
     "inMemory",
     "dbPath",
@@ -50,6 +51,9 @@ pub struct Args {
     /// the port can delete every table
     #[arg(long)]
     pub insecure_listen: bool,
+    /// The file is ignored. Prints `CorsParams` when ready, because set-ups wait for that word
+    #[arg(long, value_name = "FILE")]
+    pub jar: Option<PathBuf>,
     /// TLS and the audit log.
     #[command(flatten)]
     pub security: security::Settings,
@@ -80,16 +84,26 @@ pub struct Ignored {
     /// No effect: there is no telemetry
     #[arg(long = "disableTelemetry")]
     disable_telemetry: bool,
+    /// No effect: options of Java, such as -Djava.library.path=lib or -Xmx1g
+    #[arg(short = 'D', short_alias = 'X', value_name = "OPTION")]
+    java: Vec<String>,
 }
 
 /// Gives a long flag with one dash its second one. The parser would take it for a row of letters.
 pub(crate) fn with_two_dashes(argument: OsString) -> OsString {
     match argument.as_encoded_bytes() {
-        [b'-', first, _, ..] if first.is_ascii_alphabetic() => {
+        [b'-', first, _, ..]
+            if first.is_ascii_alphabetic() && !is_for_java(&argument.to_string_lossy()) =>
+        {
             [OsString::from("-"), argument].into_iter().collect()
         }
         _ => argument,
     }
+}
+
+/// Whether an argument is an option of Java, and no misspelt flag such as `-DbPath`.
+pub(crate) fn is_for_java(argument: &str) -> bool {
+    (argument.starts_with("-D") || argument.starts_with("-X")) && !is_its_flag(argument)
 }
 
 /// Whether an argument is a flag of DynamoDB Local, in any spelling.

@@ -145,6 +145,8 @@ pub(super) struct Plan {
     pub(super) data: Data,
     /// What to import if the database has no tables.
     pub(super) seed: Vec<PathBuf>,
+    /// Whether it was started with the command line of DynamoDB Local's jar.
+    pub(super) replaces_jar: bool,
     pub(super) zookeeper: Option<Arc<Sessions>>,
     pub(super) listen: SocketAddr,
     pub(super) dynamodb: Option<DynamoDb>,
@@ -213,6 +215,7 @@ impl Plan {
             routers: count(settings.routers, defaults.routers),
             data: settings.data_dir.clone().map_or(Data::Temporary, directory),
             seed: settings.seed.clone().unwrap_or_default(),
+            replaces_jar: false,
             zookeeper: hosts.map(sessions).transpose()?,
             listen,
             dynamodb: dynamodb.options_for(listen, security.certificates().is_some())?,
@@ -257,6 +260,7 @@ struct Dev {
     sessions: Option<Arc<Sessions>>,
     security: Arc<Security>,
     seed: Vec<PathBuf>,
+    replaces_jar: bool,
     /// The logs are applied, and the seed is imported.
     has_data: Arc<AtomicBool>,
     /// `None` if the data is in memory.
@@ -280,7 +284,7 @@ impl Dev {
         }
         let coordination: Arc<dyn Connect> = match (&plan.zookeeper, path) {
             (Some(sessions), _) => sessions.clone(),
-            (None, Some(path)) => embedded(path.join("coordination")).await?,
+            (None, Some(path)) => embedded(path.join("coordination"), &plan.data).await?,
             (None, None) => {
                 Arc::new(Embedded::in_memory().map_err(|error| Failure::new(error.to_string()))?)
             }
@@ -340,6 +344,7 @@ impl Dev {
             security: plan.security,
             sessions: plan.zookeeper,
             seed: plan.seed,
+            replaces_jar: plan.replaces_jar,
             has_data: Arc::default(),
             directory,
         })
@@ -427,13 +432,17 @@ fn default_backup_store(directory: Option<&Path>) -> Arc<dyn Store> {
     Arc::new(MemoryStore::new(crate::moment::now))
 }
 
-async fn embedded(directory: PathBuf) -> Result<Arc<dyn Connect>, Failure> {
+async fn embedded(directory: PathBuf, data: &Data) -> Result<Arc<dyn Connect>, Failure> {
+    let flag = match data {
+        Data::Directory { flag, .. } => flag,
+        Data::Temporary | Data::Memory => "--data-dir",
+    };
     let shown = directory.display().to_string();
     let opened = tokio::task::spawn_blocking(move || Embedded::open(directory)).await;
     match opened {
         Ok(Ok(store)) => Ok(Arc::new(store)),
         Ok(Err(error)) => Err(Failure::new(format!(
-            "can't open {shown}: {error}; repair it, or choose another --data-dir"
+            "can't open {shown}: {error}; repair it, or choose another {flag}"
         ))),
         Err(error) => Err(Failure::new(format!("can't open {shown}: {error}"))),
     }
@@ -500,6 +509,7 @@ impl Role for Dev {
             dynamodb: router.dynamodb_address(),
             security: &self.security,
             console,
+            replaces_jar: self.replaces_jar,
         });
         greeting.map(|it| it.text()).unwrap_or_default()
     }

@@ -17,6 +17,7 @@ pub(super) struct Greeting<'a> {
     pub(super) security: &'a Security,
     /// The console's URL.
     pub(super) console: &'a str,
+    pub(super) replaces_jar: bool,
 }
 
 impl Greeting<'_> {
@@ -39,6 +40,9 @@ impl Greeting<'_> {
             let _ = write!(text, "\n  {command}");
         }
         let _ = write!(text, "\nOr open the console in a browser: {}", self.console);
+        if self.replaces_jar {
+            text.push_str("\nCorsParams: see -cors. Set-ups for DynamoDB Local wait for this line");
+        }
         text
     }
 

@@ -35,6 +35,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         routers: 1,
         data,
         seed: args.seed.clone(),
+        replaces_jar: args.jar.is_some(),
         zookeeper: None,
         listen: FREE_PORT,
         dynamodb: Some(DynamoDb {

@@ -60,13 +60,15 @@ async fn in_memory_it_serves_from_its_first_answer_expires_items_and_leaves_noth
     let (folder, port) = (directory.path().join("project"), free_port());
     let flags = format!(
         "-port {port} -inMemory --sharedDb -cors https://app.example -delayTransientStatuses \
-         -optimizeDbBeforeStartup -disableTelemetry"
+         -optimizeDbBeforeStartup -disableTelemetry -Djava.library.path=lib -jar DynamoDBLocal.jar"
     );
     let mut local = local(&directory, &folder, &flags);
     local.spawn();
     let http = Http(format!("127.0.0.1:{port}"));
     let first = eventually("it answers", WITHIN, || http_get(&http.0, "/")).await;
     assert!(first.starts_with("HTTP/1.1 400"), "{first}");
+    let ready = http_get(&http.0, "/health/ready").await.unwrap();
+    assert!(ready.starts_with("HTTP/1.1 200"), "{ready}");
     let table = create_people(&http).await;
     assert_eq!(table["TableStatus"], "ACTIVE", "{table}");
     assert_eq!(table["GlobalSecondaryIndexes"][0]["IndexStatus"], "ACTIVE");

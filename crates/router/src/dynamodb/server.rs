@@ -135,11 +135,12 @@ async fn respond(
         return refused(StatusCode::FORBIDDEN, &error);
     }
     let origin = request.headers().get(ORIGIN).cloned();
+    let is_probe = matches!(request.uri().path(), "/health/ready" | "/health/live");
     let mut response = match *request.method() {
         Method::POST => post(service, peer, request).await,
         // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
         // read it, so an open connection would keep their process alive.
-        Method::GET | Method::HEAD if options.is_local => {
+        Method::GET | Method::HEAD if options.is_local && !is_probe => {
             let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
             closing(refused(StatusCode::BAD_REQUEST, &error))
         }
