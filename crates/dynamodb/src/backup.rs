@@ -254,7 +254,7 @@ pub(crate) fn about_source(source: &Table, items: u64, recovery_days: Option<u32
         ),
         ("RecoveryPeriodInDays", json!(recovery_days)),
         ("StreamSpecification", stream),
-        ("Tags", tags::pairs(&source.settings)),
+        ("Tags", tags::pairs(&source.settings.tags)),
         ("TimeToLiveAttribute", json!(source.features.expiry)),
     ];
     let settings: Value = settings

@@ -153,7 +153,11 @@ impl<'r> TableKeys<'r> {
         let table = table_name::from_text(name)?;
         legacy::refuse_mixed(request)?;
         let keys = member::required(request, "Keys")?.as_array()?;
-        member::check_length("Keys", keys.len(), MAX_KEYS)?;
+        member::check_length(
+            &format!("RequestItems.{name}.member.Keys"),
+            keys.len(),
+            MAX_KEYS,
+        )?;
         let keys = keys
             .iter()
             .map(|key| Ok((key, attribute::parse_item(key)?)));
@@ -219,7 +223,7 @@ impl<'r> BatchWriteItem<'r> {
         for (name, requests) in request_items(request)? {
             let table = table_name::from_text(name)?;
             let requests = requests.as_array()?;
-            member::check_length(name, requests.len(), usize::MAX)?;
+            member::check_length(name, requests.len(), MAX_WRITES)?;
             for request in requests {
                 request.as_object()?;
                 if writes.len() == MAX_WRITES {

@@ -164,6 +164,10 @@ impl Constraints {
         }
     }
 
+    pub(crate) fn are_several_broken(&self) -> bool {
+        self.broken.len() > 1
+    }
+
     /// Fails if the request breaks a constraint.
     pub(crate) fn check(self) -> Result<(), Error> {
         let count = self.broken.len();

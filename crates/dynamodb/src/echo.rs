@@ -1,6 +1,7 @@
-//! The form in which batches and transactions report a broken constraint.
+//! The form in which batches and transactions report a broken constraint. Writes of one item use
+//! it for a few constraints.
 //!
-//! They read their members like operations on single items (see [`member`](crate::member)). But
+//! They read their members like operations on single items (see [`member`]). But
 //! DynamoDB's message repeats the value and its path, as for tables. Paths cost time, so only a
 //! request that is refused anyway is read again with [`Constraints`].
 
@@ -8,7 +9,7 @@ use model::limits;
 
 use crate::constraints::{Constraints, Member, outside};
 use crate::json::Json;
-use crate::{Error, Exception};
+use crate::{Error, Exception, member};
 
 /// The actions of a transaction, with the members that each needs besides `TableName`.
 type Actions = [(&'static str, &'static [&'static str])];
@@ -20,6 +21,33 @@ const WRITES: &Actions = &[
     ("Delete", &["Key"]),
     ("Update", &["Key", "UpdateExpression"]),
 ];
+
+/// The error of a write of one item for its `TableName`, in DynamoDB's form.
+pub(crate) fn table_name(request: &Json<'_>, error: Error) -> Error {
+    if member::text(request, "TableName") == Ok(Some("")) {
+        return Error::constraint(
+            "TableName",
+            "Member must have length greater than or equal to 1",
+        );
+    }
+    let checked = Constraints::default().table_name(&Member::request(request));
+    checked.err().unwrap_or(error)
+}
+
+/// The error of a `PutItem` or `DeleteItem`. If several of its choices are invalid, it names all.
+pub(crate) fn choices(request: &Json<'_>, error: Error) -> Error {
+    let (request, mut constraints) = (Member::request(request), Constraints::default());
+    let failure = "ReturnValuesOnConditionCheckFailure";
+    let checked = returned(&request, &mut constraints)
+        .and_then(|()| constraints.choice(&request, "ReturnValues", &member::RETURN_VALUES))
+        .and_then(|_| constraints.choice(&request, failure, &["ALL_OLD", "NONE"]));
+    // A bad name of the table is reported alone.
+    let is_choice = error.is_constraint() && error.message.contains("enum value set");
+    if is_choice && checked.is_ok() && constraints.are_several_broken() {
+        return constraints.check().err().unwrap_or(error);
+    }
+    error
+}
 
 /// The error of a batch, in DynamoDB's form.
 pub(crate) fn batch(request: &Json<'_>, error: Error) -> Error {

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use items::{Program, Projection, Value, limits};
+use items::{Op, Program, Projection, Value, limits};
 
 use crate::json::Json;
 use crate::{Error, Exception, attribute};
@@ -43,14 +43,23 @@ pub(crate) struct Substitutions {
 impl Substitutions {
     /// Reads `ExpressionAttributeNames` and `ExpressionAttributeValues`.
     pub(crate) fn parse(request: &Json<'_>) -> Result<Self, Error> {
+        Self::parse_with(request, |_, error| error)
+    }
+
+    /// The same for `Scan` and transactions, whose error for a bad value names its key.
+    pub(crate) fn parse_naming_keys(request: &Json<'_>) -> Result<Self, Error> {
+        Self::parse_with(request, |key, error| match error.exception {
+            Exception::Validation => invalid_value(VALUES, key, &error.message),
+            _ => error,
+        })
+    }
+
+    fn parse_with(request: &Json<'_>, explain: fn(&str, Error) -> Error) -> Result<Self, Error> {
         let mut this = Self::parse_names(request)?;
         let names = this.names.iter();
         let mut bytes: usize = names.map(|(key, name)| key.len() + name.len()).sum();
         for (key, value) in entries(request, VALUES, ':')? {
-            let value = attribute::parse(value).map_err(|error| match error.exception {
-                Exception::Validation => invalid_value(VALUES, key, &error.message),
-                _ => error,
-            })?;
+            let value = attribute::parse(value).map_err(|error| explain(key, error))?;
             bytes += key.len() + value.size();
             this.values.insert(key.clone().into_owned(), value);
         }
@@ -106,6 +115,11 @@ impl Substitutions {
     /// Compiles a `KeyConditionExpression`.
     pub(crate) fn key_condition(&mut self, text: &str) -> Result<KeyCondition, Error> {
         let program = self.condition("KeyConditionExpression", text)?;
+        // `NOT a = b` has the same program as `a <> b`.
+        let is_not = |token: &token::Token<'_>| token.text.eq_ignore_ascii_case("NOT");
+        if program.0.contains(&Op::Not) && token::split(text).iter().any(is_not) {
+            return Err(key_condition::invalid_operator("NOT"));
+        }
         KeyCondition::from_program(program)
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use items::limits::MAX_OPS;
 use items::program::{Op, Path};
-use items::{Encoded, Kind, Program, Projection};
+use items::{Encoded, Kind, Program, Projection, Value};
 
 use crate::expression::{self, KeyCondition};
 use crate::json::Json;
@@ -138,6 +138,17 @@ pub(crate) fn update(request: &Json<'_>) -> Result<Option<Program>, Error> {
             continue;
         };
         let kind = value.kind();
+        if action == Some("ADD") && kind == Kind::L {
+            // `SET a = list_append(if_not_exists(a, []), value)`
+            ops.extend([
+                Op::Value(Encoded::from(&Value::L(Vec::new()))),
+                Op::IfNotExists(path.clone()),
+                Op::Value(Encoded::from(&value)),
+                Op::ListAppend,
+                Op::Set(path),
+            ]);
+            continue;
+        }
         let is_set = matches!(kind, Kind::SS | Kind::NS | Kind::BS);
         ops.push(Op::Value(Encoded::from(&value)));
         ops.push(match action {

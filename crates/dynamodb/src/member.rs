@@ -10,6 +10,10 @@ use crate::Error;
 use crate::constraints::{one_of, outside};
 use crate::json::Json;
 
+/// The choices of the member `ReturnValues`.
+pub(crate) const RETURN_VALUES: [&str; 5] =
+    ["ALL_NEW", "UPDATED_OLD", "ALL_OLD", "NONE", "UPDATED_NEW"];
+
 /// A member that must be there.
 pub(crate) fn required<'r, 'a>(request: &'r Json<'a>, name: &str) -> Result<&'r Json<'a>, Error> {
     request.as_object()?;

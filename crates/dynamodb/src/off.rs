@@ -5,17 +5,14 @@ use model::{Table, TableName};
 use serde_json::json;
 
 use crate::json::Json;
-use crate::{Error, Exception, OperationName, member, stream, table, table_name, tags};
+use crate::{Error, Exception, OperationName, member, table, tags};
 
 /// The table that a request for [`describe`] is about.
 pub fn subject(operation: OperationName, request: &Json<'_>) -> Result<TableName, Error> {
     if operation != OperationName::GetResourcePolicy {
         return table::name(request);
     }
-    match member::text(request, "ResourceArn")?.and_then(stream::split_arn) {
-        Some((table, _)) => table_name::from_text(table),
-        None => tags::resource(request),
-    }
+    Ok(tags::Resource::parse(request)?.table)
 }
 
 /// `DescribeContributorInsights`, `DescribeKinesisStreamingDestination`,

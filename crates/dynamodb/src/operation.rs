@@ -115,11 +115,6 @@ impl OperationName {
             .ok_or_else(|| unknown(name))
     }
 
-    /// Whether it writes a single item. Its response is then the same for each attempt of a client.
-    pub fn writes_one_item(self) -> bool {
-        matches!(self, Self::PutItem | Self::UpdateItem | Self::DeleteItem)
-    }
-
     /// The right that an access key needs for it. A statement that writes needs
     /// [more](crate::partiql::Statement::right).
     pub fn right(self) -> Right {

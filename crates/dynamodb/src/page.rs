@@ -50,6 +50,8 @@ impl ReadPage {
     /// `Query`
     pub fn query(request: &Json<'_>) -> Result<Self, Error> {
         let table = table_name::parse(request)?;
+        // DynamoDB reports this member before `Select`.
+        Detail::parse(request)?;
         legacy::refuse_mixed(request)?;
         let mut substitutions = Substitutions::parse(request)?;
         let condition = match member::text(request, "KeyConditionExpression")? {
@@ -75,7 +77,12 @@ impl ReadPage {
         let table = table_name::parse(request)?;
         legacy::refuse_mixed(request)?;
         let segment = parse_segment(request)?;
-        let mut page = Self::parse(request, table, Substitutions::parse(request)?, "ScanFilter")?;
+        let mut page = Self::parse(
+            request,
+            table,
+            Substitutions::parse_naming_keys(request)?,
+            "ScanFilter",
+        )?;
         page.scan.hashes = segment;
         Ok(page)
     }
@@ -307,10 +314,10 @@ fn parse_segment(request: &Json<'_>) -> Result<HashRange, Error> {
 
 fn parse_select(request: &Json<'_>, projection: Option<Projection>) -> Result<Select, Error> {
     let choices = [
-        "ALL_ATTRIBUTES",
-        "ALL_PROJECTED_ATTRIBUTES",
         "SPECIFIC_ATTRIBUTES",
         "COUNT",
+        "ALL_ATTRIBUTES",
+        "ALL_PROJECTED_ATTRIBUTES",
     ];
     let mut constraints = Constraints::default();
     let selected = constraints.choice(&Member::request(request), "Select", &choices)?;

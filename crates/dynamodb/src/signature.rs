@@ -88,7 +88,11 @@ impl Verifier {
             let (source, value) = match authorization {
                 None => ("Query string", parameter(&format!("X-Amz-{name}"))),
                 Some(_) if name == "Date" => {
-                    ("Authorization header", header("x-amz-date").map(Cow::from))
+                    let date = header("x-amz-date").map(Cow::from);
+                    (
+                        "Authorization header",
+                        date.or_else(|| header("date").map(basic_format)),
+                    )
                 }
                 Some(fields) => {
                     let mut fields = fields.split(',').map(str::trim);
@@ -197,6 +201,20 @@ fn has_repetitions(names: &str) -> bool {
     !names
         .split(';')
         .all(|name| seen.insert(name.to_ascii_lowercase()))
+}
+
+/// Clients sign `Sun, 30 Aug 2015 12:36:00 GMT` as `20150830T123600Z`. Other texts stay as they are.
+fn basic_format(date: &str) -> Cow<'_, str> {
+    let mut months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec"
+        .split(' ')
+        .zip(1..);
+    let words: Vec<_> = date.splitn(6, ' ').collect();
+    if let [_, day, month, year, time, "GMT" | "UTC" | "+0000" | "-0000"] = words[..]
+        && let Some((_, month)) = months.find(|(name, _)| *name == month)
+    {
+        return format!("{year}{month:02}{day:0>2}T{}Z", time.replace(':', "")).into();
+    }
+    date.into()
 }
 
 /// `lifetime` is for how many seconds after `date` the signature is valid.

@@ -8,6 +8,7 @@
 //! | an iterator | text with all that the next read needs, so that any router can continue |
 
 mod records;
+mod search;
 mod shards;
 
 use model::{Features, Stream, Table, TableName};
@@ -18,6 +19,7 @@ use crate::json::Json;
 use crate::{Error, Exception, Region, member, table, table_name, time};
 
 pub use records::{GetRecords, GetShardIterator};
+pub use search::TimeSearch;
 pub use shards::{DescribeStream, ListStreams};
 
 /// The names of the view types, with whether they have the old and the new image.
@@ -120,7 +122,7 @@ pub struct StreamName {
 }
 
 impl StreamName {
-    fn parse(arn: &str) -> Option<Self> {
+    pub(crate) fn parse(arn: &str) -> Option<Self> {
         let (table, label) = split_arn(arn)?;
         let (table, label) = (table.parse().ok()?, label.to_owned());
         let region = Region::of_arn(arn).name().to_owned();

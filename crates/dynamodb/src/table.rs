@@ -27,6 +27,7 @@ pub use description::{Sizes, response, response_in};
 pub(crate) use description::{description, table_keys, uuid};
 pub use list::ListTables;
 pub use restore::{Restore, RestoreSource};
+pub(crate) use settings::{merge, stored};
 pub use update::UpdateTable;
 
 /// The `TableName` of a request about a table.

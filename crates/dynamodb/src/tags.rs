@@ -1,35 +1,41 @@
-//! The tags of a table: `TagResource`, `UntagResource` and `ListTagsOfResource`.
+//! The tags of tables and streams: `TagResource`, `UntagResource` and `ListTagsOfResource`.
 
 use std::collections::BTreeMap;
 
-use model::{TableName, TableSettings};
 use serde_json::json;
 
+use crate::Error;
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
-use crate::{Error, Exception, Region, table, table_name};
 
+mod resource;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use resource::OF_STREAMS;
+pub use resource::Resource;
+
+/// Values by their keys.
+pub type Tags = BTreeMap<String, String>;
+
 /// The tag that sets the number of shards when a table is created.
 pub const SHARDS: &str = "minidynamo:shards";
-/// The maximum number of a table's tags.
+/// The maximum number of tags of a table or a stream.
 const MAX_TAGS: usize = 50;
 
 /// `TagResource`. Its response has an empty body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagResource {
-    /// The table.
-    pub table: TableName,
-    tags: BTreeMap<String, String>,
+    /// Whose tags change.
+    pub resource: Resource,
+    tags: Tags,
 }
 
 /// `UntagResource`. Its response has an empty body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UntagResource {
-    /// The table.
-    pub table: TableName,
+    /// Whose tags change.
+    pub resource: Resource,
     keys: Vec<String>,
 }
 
@@ -46,19 +52,19 @@ impl TagResource {
                 "Atleast one Tag needs to be provided as Input.",
             ));
         }
-        let table = resource(request)?;
-        Ok(Self { table, tags })
+        let resource = Resource::parse(request)?;
+        Ok(Self { resource, tags })
     }
 
     /// Adds the tags and replaces those with the same keys.
-    pub fn apply(&self, settings: &mut TableSettings) -> Result<(), Error> {
+    pub fn apply(&self, tags: &mut Tags) -> Result<(), Error> {
         let shards = self.tags.get(SHARDS);
-        if shards.is_some() && shards != settings.tags.get(SHARDS) {
+        if shards.is_some() && shards != tags.get(SHARDS) {
             return Err(Error::invalid_value(&format!(
                 "{SHARDS} only has an effect when a table is created"
             )));
         }
-        add(&mut settings.tags, self.tags.clone())
+        add(tags, self.tags.clone())
     }
 }
 
@@ -80,63 +86,31 @@ impl UntagResource {
                 "Atleast one Tag Key needs to be provided as Input.",
             ));
         }
-        let table = resource(request)?;
-        Ok(Self { table, keys })
+        let resource = Resource::parse(request)?;
+        Ok(Self { resource, keys })
     }
 
     /// Removes the tags. Unknown keys are not an error.
-    pub fn apply(&self, settings: &mut TableSettings) {
+    pub fn apply(&self, tags: &mut Tags) {
         for key in &self.keys {
-            settings.tags.remove(key);
+            tags.remove(key);
         }
     }
 }
 
-/// The table of a request about tags, which has a `ResourceArn` instead of a `TableName`.
-pub fn resource(request: &Json<'_>) -> Result<TableName, Error> {
-    let Some(arn) = request.get("ResourceArn") else {
-        return Err(Error::validation("Invalid TableArn"));
-    };
-    let arn = arn.as_str()?;
-    let name = table_name::in_arn(arn).and_then(|name| name.parse().ok());
-    name.ok_or_else(|| {
-        Error::validation(format!(
-            "Invalid TableArn: Invalid ResourceArn provided as input {arn}"
-        ))
-    })
-}
-
-/// There is no table with this name, in the words of the operations on tags.
-pub fn resource_not_found(name: &TableName) -> Error {
-    resource_not_found_in(name, Region::default())
-}
-
-/// [`resource_not_found`] with an ARN in this region.
-pub fn resource_not_found_in(name: &TableName, region: Region<'_>) -> Error {
-    // DynamoDB's spelling.
-    let message = format!(
-        "Requested resource not found: ResourcArn: {} not found",
-        table::arn_in(name, region)
-    );
-    Error::new(Exception::ResourceNotFound, message)
-}
-
 /// The response to `ListTagsOfResource`: all tags on one page.
-pub fn list(settings: &TableSettings) -> String {
-    json!({ "Tags": pairs(settings) }).to_string()
+pub fn list(tags: &Tags) -> String {
+    json!({ "Tags": pairs(tags) }).to_string()
 }
 
-pub(crate) fn pairs(settings: &TableSettings) -> serde_json::Value {
-    let tags = settings.tags.iter();
+pub(crate) fn pairs(tags: &Tags) -> serde_json::Value {
+    let tags = tags.iter();
     tags.map(|(key, value)| json!({"Key": key, "Value": value}))
         .collect()
 }
 
 /// The request's `Tags`, which may be absent.
-pub(crate) fn read(
-    request: &Member<'_>,
-    constraints: &mut Constraints,
-) -> Result<BTreeMap<String, String>, Error> {
+pub(crate) fn read(request: &Member<'_>, constraints: &mut Constraints) -> Result<Tags, Error> {
     let mut tags = BTreeMap::new();
     let Some(list) = request.get("Tags")? else {
         return Ok(tags);
@@ -168,14 +142,11 @@ pub(crate) fn read(
 }
 
 /// Adds tags to those of a table.
-pub(crate) fn add(
-    tags: &mut BTreeMap<String, String>,
-    new: BTreeMap<String, String>,
-) -> Result<(), Error> {
+pub(crate) fn add(tags: &mut Tags, new: Tags) -> Result<(), Error> {
     let added = new.keys().filter(|key| !tags.contains_key(*key)).count();
     if tags.len() + added > MAX_TAGS {
         return Err(Error::invalid_value(&format!(
-            "a table can have at most {MAX_TAGS} tags"
+            "a table or a stream can have at most {MAX_TAGS} tags"
         )));
     }
     tags.extend(new);

@@ -10,7 +10,7 @@ use crate::cost::{Collection, Cost, Wanted};
 use crate::error::to_json;
 use crate::expression::Substitutions;
 use crate::json::Json;
-use crate::{Error, key, legacy, member, table_name};
+use crate::{Error, echo, key, legacy, member, table_name};
 
 /// A write of one item. Nothing in it has been compared with the table yet.
 #[derive(Debug, Clone)]
@@ -41,7 +41,8 @@ pub(crate) enum Change {
 impl WriteItem {
     /// `PutItem`
     pub fn put(request: &Json<'_>) -> Result<Self, Error> {
-        Self::operation(request, Change::Put).map_err(Error::counted)
+        Self::operation(request, Change::Put)
+            .map_err(|error| echo::choices(request, error.counted()))
     }
 
     /// `UpdateItem`
@@ -52,11 +53,12 @@ impl WriteItem {
 
     /// `DeleteItem`
     pub fn delete(request: &Json<'_>) -> Result<Self, Error> {
-        Self::operation(request, Change::Delete).map_err(Error::counted)
+        Self::operation(request, Change::Delete)
+            .map_err(|error| echo::choices(request, error.counted()))
     }
 
     fn operation(request: &Json<'_>, change: Change) -> Result<Self, Error> {
-        let table = table_name::parse(request)?;
+        let table = table_name::parse(request).map_err(|error| echo::table_name(request, error))?;
         let image = parse_image(request, &change)?;
         let wanted = Wanted::parse(request)?;
         legacy::refuse_mixed(request)?;
@@ -64,7 +66,7 @@ impl WriteItem {
         let mut write = Self::new(table, request, change)?;
         write.image = image;
         write.wanted = wanted;
-        write.parse_expressions(request)?;
+        write.parse_expressions(request, Substitutions::parse(request)?)?;
         if let Some(condition) = legacy::condition(request)? {
             write.condition = condition;
         }
@@ -79,16 +81,19 @@ impl WriteItem {
     /// An action of a transaction.
     pub(crate) fn action(request: &Json<'_>, change: Change) -> Result<Self, Error> {
         let mut write = Self::new(table_name::parse(request)?, request, change)?;
-        write.parse_expressions(request)?;
+        write.parse_expressions(request, Substitutions::parse_naming_keys(request)?)?;
         Ok(write)
     }
 
-    fn parse_expressions(&mut self, request: &Json<'_>) -> Result<(), Error> {
+    fn parse_expressions(
+        &mut self,
+        request: &Json<'_>,
+        mut substitutions: Substitutions,
+    ) -> Result<(), Error> {
         let choices = ["ALL_OLD", "NONE"];
         let failed = member::choice(request, "ReturnValuesOnConditionCheckFailure", &choices)?;
         self.return_failed = failed == Some("ALL_OLD");
 
-        let mut substitutions = Substitutions::parse(request)?;
         if let Change::Update(update) = &mut self.change
             && let Some(text) = member::text(request, "UpdateExpression")?
         {
@@ -192,8 +197,7 @@ impl WriteItem {
 }
 
 fn parse_image(request: &Json<'_>, change: &Change) -> Result<Image, Error> {
-    let choices = ["ALL_NEW", "UPDATED_OLD", "ALL_OLD", "NONE", "UPDATED_NEW"];
-    let image = match member::choice(request, "ReturnValues", &choices)? {
+    let image = match member::choice(request, "ReturnValues", &member::RETURN_VALUES)? {
         Some("ALL_OLD") => Image::Old,
         Some("ALL_NEW") => Image::New,
         Some("UPDATED_OLD") => Image::UpdatedOld,

@@ -194,6 +194,15 @@ fn batches_are_limited() {
     assert_eq!(writes(25), Ok(()));
     let message = "Too many items requested for the BatchWriteItem call";
     assert_eq!(writes(26), Err(Error::validation(message)));
+
+    // One table alone has too many.
+    assert!(writes(52).unwrap_err().message.ends_with("equal to 25"));
+    assert!(
+        gets(202)
+            .unwrap_err()
+            .message
+            .contains("'RequestItems.abc.member.Keys'")
+    );
 }
 
 #[test]

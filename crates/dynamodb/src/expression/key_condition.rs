@@ -144,9 +144,7 @@ impl KeyTest {
             _ => "",
         };
         if !operator.is_empty() {
-            return Err(Error::validation(format!(
-                "Invalid operator used in KeyConditionExpression: {operator}"
-            )));
+            return Err(invalid_operator(operator));
         }
         let op = match (operands.first(), op) {
             (Some(Op::Attribute(_)), op) => op,
@@ -234,6 +232,12 @@ fn after_prefix(prefix: &[u8]) -> Bound<Bytes> {
         }
     }
     Bound::Unbounded
+}
+
+pub(super) fn invalid_operator(operator: &str) -> Error {
+    Error::validation(format!(
+        "Invalid operator used in KeyConditionExpression: {operator}"
+    ))
 }
 
 fn unsupported() -> Error {

@@ -23,7 +23,8 @@ const SUBSTITUTIONS: &str = r##"{
 }"##;
 
 fn substitutions(request: &str) -> Result<Substitutions, String> {
-    Substitutions::parse(&Json::parse(request.as_bytes()).unwrap()).map_err(|error| error.message)
+    Substitutions::parse_naming_keys(&Json::parse(request.as_bytes()).unwrap())
+        .map_err(|error| error.message)
 }
 
 fn standard() -> Substitutions {

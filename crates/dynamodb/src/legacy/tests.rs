@@ -407,3 +407,16 @@ fn old_parameters_do_not_mix_with_expressions() {
         assert_eq!(with(&request, refuse_mixed), result, "{request}");
     }
 }
+
+#[test]
+fn add_appends_to_a_list_and_to_nothing_else() {
+    let add = |old: &EncodedItem, name: &str, text: &str| {
+        let entry = serde_json::json!({name: {"Action": "ADD", "Value": {"L": [{"S": text}]}}});
+        let program = with(&format!(r#"{{"AttributeUpdates":{entry}}}"#), update);
+        program.unwrap().unwrap().update(old, &mut 0)
+    };
+    let new = add(&add(&item(), "new", "x").unwrap(), "new", "y").unwrap();
+    let list = ["x", "y"].map(|text| Value::S(text.to_owned()));
+    assert_eq!(new.decode()["new"], Value::L(list.into()));
+    assert_eq!(add(&item(), "a", "x"), Err(items::UpdateError::WrongType));
+}

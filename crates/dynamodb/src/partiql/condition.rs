@@ -10,6 +10,9 @@ use super::token::{Token, malformed};
 use crate::Error;
 use crate::expression::{MAX_IN_OPERANDS, ORDERED, SEARCHED, checked_condition};
 
+/// How deeply comparisons with conditions may nest. Each level doubles the program.
+const MAX_COMPARED_LEVELS: usize = 2;
+
 /// Each comparator, its operation, and the operation for exchanged operands.
 const COMPARATORS: [(&str, Op, Op); 7] = [
     ("=", Op::Equal, Op::Equal),
@@ -28,6 +31,8 @@ pub(super) enum Condition {
     /// `OR`
     Any(Vec<Condition>),
     Not(Box<Condition>),
+    /// The second one if the first holds, or else the third.
+    If(Box<[Condition; 3]>),
     /// An operation with a result, and its operands.
     Test(Op, Vec<Operand>),
 }
@@ -88,10 +93,22 @@ impl Condition {
         match self {
             Self::All(parts) | Self::Any(parts) => parts.iter().any(|part| part.mentions(name)),
             Self::Not(inner) => inner.mentions(name),
+Self::If(parts) => parts.iter().any(|part| part.mentions(name)),
             Self::Test(Op::Exists(path), _) => path.attribute == name,
             Self::Test(_, operands) => operands.iter().any(|operand| {
                 matches!(operand, Operand::Path(it) | Operand::Size(it) if it.attribute == name)
             }),
+        }
+    }
+
+    /// How many levels of [`If`](Self::If) it has.
+    fn compared_levels(&self) -> usize {
+        let most = |parts: &[Self]| parts.iter().map(Self::compared_levels).max().unwrap_or(0);
+        match self {
+            Self::All(parts) | Self::Any(parts) => most(parts),
+            Self::Not(inner) => inner.compared_levels(),
+            Self::If(parts) => 1 + most(&parts[..]),
+            Self::Test(..) => 0,
         }
     }
 
@@ -110,6 +127,14 @@ impl Condition {
             Self::Not(inner) => {
                 inner.compile(ops);
                 ops.push(Op::Not);
+            }
+            Self::If(parts) => {
+                let [test, then, otherwise] = &**parts;
+                compile_joined([test, then], &Op::And, ops);
+                test.compile(ops);
+                ops.push(Op::Not);
+                otherwise.compile(ops);
+                ops.extend([Op::And, Op::Or]);
             }
             Self::Test(op, operands) => {
                 for operand in operands {
@@ -259,6 +284,11 @@ impl Parser<'_> {
             {
                 return Ok(inner.negated_if(expected == differs));
             }
+            (Term::Condition(inner), other) | (other, Term::Condition(inner))
+                if op == Op::Equal =>
+            {
+                return Ok(equals_result(inner, &other)?.negated_if(differs));
+            }
             // The planner expects the attribute first.
             (Term::Operand(value @ Operand::Value(_)), second) => {
                 (exchanged, vec![second.operand()?, value])
@@ -390,6 +420,24 @@ impl Parser<'_> {
             self.check_kind(operator, operand.kind(), allowed);
         }
     }
+}
+
+/// Whether a term is the boolean that a condition results in. Programs can't compare results.
+fn equals_result(condition: Condition, term: &Term) -> Result<Condition, Error> {
+    let is = |value: bool| match term {
+        Term::Condition(other) => other.clone().negated_if(!value),
+        Term::Operand(other) => Condition::Test(
+            Op::Equal,
+            vec![other.clone(), Operand::Value(Value::Bool(value))],
+        ),
+    };
+    let equal = Condition::If(Box::new([condition, is(true), is(false)]));
+    if equal.compared_levels() > MAX_COMPARED_LEVELS {
+        return Err(malformed(&format!(
+            "More than {MAX_COMPARED_LEVELS} levels of comparisons with conditions"
+        )));
+    }
+    Ok(equal)
 }
 
 /// `a <> b` is true if `a` is missing. But `size(a) <> b` is false if `a` has a type without a size,

@@ -35,6 +35,8 @@ struct Response<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     next_token: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    last_evaluated_key: Option<ItemJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     consumed_capacity: Option<ConsumedCapacity<'a>>,
 }
 
@@ -72,11 +74,16 @@ impl<'r> ExecuteStatement<'r> {
     }
 
     /// The response with a complete page.
-    pub fn page_response(&self, selection: &Selection<'_>) -> Result<Vec<u8>, Error> {
+    pub fn page_response(
+        &self,
+        selection: &Selection<'_>,
+        table: &Table,
+    ) -> Result<Vec<u8>, Error> {
         let token = selection.rest().map(|rest| rest.token(&self.members));
         Ok(to_json(&Response {
             items: &selection.items,
             next_token: token.transpose()?,
+            last_evaluated_key: selection.last_evaluated_key(table),
             consumed_capacity: selection.consumed(self.wanted.capacity),
         }))
     }
@@ -94,6 +101,7 @@ impl<'r> ExecuteStatement<'r> {
         to_json(&Response {
             items: returned(written).as_slice(),
             next_token: None,
+            last_evaluated_key: None,
             consumed_capacity: capacity.and_then(|mut tables| tables.pop()),
         })
     }

@@ -120,7 +120,9 @@ impl<'t> Keys<'t> {
                 }
                 limited(branches)
             }
-            Condition::Not(_) | Condition::Test(..) => self.branches_of_test(condition),
+            Condition::Not(_) | Condition::If(_) | Condition::Test(..) => {
+                self.branches_of_test(condition)
+            }
         }
     }
 

@@ -41,6 +41,8 @@ pub struct Selection<'s> {
     backward: bool,
     filter: Program,
     position: Position,
+    /// The key at which the last read has stopped, whether or not its item passed the filter.
+    last_key: Option<Key>,
     /// How many more items and bytes the page may read.
     limit: u32,
     max_bytes: u32,
@@ -65,6 +67,7 @@ impl<'s> Selection<'s> {
             backward: false,
             filter: condition::program(statement.condition.conjuncts())?,
             position: Position::default(),
+            last_key: None,
             limit,
             max_bytes: limits::MAX_PAGE_BYTES as u32,
             items: Vec::new(),
@@ -206,6 +209,8 @@ impl<'s> Selection<'s> {
     pub fn add_item(&mut self, item: Option<EncodedItem>) -> Result<(), Error> {
         let bytes = item.as_ref().map_or(0, EncodedItem::size);
         self.count(u32::from(item.is_some()), bytes as u32);
+        let range = self.reads.get(usize::from(self.position.read));
+        self.last_key = range.and_then(|range| self.only_key(range.as_ref()?));
         self.finish_read();
         if let Some(item) = item
             && holds(&self.filter, &item)?
@@ -218,6 +223,7 @@ impl<'s> Selection<'s> {
     /// Adds the result of a [`Read::Page`].
     pub fn add_page(&mut self, page: Page) {
         self.count(page.scanned, page.bytes);
+        self.last_key.clone_from(&page.last_key);
         let items = page.items.into_iter();
         let items = items.map(|(_, item)| self.columns.apply(EncodedItem::from_bytes(item.value)));
         self.items.extend(items);
@@ -264,6 +270,22 @@ impl<'s> Selection<'s> {
     /// Where the next page begins. `None` after the last page.
     pub(super) fn rest(&self) -> Option<&Position> {
         (usize::from(self.position.read) < self.reads.len()).then_some(&self.position)
+    }
+
+    /// The member `LastEvaluatedKey`. Every page but the last has it.
+    pub(super) fn last_evaluated_key(&self, table: &Table) -> Option<ItemJson> {
+        let (key, schema) = (
+            self.rest().and(self.last_key.as_ref())?,
+            &table.settings.schema,
+        );
+        let attributes = match &self.statement.index {
+            Some(name) => index::find(table, name)
+                .ok()?
+                .index
+                .key_attributes(schema, key),
+            None => schema.item(&key.partition, &key.sort),
+        };
+        attributes.map(ItemJson)
     }
 
     pub(super) fn consumed(&self, detail: Detail) -> Option<ConsumedCapacity<'s>> {

@@ -251,6 +251,13 @@ impl Parser<'_> {
     fn source(&mut self) -> Result<Source, Error> {
         let table = self.name()?;
         let index = self.eat(".").then(|| self.name()).transpose()?;
+        while self.eat(".") {
+            self.name()?;
+            self.refuse("A path may contain at most 2 components in the FROM clause");
+        }
+        if table.is_empty() || index.as_deref() == Some("") {
+            self.refuse("Path component cannot be an empty string");
+        }
         self.refuse_alias()?;
         Ok((table, index))
     }

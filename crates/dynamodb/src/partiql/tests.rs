@@ -69,7 +69,7 @@ fn run(request: &Value) -> Result<(String, Value), Error> {
             Read::Page(_) => selection.add_page(Page::default()),
         }
     }
-    let response = serde_json::from_slice(&execute.page_response(&selection)?).unwrap();
+    let response = serde_json::from_slice(&execute.page_response(&selection, &table)?).unwrap();
     Ok((reads.join(" "), response))
 }
 
@@ -169,6 +169,11 @@ fn conditions_have_two_values() {
         ("contains(s, 't') AND Size(m.l) = 2", true),
         ("contains(s, 't') = false", false),
         ("size(n) <> 1", false),
+        ("(n > 1) = (c = 'b') AND (n > 9) = (c = 'x')", true),
+        ("((n > 1) = (n > 9) OR (n > 9) = (n > 1))", false),
+        ("((n > 1) = (n > 9)) <> (n = 5)", true),
+        ("(gone = (n > 9) OR (n > 1) = s)", false),
+        ("gone <> (n > 9)", true),
         ("attribute_exists(n) AND attribute_not_exists(data)", true),
     ] {
         let (_, page) =
@@ -505,5 +510,17 @@ fn an_error_has_its_place() {
         let expected = bars.first().map(|start| *start..bars[1] - 1);
         let request = Json::parse(body.as_bytes()).unwrap();
         assert_eq!(error_place(&request), expected, "{marked}");
+    }
+}
+
+#[test]
+fn paths_after_from_and_comparisons_with_conditions_are_limited() {
+    for (rest, problem) in [
+        ("abc.one.two", "at most 2 components"),
+        ("abc.\"\"", "cannot be an empty string"),
+        ("abc WHERE a = (b = (c = (d > 1)))", "More than 2 levels"),
+    ] {
+        let error = statement(&format!("SELECT * FROM {rest}")).unwrap_err();
+        assert!(error.message.contains(problem), "{error}");
     }
 }

@@ -402,3 +402,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_time_may_be_in_the_header_date() {
+    // Signed by botocore.
+    let authorization = "AWS4-HMAC-SHA256 \
+        Credential=AKIDEXAMPLE/20150830/us-east-1/dynamodb/aws4_request, \
+        SignedHeaders=date;host;x-amz-target, \
+        Signature=1c6c1325c20914df40d5b2397bfd089927d08295b4449f4eb3a6ea8f13657d44";
+    let request = Request::signed("ListTables", authorization, "{}").without("x-amz-date");
+    let request = request.with("date", "Sun, 30 Aug 2015 12:36:00 -0000");
+    assert_eq!(request.verify_at(SIGNED_AT), Ok(()));
+    let late = request.verify_at(SIGNED_AT + 301).unwrap_err();
+    assert!(late.message.starts_with("Signature expired"), "{late}");
+    let unreadable = request.with("date", "today").verify_at(SIGNED_AT);
+    assert_eq!(
+        unreadable.unwrap_err().exception,
+        Exception::IncompleteSignature
+    );
+}

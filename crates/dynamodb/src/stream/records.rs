@@ -5,11 +5,11 @@ use model::{Cause, Change, ChangePage, Progress, Stream, Table};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{StreamName, number_after, sequence_number, shard_id, shard_member, view};
+use super::{StreamName, TimeSearch, number_after, sequence_number, shard_id, shard_member, view};
 use crate::attribute::ItemJson;
 use crate::error::to_json;
 use crate::json::Json;
-use crate::{Error, Exception, member};
+use crate::{Error, Exception, backup, member};
 
 /// How long an iterator is valid, in milliseconds.
 const ITERATOR_MILLIS: u64 = 15 * 60_000;
@@ -38,6 +38,14 @@ fn no_such_shard() -> Error {
     Error::new(Exception::ResourceNotFound, message)
 }
 
+fn no_such_record() -> Error {
+    Error::validation("Invalid SequenceNumber for the shard")
+}
+
+fn misplaced(member: &str, kind: &str) -> Error {
+    Error::validation(format!("A {member} can't be used with {kind}"))
+}
+
 fn trimmed() -> Error {
     let message = "The operation attempted to read past the oldest stream record in a shard.";
     Error::new(Exception::TrimmedDataAccess, message)
@@ -58,11 +66,13 @@ pub struct GetShardIterator {
     pub name: StreamName,
     shard: String,
     start: Start,
+    /// The time of `AT_TIMESTAMP`. A search for it moves the start forward from the oldest record.
+    millis: Option<u64>,
 }
 
 impl GetShardIterator {
     /// Reads the request.
-    pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+    pub fn parse(request: &Json<'_>, now_millis: u64) -> Result<Self, Error> {
         let name = StreamName::of_request(request)?;
         member::required(request, "ShardId")?;
         let shard = shard_member(request, "ShardId")?.unwrap_or_default();
@@ -72,20 +82,61 @@ impl GetShardIterator {
             "LATEST",
             "AT_SEQUENCE_NUMBER",
             "TRIM_HORIZON",
+            "AT_TIMESTAMP",
         ];
         let kind = member::choice(request, "ShardIteratorType", &types)?.unwrap_or_default();
         let number = member::text(request, "SequenceNumber")?;
         let start = match (kind, number.map(|number| positions(number, &shard))) {
-            ("TRIM_HORIZON", None) => Ok(Start::Oldest),
-            ("LATEST", None) => Ok(Start::Latest),
-            ("AT_SEQUENCE_NUMBER", Some(Some((before, _)))) => Ok(Start::After(before)),
-            ("AFTER_SEQUENCE_NUMBER", Some(Some((_, after)))) => Ok(Start::After(after)),
-            (_, Some(None)) => Err(format!("Invalid SequenceNumber for the shard {shard}")),
-            (_, Some(_)) => Err(format!("A SequenceNumber can't be used with {kind}")),
-            (_, None) => Err(format!("A SequenceNumber is required with {kind}")),
+            ("TRIM_HORIZON" | "AT_TIMESTAMP", None) => Start::Oldest,
+            ("LATEST", None) => Start::Latest,
+            ("AT_SEQUENCE_NUMBER", Some(Some((before, _)))) => Start::After(before),
+            ("AFTER_SEQUENCE_NUMBER", Some(Some((_, after)))) => Start::After(after),
+            (_, Some(None)) => return Err(no_such_record()),
+            (_, Some(_)) => return Err(misplaced("SequenceNumber", kind)),
+            (_, None) => return Err(Error::invalid_value("SequenceNumber cannot be null")),
         };
-        let start = start.map_err(Error::validation)?;
-        Ok(Self { name, shard, start })
+        match (
+            kind == "AT_TIMESTAMP",
+            backup::millis(request, "Timestamp")?,
+        ) {
+            (true, None) => Err(Error::invalid_value("Timestamp cannot be null")),
+            (true, Some(millis)) if millis > now_millis => {
+                Err(Error::invalid_value("Timestamp cannot be in the future"))
+            }
+            (false, Some(_)) => Err(misplaced("Timestamp", kind)),
+            (_, millis) => Ok(Self {
+                name,
+                shard,
+                start,
+                millis,
+            }),
+        }
+    }
+
+    /// This operation's error for an error in finding the stream.
+    pub fn explain(error: Error) -> Error {
+        if error.exception != Exception::ResourceNotFound {
+            return error;
+        }
+        Error::new(
+            error.exception,
+            "Requested resource not found: Stream does not exist",
+        )
+    }
+
+    /// The search that an iterator at a time needs before its response.
+    pub fn search(&self, stream: &Stream, progress: &Progress) -> Option<TimeSearch> {
+        let range = progress.stream(stream.id)?;
+        let (after, last) = (
+            range.after.max(progress.trimmed),
+            range.last.unwrap_or(progress.last),
+        );
+        Some(TimeSearch::new(self.millis?, after, last))
+    }
+
+    /// Takes the result of that search.
+    pub fn start_at(&mut self, search: &TimeSearch) {
+        self.start = search.older.map_or(Start::Oldest, Start::After);
     }
 
     /// The number of the shard.
@@ -110,9 +161,7 @@ impl GetShardIterator {
             (Start::Latest, _) => Some(last),
             // A shard without records names the position after its end as its last one.
             (Start::After(after), _) if after > last + 1 => {
-                return Err(Error::validation(
-                    "Invalid SequenceNumber: the shard has no such record",
-                ));
+                return Err(no_such_record());
             }
             (Start::After(after), Some(range))
                 if after.max(range.after) < progress.trimmed.min(last) =>

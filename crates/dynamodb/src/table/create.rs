@@ -47,7 +47,7 @@ impl CreateTable {
         let member = Member::request(request);
         constraints.required(&member, &["AttributeDefinitions"])?;
         let definitions = Definitions::parse(&member, &mut constraints)?;
-        let keys = KeyElements::parse(&member, &mut constraints)?;
+        let keys = KeyElements::parse_of_table(&member, &mut constraints)?;
         let local = NewIndex::parse_all(&member, "LocalSecondaryIndexes", &mut constraints)?;
         let global = NewIndex::parse_all(&member, "GlobalSecondaryIndexes", &mut constraints)?;
         let stream = StreamSpecification::parse(&member, &mut constraints)?;

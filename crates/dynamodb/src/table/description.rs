@@ -7,10 +7,10 @@ use items::KeyAttribute;
 use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState};
 use serde_json::{Value, json};
 
-use super::settings::{decreases_today, merge, stored};
+use super::settings::{ON_DEMAND_SINCE, decreases_today, merge, stored};
 use super::{arn_in, indexes, keys, restore};
 use crate::operation::OperationName;
-use crate::{Region, stream};
+use crate::{Region, stream, tags};
 
 /// The number of items and their size in bytes.
 #[derive(Debug, Clone, Default)]
@@ -59,19 +59,20 @@ fn status(table: &Table) -> &'static str {
     }
 }
 
-/// What tables and global indexes show unless their settings say otherwise.
-fn default_throughputs() -> Value {
+/// What tables and global indexes show unless their `stored` settings say otherwise.
+fn default_throughputs(stored: &Value) -> Value {
+    let provisioned = |unit: &str| stored["ProvisionedThroughput"][unit].as_u64();
     json!({
         "ProvisionedThroughput": {
             "NumberOfDecreasesToday": 0,
             "ReadCapacityUnits": 0,
             "WriteCapacityUnits": 0,
         },
-        // Terraform waits until this status is ACTIVE. The numbers are DynamoDB's defaults.
+        // Terraform waits until this status is ACTIVE. The numbers are DynamoDB's defaults on demand.
         "WarmThroughput": {
-            "ReadUnitsPerSecond": 12000,
+            "ReadUnitsPerSecond": provisioned("ReadCapacityUnits").unwrap_or(12000),
             "Status": "ACTIVE",
-            "WriteUnitsPerSecond": 4000,
+            "WriteUnitsPerSecond": provisioned("WriteCapacityUnits").unwrap_or(4000),
         },
     })
 }
@@ -103,8 +104,9 @@ pub(crate) fn description(
         "TableSizeBytes": sizes.table.1,
         "TableStatus": status,
     });
-    merge(&mut description, &default_throughputs());
     let stored = stored(settings);
+    merge(&mut description, &default_throughputs(&stored));
+    let created = table.created_millis as f64 / 1000.0;
     let is_on_demand = stored["ProvisionedThroughput"].is_null();
     merge(&mut description, &stored);
     count_decreases(&mut description, now_millis);
@@ -115,12 +117,15 @@ pub(crate) fn description(
         } else {
             "PROVISIONED"
         };
-        merge(
-            &mut description,
-            &json!({"BillingModeSummary": {"BillingMode": mode}}),
-        );
+        // Without a stored time, the table was created on demand.
+        let since = stored["BillingModeSummary"][ON_DEMAND_SINCE].as_f64();
+        let summary = json!({"BillingMode": mode, ON_DEMAND_SINCE: since.unwrap_or(created)});
+        merge(&mut description, &json!({ "BillingModeSummary": summary }));
     }
-    merge(&mut description, &json!({ indexes::STORED: null }));
+    merge(
+        &mut description,
+        &json!({ indexes::STORED: null, tags::OF_STREAMS: null }),
+    );
     merge(&mut description, &stream::of_table(table, region));
     if let Some(summary) = description.get_mut(restore::SUMMARY) {
         let failure = features
@@ -144,7 +149,7 @@ pub(crate) fn description(
         if is_on_demand {
             merge(&mut own, &json!({ "ProvisionedThroughput": null }));
         }
-        merge(&mut described, &default_throughputs());
+        merge(&mut described, &default_throughputs(&own));
         if own.is_object() {
             merge(&mut described, &own);
         }
@@ -179,7 +184,7 @@ pub(crate) fn description(
             description[member] = list.into();
         }
     }
-    description["CreationDateTime"] = (table.created_millis as f64 / 1000.0).into();
+    description["CreationDateTime"] = created.into();
     description["KeySchema"] = table_keys(table);
     description
 }

@@ -239,6 +239,7 @@ impl IndexUpdate {
             return Ok(updates);
         };
         for element in list.elements()? {
+            let before = updates.len();
             if let Some(index) = element.get("Create")? {
                 updates.push(Self::Create(NewIndex::parse(&index, constraints)?));
             }
@@ -248,6 +249,12 @@ impl IndexUpdate {
             }
             if let Some(index) = element.get("Delete")? {
                 updates.push(Self::Delete(name(&index, constraints)?));
+            }
+            if updates.len() > before + 1 {
+                return Err(Error::invalid_value(
+                    "Only one global secondary index action is allowed per \
+                     GlobalSecondaryIndexUpdate object",
+                ));
             }
         }
         Ok(updates)

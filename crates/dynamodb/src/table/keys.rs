@@ -1,11 +1,13 @@
 //! The members `AttributeDefinitions` and `KeySchema`, of tables and of indexes.
 
+use std::collections::BTreeSet;
+
 use items::limits::MAX_KEY_NAME_BYTES;
 use items::{KeyAttribute, KeySchema, Kind};
 use model::{Features, Index, limits};
 
 use crate::Error;
-use crate::constraints::{Constraints, Member};
+use crate::constraints::{Constraints, Member, outside};
 
 /// The names of attributes, each with a second member: its type or its role in the key.
 type Pairs = Vec<(String, &'static str)>;
@@ -104,6 +106,12 @@ impl Definitions {
         schema: &KeySchema,
         features: &Features,
     ) -> Result<(), Error> {
+        let mut seen = BTreeSet::new();
+        if let Some((name, _)) = self.0.iter().find(|(name, _)| !seen.insert(name)) {
+            return Err(Error::validation(format!(
+                "Attribute Name is duplicated: {name}"
+            )));
+        }
         let used = all(schema, features);
         if used.len() == self.0.len() {
             return Ok(());
@@ -138,11 +146,28 @@ impl KeyElements {
         .map(Self)
     }
 
+    /// Like [`parse`](Self::parse), for a table. Only global indexes have longer keys.
+    pub(super) fn parse_of_table(
+        request: &Member<'_>,
+        constraints: &mut Constraints,
+    ) -> Result<Self, Error> {
+        let keys = Self::parse(request, constraints)?;
+        if let Some(list) = request.get("KeySchema")?
+            && let Some(rule) = outside("length", keys.0.len(), &(0..=2))
+        {
+            constraints.broken(&list, &format!("[{}]", names(&keys.0)), &rule);
+        }
+        Ok(keys)
+    }
+
     /// The key of a table or a local index.
     pub(super) fn of_table(&self, definitions: &Definitions) -> Result<KeySchema, Error> {
         let invalid = |problem| Err(Error::validation(format!("Invalid KeySchema: {problem}")));
         match self.0[..] {
             [] | [_, _, _, ..] => return invalid("A table has 1 or 2 key attributes"),
+            _ if definitions.0.len() < self.0.len() => {
+                return invalid("Some index key attribute have no definition");
+            }
             [(_, "HASH"), (_, "HASH")] => {
                 return invalid("The second KeySchemaElement is not a RANGE key type");
             }

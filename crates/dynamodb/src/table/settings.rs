@@ -12,6 +12,8 @@ use crate::constraints::{Constraints, Member};
 /// The members of `ProvisionedThroughput` that a request sets.
 const UNITS: [&str; 2] = ["ReadCapacityUnits", "WriteCapacityUnits"];
 const DAY_MILLIS: u64 = 86_400_000;
+/// The member of `BillingModeSummary` with the time of the last switch to billing on demand.
+pub(super) const ON_DEMAND_SINCE: &str = "LastUpdateToPayPerRequestDateTime";
 
 /// New values of settings.
 #[derive(Debug, Clone, PartialEq)]
@@ -69,7 +71,7 @@ impl Changes {
             (true, false) => Some(json!({"BillingMode": "PROVISIONED"})),
             (false, true) => Some(json!({
                 "BillingMode": "PAY_PER_REQUEST",
-                "LastUpdateToPayPerRequestDateTime": now_millis as f64 / 1000.0,
+                ON_DEMAND_SINCE: now_millis as f64 / 1000.0,
             })),
             _ => None,
         };
@@ -211,13 +213,13 @@ fn encryption_description(
 }
 
 /// The stored members of the table's description.
-pub(super) fn stored(settings: &TableSettings) -> Value {
+pub(crate) fn stored(settings: &TableSettings) -> Value {
     // Tables that were not created through DynamoDB's protocol have none.
     serde_json::from_str(&settings.description).unwrap_or_else(|_| json!({}))
 }
 
 /// Applies a JSON merge patch (RFC 7396): objects are merged, `null` removes a member.
-pub(super) fn merge(target: &mut Value, patch: &Value) {
+pub(crate) fn merge(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         target.clone_from(patch);
         return;

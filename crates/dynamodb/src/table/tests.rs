@@ -144,9 +144,9 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
         "TableSizeBytes": 1234,
         "TableStatus": "ACTIVE",
         "WarmThroughput": {
-            "ReadUnitsPerSecond": 12000,
+            "ReadUnitsPerSecond": 5,
             "Status": "ACTIVE",
-            "WriteUnitsPerSecond": 4000,
+            "WriteUnitsPerSecond": 6,
         },
     }});
     assert_eq!(described(OperationName::DescribeTable, &settings), expected);
@@ -159,9 +159,9 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
         "people"
     );
     let arn = expected["Table"]["TableArn"].clone();
-    let tagged = parse(tags::resource, &json!({ "ResourceArn": arn })).unwrap();
-    assert_eq!(tagged.as_str(), "people");
-    let listed: Value = serde_json::from_str(&tags::list(&settings)).unwrap();
+    let tagged = parse(tags::Resource::parse, &json!({ "ResourceArn": arn })).unwrap();
+    assert_eq!(tagged.table.as_str(), "people");
+    let listed: Value = serde_json::from_str(&tags::list(&settings.tags)).unwrap();
     let shards = json!({"Key": "minidynamo:shards", "Value": "8"});
     assert_eq!(
         listed,
@@ -189,6 +189,7 @@ fn terraform_creates_reads_changes_and_deletes_a_table() {
             "OnDemandThroughput": {"MaxReadRequestUnits": 10, "MaxWriteRequestUnits": -1},
             "ProvisionedThroughput": {"ReadCapacityUnits": 0, "WriteCapacityUnits": 0},
             "TableClassSummary": {"TableClass": "STANDARD_INFREQUENT_ACCESS"},
+            "WarmThroughput": {"ReadUnitsPerSecond": 12000, "WriteUnitsPerSecond": 4000},
         }}),
     );
     assert_eq!(described(OperationName::DescribeTable, &settings), expected);
@@ -207,7 +208,7 @@ fn a_table_that_was_created_without_dynamodbs_protocol_is_billed_on_demand() {
     let table = &described(OperationName::DescribeTable, &TableSettings::default())["Table"];
     assert_eq!(
         table["BillingModeSummary"],
-        json!({"BillingMode": "PAY_PER_REQUEST"})
+        json!({"BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": 1_700_000_000.123})
     );
     assert_eq!(
         table["AttributeDefinitions"],
@@ -307,7 +308,7 @@ fn the_key_schema_and_the_attribute_definitions_must_match() {
         (
             keys(&[("a", "HASH"), ("b", "RANGE"), ("c", "RANGE")]),
             definitions(&["a"]),
-            "1 or 2",
+            "less than or equal to 2",
         ),
         (
             keys(&[("a", "RANGE")]),
@@ -326,7 +327,7 @@ fn the_key_schema_and_the_attribute_definitions_must_match() {
         ),
         (
             keys(&[("a", "HASH"), ("a", "RANGE")]),
-            definitions(&["a"]),
+            definitions(&["a", "b"]),
             "have the same name",
         ),
         (
@@ -337,10 +338,14 @@ fn the_key_schema_and_the_attribute_definitions_must_match() {
         (
             keys(&[("a", "HASH")]),
             definitions(&[]),
-            "Keys: [a], AttributeDefinitions: []",
+            "have no definition",
         ),
         (keys(&[("a", "HASH")]), definitions(&["a", "b"]), unmatched),
-        (keys(&[("a", "HASH")]), definitions(&["a", "a"]), unmatched),
+        (
+            keys(&[("a", "HASH")]),
+            definitions(&["a", "a"]),
+            "is duplicated: a",
+        ),
     ] {
         let error = create_error(&json!({"KeySchema": schema, "AttributeDefinitions": defined}));
         assert!(error.contains(message), "{error}");
@@ -825,5 +830,23 @@ fn backfilling_is_false_then_true_then_absent() {
         assert_eq!(described["IndexStatus"], status);
         let expected = backfilling.map(Value::from);
         assert_eq!(described.get("Backfilling"), expected.as_ref(), "{table:?}");
+    }
+}
+
+#[test]
+fn two_actions_in_one_entry_are_invalid_and_in_two_entries_exceed_a_limit() {
+    let (one, other) = (json!({"IndexName": "one"}), json!({"IndexName": "other"}));
+    for (entries, exception) in [
+        (
+            json!([{"Update": one, "Delete": other}]),
+            Exception::Validation,
+        ),
+        (
+            json!([{"Delete": one}, {"Delete": other}]),
+            Exception::LimitExceeded,
+        ),
+    ] {
+        let request = json!({"TableName": "people", "GlobalSecondaryIndexUpdates": entries});
+        assert_eq!(update(&request).unwrap_err().exception, exception);
     }
 }

@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::{Exception, Region};
 
 const ARN: &str = "arn:aws:dynamodb:local:000000000000:table/people";
 
@@ -16,23 +17,23 @@ fn untag(keys: &Value) -> Result<UntagResource, Error> {
 
 #[test]
 fn tags_are_added_replaced_and_removed() {
-    let mut settings = TableSettings::default();
-    assert_eq!(list(&settings), r#"{"Tags":[]}"#);
+    let mut present = Tags::new();
+    assert_eq!(list(&present), r#"{"Tags":[]}"#);
     let first = tag(&json!([{"Key": "a", "Value": "1"}, {"Key": "b", "Value": ""}])).unwrap();
-    assert_eq!(first.table.as_str(), "people");
-    first.apply(&mut settings).unwrap();
+    assert_eq!(first.resource.table.as_str(), "people");
+    first.apply(&mut present).unwrap();
     tag(&json!([{"Key": "a", "Value": "2"}]))
         .unwrap()
-        .apply(&mut settings)
+        .apply(&mut present)
         .unwrap();
     assert_eq!(
-        list(&settings),
+        list(&present),
         r#"{"Tags":[{"Key":"a","Value":"2"},{"Key":"b","Value":""}]}"#
     );
     untag(&json!(["a", "never there"]))
         .unwrap()
-        .apply(&mut settings);
-    assert_eq!(list(&settings), r#"{"Tags":[{"Key":"b","Value":""}]}"#);
+        .apply(&mut present);
+    assert_eq!(list(&present), r#"{"Tags":[{"Key":"b","Value":""}]}"#);
 }
 
 #[test]
@@ -41,12 +42,12 @@ fn a_table_has_at_most_50_tags() {
         let tags = range.map(|i| json!({"Key": i.to_string(), "Value": ""}));
         tag(&Value::Array(tags.collect())).unwrap()
     };
-    let mut settings = TableSettings::default();
-    tags(0..49).apply(&mut settings).unwrap();
-    tags(0..50).apply(&mut settings).unwrap();
-    assert!(tags(50..51).apply(&mut settings).is_err());
-    assert_eq!(settings.tags.len(), 50);
-    assert!(tags(0..51).apply(&mut TableSettings::default()).is_err());
+    let mut present = Tags::new();
+    tags(0..49).apply(&mut present).unwrap();
+    tags(0..50).apply(&mut present).unwrap();
+    assert!(tags(50..51).apply(&mut present).is_err());
+    assert_eq!(present.len(), 50);
+    assert!(tags(0..51).apply(&mut Tags::new()).is_err());
 }
 
 #[test]
@@ -98,10 +99,13 @@ fn incomplete_requests_are_refused() {
 fn a_resource_is_the_arn_of_a_table() {
     let resource = |request: Value| {
         let request = request.to_string();
-        resource(&Json::parse(request.as_bytes()).unwrap())
+        Resource::parse(&Json::parse(request.as_bytes()).unwrap())
     };
     assert_eq!(
-        resource(json!({ "ResourceArn": ARN })).unwrap().as_str(),
+        resource(json!({ "ResourceArn": ARN }))
+            .unwrap()
+            .table
+            .as_str(),
         "people"
     );
     assert_eq!(resource(json!({})).unwrap_err().message, "Invalid TableArn");
@@ -118,16 +122,18 @@ fn a_resource_is_the_arn_of_a_table() {
         );
     }
     let message = format!("Requested resource not found: ResourcArn: {ARN} not found");
-    let error = resource_not_found(&"people".parse().unwrap());
+    let error = resource(json!({ "ResourceArn": ARN }))
+        .unwrap()
+        .not_found(Region::default());
     assert_eq!(error, Error::new(Exception::ResourceNotFound, message));
 }
 
 #[test]
 fn the_number_of_shards_does_not_change_later() {
     let shards = |shards: &str| tag(&json!([{"Key": SHARDS, "Value": shards}])).unwrap();
-    let mut settings = TableSettings::default();
-    assert!(shards("8").apply(&mut settings).is_err());
-    settings.tags.insert(SHARDS.to_owned(), "8".to_owned());
-    assert!(shards("8").apply(&mut settings).is_ok());
-    assert!(shards("9").apply(&mut settings).is_err());
+    let mut present = Tags::new();
+    assert!(shards("8").apply(&mut present).is_err());
+    present.insert(SHARDS.to_owned(), "8".to_owned());
+    assert!(shards("8").apply(&mut present).is_ok());
+    assert!(shards("9").apply(&mut present).is_err());
 }

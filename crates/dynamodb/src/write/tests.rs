@@ -69,7 +69,7 @@ fn required_members_and_their_types() {
                 "{error}"
             );
             assert!(
-                error.message.starts_with(&format!("{COUNTED}Value at '")),
+                error.message.starts_with(&format!("{COUNTED}Value ")),
                 "{error}"
             );
         }
@@ -285,4 +285,24 @@ fn an_update_assigns_at_most_409600_bytes() {
     assert_eq!(update("SET a = :v, b = :v", 204_799), Ok(()));
     assert_eq!(update("SET a = :v, b = :v", 204_800), too_large);
     assert_eq!(update("SET a = :v DELETE b :v", 300_000), Ok(()));
+}
+
+#[test]
+fn some_errors_repeat_the_value() {
+    for (members, part) in [
+        (r#""TableName":"a b""#, "Value 'a b' at 'tableName'"),
+        (r#""TableName":"""#, "greater than or equal to 1"),
+        (r#""ReturnValues":"X""#, "Value at 'ReturnValues'"),
+        (
+            r#""ReturnValues":"X","ReturnConsumedCapacity":"Y""#,
+            "2 validation errors detected: Value 'Y'",
+        ),
+        (
+            r#""ConditionExpression":"a = :a","ExpressionAttributeValues":{":a":{"SS":[]}}"#,
+            "detected: One or more",
+        ),
+    ] {
+        let error = with(0, members).unwrap_err();
+        assert!(error.message.contains(part), "{error}");
+    }
 }

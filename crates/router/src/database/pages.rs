@@ -251,6 +251,26 @@ impl Database {
         call.paid_read(attempt, units).await
     }
 
+    /// When a shard has logged the change at this position. `None` if it has trimmed the change.
+    ///
+    /// It reads the change log, because a page of a stream leaves out what fills a new index.
+    pub(crate) async fn time_of_change(
+        &self,
+        call: Call<'_>,
+        (table, shard): (&OpenTable, u32),
+        position: u64,
+    ) -> Result<Option<u64>, Error> {
+        let attempt = || {
+            let (after, last) = (position.saturating_sub(1), position);
+            let read = Operation::Read(Read::ChangeLog { after, last });
+            self.admin.send(&table.value, shard, read, call.deadline)
+        };
+        match call.retry_until_leader(attempt).await? {
+            Response::Changes(page) => Ok(page.changes.first().map(|(_, change)| change.millis)),
+            _ => Err(unexpected_response("read of a change log")),
+        }
+    }
+
     async fn change_page(
         &self,
         (table, shard): (&Table, u32),

@@ -50,7 +50,7 @@ impl Service {
         };
         if let Some(mut selection) = selection {
             self.fill(call, &table, statement, &mut selection).await?;
-            return Ok(execute.page_response(&selection)?);
+            return Ok(execute.page_response(&selection, &table.value)?);
         }
         let write = execute.write(&table.value.settings.schema)?;
         let planned = write.write(&table.value.settings.schema)?;

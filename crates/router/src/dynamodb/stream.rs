@@ -3,7 +3,6 @@
 use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName};
-use ::dynamodb::table;
 use model::{Consistency, Progress, Stream, Table};
 
 use super::batch::some_at_a_time;
@@ -23,8 +22,7 @@ impl Service {
         let now_millis = self.database.now_millis();
         if let Some(name) = &list.table {
             let table = self.find(call, name, Right::Read).await?;
-            let table = table.ok_or_else(|| table::not_found(name))?;
-            let tables = std::iter::once(&table.value);
+            let tables = table.iter().map(|table| &table.value);
             return Ok(list.response_in(tables, region, now_millis).into());
         }
         let (tables, _) = self.visible_tables(call, "", usize::MAX).await?;
@@ -55,12 +53,22 @@ impl Service {
         request: &Json<'_>,
         call: Call<'_>,
     ) -> Result<Vec<u8>, Failure> {
-        let get = GetShardIterator::parse(request)?;
-        let (table, stream) = self.find_stream(&get.name, call).await?;
+        let mut get = GetShardIterator::parse(request, self.database.now_millis())?;
+        let found = self.find_stream(&get.name, call).await;
+        let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
         let shard = get.shard(&table.value, &stream)?;
         let progress = self
             .progress(&table.value, shard, Consistency::Strong, call)
             .await?;
+        if let Some(mut search) = get.search(&stream, &progress) {
+            while let Some(position) = search.next_position() {
+                let millis = self
+                    .database
+                    .time_of_change(call, (&table, shard), position);
+                search.narrow(position, millis.await?);
+            }
+            get.start_at(&search);
+        }
         Ok(get
             .response(&stream, shard, &progress, self.database.now_millis())?
             .into())

@@ -6,7 +6,7 @@ use ::dynamodb::access::Right;
 use ::dynamodb::expiry::{self, UpdateTimeToLive};
 use ::dynamodb::json::Json;
 use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response_in};
-use ::dynamodb::tags::{self, TagResource, UntagResource};
+use ::dynamodb::tags::{self, Resource, TagResource, Tags, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, Region};
 use api::Reason;
 use model::{Consistency, Features, Level, Table, TableName, TableState};
@@ -57,26 +57,24 @@ impl Service {
             }
             OperationName::TagResource => {
                 let tag = TagResource::parse(request)?;
-                let change = |table: &mut Table| tag.apply(&mut table.settings);
-                let not_found = |name: &TableName| tags::resource_not_found_in(name, region);
-                self.change(&tag.table, change, not_found, call).await?;
+                self.change_tags(&tag.resource, |tags| tag.apply(tags), context)
+                    .await?;
                 String::new()
             }
             OperationName::UntagResource => {
                 let untag = UntagResource::parse(request)?;
-                let change = |table: &mut Table| {
-                    untag.apply(&mut table.settings);
+                let change = |tags: &mut Tags| {
+                    untag.apply(tags);
                     Ok(())
                 };
-                let not_found = |name: &TableName| tags::resource_not_found_in(name, region);
-                self.change(&untag.table, change, not_found, call).await?;
+                self.change_tags(&untag.resource, change, context).await?;
                 String::new()
             }
             OperationName::ListTagsOfResource => {
-                let name = tags::resource(request)?;
-                let table = self.find(call, &name, Right::Read).await?;
-                let table = table.ok_or_else(|| tags::resource_not_found_in(&name, region))?;
-                tags::list(&table.value.settings)
+                let resource = Resource::parse(request)?;
+                let table = self.find(call, &resource.table, Right::Read).await?;
+                let table = table.ok_or_else(|| resource.not_found(region))?;
+                tags::list(&resource.tags(&table.value, self.database.now_millis())?)
             }
             _ => {
                 let name = table::name(request)?;
@@ -259,6 +257,19 @@ impl Service {
             return Err(Error::new(Exception::InternalServer, message).into());
         }
         Ok(())
+    }
+
+    async fn change_tags(
+        &self,
+        resource: &Resource,
+        change: impl Fn(&mut Tags) -> Result<(), Error>,
+        context: &Context<'_>,
+    ) -> Result<(), Failure> {
+        let now_millis = self.database.now_millis();
+        let change = |table: &mut Table| resource.change(table, now_millis, &change);
+        let not_found = |_: &TableName| resource.not_found(context.region);
+        let changed = self.change(&resource.table, change, not_found, context.call);
+        changed.await.map(drop)
     }
 
     /// Changes the settings or features of a table. Returns the table before and after. Usually its

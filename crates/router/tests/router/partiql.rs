@@ -106,6 +106,8 @@ impl Things {
                 numbers.push(item["n"]["N"].as_str().unwrap().parse().unwrap());
             }
             pages += 1;
+            let has_key = page["LastEvaluatedKey"]["c"].is_object();
+            assert_eq!(has_key, page["NextToken"].is_string(), "{text}: {page}");
             match page.get("NextToken") {
                 Some(token) => request["NextToken"] = token.clone(),
                 None => return (numbers, pages),

@@ -89,6 +89,7 @@ fn key_conditions_that_break_a_rule() {
         ("p = :p OR c = :a", operator("OR")),
         ("p = :p OR p = :a", operator("OR")),
         ("p = :p AND c <> :a", operator("<>")),
+        ("p = :p AND not c = :a", operator("NOT")),
         ("p = :p AND c IN (:a)", operator("IN")),
         ("p = :p AND contains(c, :a)", operator("contains")),
         (

@@ -196,3 +196,74 @@ async fn a_reader_hears_that_changes_were_trimmed() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_is_read_from_a_time_and_has_its_own_tags() {
+    use crate::support::now_millis;
+    let things = Things::start("", enabled("KEYS_ONLY")).await;
+    let table = things.describe().await;
+    let arn = &table["LatestStreamArn"];
+    things.put("p=a s=1").await;
+    let between = now_millis() + 10;
+    eventually("the clock has passed it", async || {
+        now_millis() > between + 10
+    })
+    .await;
+    things.put("p=a s=2").await;
+    let mut iterators = Vec::new();
+    for shard in things.stream(arn).await["Shards"].as_array().unwrap() {
+        let at = |kind: &str, millis: Option<u64>| {
+            let seconds = millis.map(|it| it as f64 / 1000.0);
+            json!({"StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": kind, "Timestamp": seconds})
+        };
+        for (request, problem) in [
+            (at("AT_TIMESTAMP", None), "Timestamp cannot be null"),
+            (at("AT_TIMESTAMP", Some(2 * between)), "in the future"),
+            (at("LATEST", Some(between)), "can't be used with LATEST"),
+            (
+                at("AT_SEQUENCE_NUMBER", None),
+                "SequenceNumber cannot be null",
+            ),
+        ] {
+            things.refuses("GetShardIterator", request, problem).await;
+        }
+        let request = at("AT_TIMESTAMP", Some(between));
+        iterators.push(things.call("GetShardIterator", request).await["ShardIterator"].take());
+    }
+    let records = things.records(&mut iterators, 1).await;
+    assert_eq!(short(&records[0]), "INSERT p=a s=2:  > ");
+
+    let tags = async |arn: &Value| {
+        things
+            .call("ListTagsOfResource", json!({"ResourceArn": arn}))
+            .await["Tags"]
+            .take()
+    };
+    let (of_table, own) = (
+        tags(&table["TableArn"]).await,
+        json!([{"Key": "a", "Value": "b"}]),
+    );
+    things
+        .call("TagResource", json!({"ResourceArn": arn, "Tags": own}))
+        .await;
+    assert_eq!(
+        (tags(arn).await, tags(&table["TableArn"]).await),
+        (own, of_table)
+    );
+    assert_eq!(things.describe().await.get("StreamTags"), None);
+    things
+        .call(
+            "UntagResource",
+            json!({"ResourceArn": arn, "TagKeys": ["a"]}),
+        )
+        .await;
+    assert_eq!(tags(arn).await, json!([]));
+    let other = json!({"ResourceArn": format!("{}0", arn.as_str().unwrap())});
+    things
+        .refuses("ListTagsOfResource", other, "not found")
+        .await;
+    let listed = things
+        .call("ListStreams", json!({"TableName": "missing"}))
+        .await;
+    assert_eq!(listed, json!({"Streams": []}));
+}
