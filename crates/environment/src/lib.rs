@@ -31,7 +31,7 @@ pub use clock::{Clock, Now, SystemClock};
 pub use http1::{AnswerHttp1, Http2Only};
 pub use memory::{CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
 pub use network::{
-    Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped,
+    Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped, look_up,
 };
 pub use offload::{Offload, Panicked};
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};

@@ -1,6 +1,20 @@
 //! Blocking work, such as file access, the state store and long hash computations.
+//!
+//! A disk that hangs keeps each thread that touches it, also after the caller has given up. A runtime
+//! whose pool is used up stops altogether. So each way to block has a share of the pool, and work
+//! keeps its place until it returns.
 
 use std::fmt;
+
+use tokio::sync::Semaphore;
+
+const AWAITED_THREADS: usize = 256;
+const SPAWNED_THREADS: usize = 512;
+const IN_PLACE_THREADS: usize = 128;
+
+static AWAITED: Semaphore = Semaphore::const_new(AWAITED_THREADS);
+static SPAWNED: Semaphore = Semaphore::const_new(SPAWNED_THREADS);
+static IN_PLACE: Semaphore = Semaphore::const_new(IN_PLACE_THREADS);
 
 /// Where blocking work runs, so that it does not delay other tasks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -26,6 +40,16 @@ impl fmt::Display for Panicked {
 impl std::error::Error for Panicked {}
 
 impl Offload {
+    /// The size of a server's pool: all shares, and a rest for work that runs one at a time.
+    pub const POOL_THREADS: usize = AWAITED_THREADS + SPAWNED_THREADS + IN_PLACE_THREADS + 128;
+
+    /// Like [`Self::in_place`], for work of any number of callers. Returns `None`, without running
+    /// the work, if too many threads wait in this way.
+    pub fn try_in_place<T>(self, work: impl FnOnce() -> T) -> Option<T> {
+        let _place = IN_PLACE.try_acquire().ok()?;
+        Some(self.in_place(work))
+    }
+
     /// Runs short work on the calling thread although it may wait for a disk. Another thread takes
     /// over this thread's other tasks meanwhile, which costs a few microseconds.
     pub fn in_place<T>(self, work: impl FnOnce() -> T) -> T {
@@ -41,22 +65,63 @@ impl Offload {
     /// down.
     pub fn spawn(self, runtime: &tokio::runtime::Handle, work: impl FnOnce() + Send + 'static) {
         match self {
-            Self::Threads => drop(runtime.spawn_blocking(work)),
+            Self::Threads => match SPAWNED.try_acquire() {
+                Ok(place) => drop(runtime.spawn_blocking(holding(place, work))),
+                Err(_) => drop(runtime.spawn(within(&SPAWNED, work))),
+            },
             Self::Inline => work(),
         }
     }
 
-    /// Runs the work and waits for its result. If the caller gives up, the work still runs to its
-    /// end.
+    /// Runs the work and waits for its result. If the caller gives up, work that has got a thread
+    /// still runs to its end.
     pub async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Panicked> {
         match self {
-            Self::Threads => tokio::task::spawn_blocking(work)
-                .await
-                .map_err(|_| Panicked),
+            Self::Threads => within(&AWAITED, work).await,
             Self::Inline => Ok(work()),
         }
+    }
+}
+
+async fn within<T: Send + 'static>(
+    share: &'static Semaphore,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Panicked> {
+    let work = holding(share.acquire().await, work);
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|_| Panicked)
+}
+
+fn holding<P, T>(place: P, work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    move || {
+        let _place = place;
+        work()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn work_keeps_its_place_after_its_caller_has_given_up() {
+        static SHARE: Semaphore = Semaphore::const_new(1);
+        let (release, disk) = std::sync::mpsc::channel::<()>();
+        assert!(within(&SHARE, move || disk.recv()).now_or_never().is_none());
+        let (sender, begun) = std::sync::mpsc::channel();
+        assert!(
+            within(&SHARE, move || sender.send(()))
+                .now_or_never()
+                .is_none()
+        );
+        assert!(begun.recv().is_err());
+        drop(release);
+        assert_eq!(within(&SHARE, || 7).await, Ok(7));
     }
 }

@@ -257,11 +257,16 @@ impl Intake {
                 self.sink.answer(correlation, None, Err(error));
             }
         }
+        self.read_later(&mut admitted);
+        self.hand_in(&mut admitted);
+    }
+
+    /// Leaves the reads that need the disk to other threads.
+    fn read_later(&self, admitted: &mut Admitted) {
         for (correlation, reader, key) in admitted.disk_reads.drain(..) {
             let reply = Reply::new(self.sink.clone(), correlation, false, None);
             reply.answer_later(None, move || replica_readers::get(&reader, &key));
         }
-        self.hand_in(&mut admitted);
     }
 
     /// Sends the requests to the workers, and answers the reads that need the disk.
@@ -273,12 +278,15 @@ impl Intake {
             return;
         }
         // Another thread takes over the heartbeats. That is not free, so do it once for all reads.
-        self.offload.in_place(|| {
+        let read = self.offload.try_in_place(|| {
             for (correlation, reader, key) in admitted.disk_reads.drain(..) {
                 let answer = replica_readers::get(&reader, &key);
                 self.sink.answer(correlation, None, answer);
             }
         });
+        if read.is_none() {
+            self.read_later(admitted);
+        }
     }
 
     /// Answers an eventual read from memory at once. Adds any other operation to `admitted` if the

@@ -10,11 +10,11 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Sleep;
 
 use super::connections::Connections;
-use super::{Incoming, Listen, Network, Socket};
+use super::{Incoming, Listen, Network, Socket, look_up};
 
 /// The delay before the next address of a name is tried in parallel (RFC 8305, section 5).
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
@@ -34,8 +34,8 @@ impl Network for Tcp {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Socket>> {
         let address = address.to_owned();
         Box::pin(async move {
-            let addresses = lookup_host(&address).await?;
-            let stream = first_of(addresses.collect(), TcpStream::connect).await?;
+            let addresses = look_up(&address).await?;
+            let stream = first_of(addresses, TcpStream::connect).await?;
             // Disables Nagle's algorithm: small requests must not wait for the acknowledgement of
             // earlier ones.
             stream.set_nodelay(true)?;

@@ -80,6 +80,7 @@ pub(super) fn run<R: Role>(
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(R::runtime_threads(cores).max(1))
+        .max_blocking_threads(environment::Offload::POOL_THREADS)
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("can't start: {error}")))?;
