@@ -58,7 +58,7 @@ pub use memory::MemoryStore;
 pub use records::{Definition, End, Ending, Gap, Header, Info, Manifest, Positions};
 pub use replay::{Target, replay};
 pub use repository::Repository;
-pub use store::{Entry, Store, StoreError};
+pub use store::{Entry, Page, Refusal, Store, StoreError};
 pub use timeline::Timeline;
 pub use verify::{Verified, verify};
 

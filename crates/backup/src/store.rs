@@ -33,11 +33,45 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         Ok(files)
     }
 
+    /// Some of the files whose paths begin with any text, in any order. Others may have written
+    /// them, so it fails rather than leave one out. `token` is [`Page::next`] of the page before.
+    async fn find(&self, prefix: &str, _token: Option<String>) -> Result<Page, StoreError> {
+        let folder = prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let mut files = self.list(folder, "").await?;
+        files.retain(|file| file.path.starts_with(prefix));
+        Ok(Page { files, next: None })
+    }
+
     /// The names of the folders directly in a folder. The empty path is the whole store.
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError>;
 
     /// Removes those of the files that exist, in any order.
     async fn delete(&self, paths: &[String]) -> Result<(), StoreError>;
+
+    /// The kind of one of its errors, if waiting does not help.
+    fn refusal(&self, _error: &StoreError) -> Option<Refusal> {
+        None
+    }
+}
+
+/// A part of a list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// It may be empty although more follow.
+    pub files: Vec<Entry>,
+    /// `None` on the last page.
+    pub next: Option<String>,
+}
+
+/// A failure that lasts until somebody mends its cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refusal {
+    /// The server does not have the bucket.
+    NoSuchBucket,
+    /// The keys or the user lack a right.
+    AccessDenied,
+    /// A file can't be read by its name.
+    InvalidFile,
 }
 
 /// A file in a list.

@@ -2,13 +2,26 @@
 //!
 //! These functions block.
 
-use std::fs::{self, DirEntry, File};
-use std::io::{self, ErrorKind};
+use std::collections::BTreeSet;
+use std::fs::{self, DirEntry, File, Metadata};
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use object_store::local::LocalFileSystem;
+use backup::{Entry, Page};
+use bytes::Bytes;
 
+use crate::paths::{checked, folder_of, keep_first};
+use crate::waiting::Caller;
+
+/// A file has this name and a number until it is complete.
+const UNFINISHED: &str = ".minidynamo-unfinished#";
+/// A delete can remove an empty folder just when a write has created it.
+const WRITE_ATTEMPTS: usize = 4;
+/// A read reports its progress after so many bytes.
+const READ_BYTES: u64 = 512 << 10;
 /// The writer of an unfinished file that is this old has died.
 const ABANDONED: Duration = Duration::from_hours(1);
 
@@ -20,34 +33,160 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    /// Every request does this, because a disk can go and come. `None`: nothing was written yet.
-    pub(crate) fn open(&self, for_writing: bool) -> io::Result<Option<LocalFileSystem>> {
-        match fs::metadata(&self.root) {
-            Ok(found) if found.is_dir() => {}
-            Ok(_) => return Err(io::Error::other("it is not a directory")),
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            Err(_) if !self.is_made_on_demand => {
-                return Err(io::Error::other(
-                    "the directory does not exist: create it, or mount its disk",
-                ));
-            }
-            Err(_) if for_writing => self.create()?,
-            Err(_) => return Ok(None),
+    /// Every request does this, because a disk can go and come.
+    pub(crate) fn check_root(&self) -> io::Result<()> {
+        match existing(fs::metadata(&self.root))? {
+            Some(found) if !found.is_dir() => Err(io::Error::other("it is not a directory")),
+            None if !self.is_made_on_demand => Err(io::Error::other(
+                "the directory does not exist: create it, or mount its disk",
+            )),
+            _ => Ok(()),
         }
-        let files = LocalFileSystem::new_with_prefix(&self.root)?;
-        Ok(Some(files.with_fsync(true)))
     }
 
-    fn create(&self) -> io::Result<()> {
-        fs::create_dir_all(&self.root)?;
-        File::open(self.root.join(".."))?.sync_all()
+    pub(crate) fn write(&self, path: &str, content: &[u8], caller: &Caller) -> io::Result<()> {
+        if self.is_made_on_demand && !self.root.exists() {
+            fs::create_dir_all(&self.root)?;
+            File::open(self.root.join(".."))?.sync_all()?;
+        }
+        let (unfinished, mut file) = self.begin_file(folder_of(path))?;
+        let written = file.write_all(content).and_then(|()| file.sync_all());
+        drop(file);
+        // A write that has hung for hours must not replace a newer one.
+        let renamed = written
+            .and_then(|()| caller.keep_waiting())
+            .and_then(|()| fs::rename(&unfinished, self.root.join(path)));
+        renamed.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+        // Another writer may have created one of the folders, and not yet synced it.
+        for folder in Path::new(path).ancestors().skip(1) {
+            if let Some(folder) = existing(File::open(self.root.join(folder)))? {
+                folder.sync_all()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_file(&self, folder: &str) -> io::Result<(PathBuf, File)> {
+        let (folder, number) = (self.root.join(folder), RandomState::new().hash_one(0));
+        let path = folder.join(format!("{UNFINISHED}{number}"));
+        let mut file = File::create_new(&path);
+        for _ in 0..WRITE_ATTEMPTS {
+            if file.as_ref().is_err_and(|it| {
+                matches!(it.kind(), ErrorKind::NotFound | ErrorKind::AlreadyExists)
+            }) {
+                file = fs::create_dir_all(&folder).and_then(|()| File::create_new(&path));
+            }
+        }
+        Ok((path, file?))
+    }
+
+    pub(crate) fn read(
+        &self,
+        path: &str,
+        range: Range<u64>,
+        caller: &Caller,
+    ) -> io::Result<Option<Bytes>> {
+        let Some(mut file) = existing(File::open(self.root.join(path)))? else {
+            return Ok(None);
+        };
+        let found = file.metadata()?;
+        if !found.is_file() {
+            return Ok(None);
+        }
+        let end = range.end.min(found.len());
+        let bytes = end - file.seek(SeekFrom::Start(range.start.min(end)))?;
+        let (mut rest, mut content) = (file.take(bytes), Vec::with_capacity(bytes as usize));
+        while rest.by_ref().take(READ_BYTES).read_to_end(&mut content)? > 0 {
+            caller.keep_waiting()?;
+        }
+        Ok(Some(content.into()))
+    }
+
+    /// At least the first `limit` files, in any order. It skips names that we would not write.
+    pub(crate) fn files(
+        &self,
+        prefix: &str,
+        after: &str,
+        limit: usize,
+        caller: &Caller,
+    ) -> io::Result<Vec<Entry>> {
+        let mut files = Vec::new();
+        self.walk(prefix, caller, |path, entry| {
+            if files.len() / 2 >= limit {
+                keep_first(&mut files, limit);
+            }
+            if path > after && !is_unfinished(entry) && self.has_path(entry, path) {
+                let found = existing(fs::metadata(entry.path()))?.filter(Metadata::is_file);
+                files.extend(found.map(|it| listed(path, &it)).transpose()?);
+            }
+            Ok(())
+        })?;
+        Ok(files)
+    }
+
+    /// All files with the prefix. It fails at one that can't be read by its name.
+    pub(crate) fn find(&self, prefix: &str, caller: &Caller) -> io::Result<Page> {
+        let mut files = Vec::new();
+        self.walk(prefix, caller, |path, entry| {
+            if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
+                return Ok(());
+            }
+            match existing(fs::metadata(entry.path()))? {
+                Some(found) if found.is_file() && self.has_path(entry, path) => {
+                    files.push(listed(path, &found)?);
+                }
+                // It was removed just now.
+                None if !entry.file_type()?.is_symlink() => {}
+                _ => {
+                    let message = format!("{path:?} is no regular file, or has a bad name");
+                    return Err(io::Error::new(ErrorKind::InvalidFilename, message));
+                }
+            }
+            Ok(())
+        })?;
+        Ok(Page { files, next: None })
+    }
+
+    /// Whether a request for this path finds the entry.
+    fn has_path(&self, entry: &DirEntry, path: &str) -> bool {
+        checked(path).is_ok() && self.root.join(path) == entry.path()
+    }
+
+    /// Visits all entries with the prefix that are no folders. It opens no folder beside them.
+    fn walk(
+        &self,
+        prefix: &str,
+        caller: &Caller,
+        mut visit: impl FnMut(&str, &DirEntry) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut folders = vec![PathBuf::from(folder_of(prefix))];
+        while let Some(folder) = folders.pop() {
+            let named =
+                |it: io::Error| io::Error::new(it.kind(), format!("{}/: {it}", folder.display()));
+            for entry in entries(&self.root.join(&folder)).map_err(named)? {
+                caller.keep_waiting()?;
+                let entry = entry?;
+                let path = folder.join(entry.file_name());
+                if !path.to_string_lossy().starts_with(prefix) {
+                    continue;
+                }
+                match existing(entry.file_type())? {
+                    Some(it) if it.is_dir() || it.is_symlink() && entry.path().is_dir() => {
+                        folders.push(path);
+                    }
+                    Some(_) => visit(&path.to_string_lossy(), &entry)?,
+                    None => {}
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The folders in a folder that have a file at any depth.
-    pub(crate) fn folders(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.open(false)?;
+    pub(crate) fn folders(&self, folder: &str, caller: &Caller) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in entries(&self.root.join(folder))? {
+            caller.keep_waiting()?;
             let entry = entry?;
             // One that can't be read, like `lost+found`, fails only those who look into it.
             if entry.path().is_dir() && has_file(&entry.path()).unwrap_or(true) {
@@ -57,8 +196,24 @@ impl Directory {
         Ok(names)
     }
 
+    pub(crate) fn remove(&self, paths: &[String], caller: &Caller) -> io::Result<()> {
+        for path in paths {
+            caller.keep_waiting()?;
+            existing(fs::remove_file(self.root.join(path)))?;
+        }
+        for folder in paths
+            .iter()
+            .map(|it| folder_of(it))
+            .collect::<BTreeSet<_>>()
+        {
+            caller.keep_waiting()?;
+            self.prune(folder);
+        }
+        Ok(())
+    }
+
     /// Removes a folder and those above it, as far as they have no files.
-    pub(crate) fn prune(&self, folder: &str) {
+    fn prune(&self, folder: &str) {
         let folders = Path::new(folder).ancestors();
         for folder in folders.take_while(|it| !it.as_os_str().is_empty()) {
             if remove_if_empty(&self.root.join(folder)).is_err() {
@@ -68,15 +223,26 @@ impl Directory {
     }
 }
 
+/// `None` if there is nothing at the path.
+fn existing<T>(found: io::Result<T>) -> io::Result<Option<T>> {
+    match found {
+        Err(it) if matches!(it.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+fn listed(path: &str, file: &Metadata) -> io::Result<Entry> {
+    let modified = file.modified()?.duration_since(UNIX_EPOCH);
+    Ok(Entry {
+        path: path.to_owned(),
+        bytes: file.len(),
+        modified_millis: modified.unwrap_or_default().as_millis() as u64,
+    })
+}
+
 /// A missing folder has no entries.
 fn entries(folder: &Path) -> io::Result<impl Iterator<Item = io::Result<DirEntry>> + use<>> {
-    let found = match fs::read_dir(folder) {
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            None
-        }
-        found => Some(found?),
-    };
-    Ok(found.into_iter().flatten())
+    Ok(existing(fs::read_dir(folder))?.into_iter().flatten())
 }
 
 fn has_file(folder: &Path) -> io::Result<bool> {
@@ -94,7 +260,7 @@ fn has_file(folder: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-/// `object_store` writes `NAME#NUMBER`, and renames it. Its lists skip such files.
+/// Among backups, any `NAME#NUMBER` is unfinished: release 1df121f6 writes such names.
 fn is_unfinished(entry: &DirEntry) -> bool {
     let name = entry.file_name();
     let parts = name.to_str().and_then(|name| name.split_once('#'));

@@ -1,12 +1,15 @@
-//! Backup stores in directories and in S3 buckets, through the crate `object_store`.
+//! Backup stores in directories, and in S3 buckets through the crate `object_store`.
 //!
 //! Opening a store only checks its URL and settings. So a store that is away keeps no router from
 //! starting: its requests fail until it is back.
 
+mod bucket;
 mod directory;
 mod errors;
+mod paths;
 mod s3;
 mod store;
+mod waiting;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
-use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
+use object_store::client::{DnsFuture, DnsResolver};
+use object_store::{BackoffConfig, Certificate, ClientConfigKey, ClientOptions, RetryConfig};
 use reqwest::Url;
 
-use crate::{OpenError, errors, store};
+use crate::bucket::Bucket;
+use crate::{OpenError, errors, paths};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -24,38 +25,73 @@ const RETRIES: RetryConfig = RetryConfig {
     retry_timeout: Duration::from_secs(5),
 };
 
+/// The client's own resolver takes a thread of the runtime's pool for each attempt to connect.
+#[derive(Debug)]
+struct SharedLookUps;
+
+impl DnsResolver for SharedLookUps {
+    fn resolve(&self, host: &str) -> DnsFuture {
+        let address = format!("{host}:0");
+        Box::pin(async move {
+            let found = environment::look_up(&address).await?;
+            Ok(found.iter().map(std::net::SocketAddr::ip).collect())
+        })
+    }
+}
+
 /// Opens `BUCKET/PREFIX`.
 pub(crate) fn open(
     location: &str,
     mut variables: BTreeMap<String, String>,
-) -> Result<Arc<dyn ObjectStore>, OpenError> {
+) -> Result<Bucket, OpenError> {
     let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
     check_bucket(bucket)?;
-    let prefix = store::checked(prefix.strip_suffix('/').unwrap_or(prefix));
-    let prefix = prefix.ok().filter(|it| !it.as_ref().contains(['?', '#']));
+    let prefix = paths::below(prefix.strip_suffix('/').unwrap_or(prefix));
+    let prefix = prefix.ok().filter(|it| !it.contains(['?', '#']));
     let prefix = prefix.ok_or_else(|| {
         OpenError("a prefix can't have `?`, `#`, `//`, or the folders `.` and `..`".to_owned())
     })?;
     variables.retain(|name, value| name.starts_with("AWS_") && !value.is_empty());
-    let builder = configure(&variables)?.with_bucket_name(bucket);
-    check_keys(&builder, &variables)?;
     let is_plain = is_plain_http(&variables)?;
+    let bundle = variables.get("AWS_CA_BUNDLE").filter(|_| !is_plain);
+    let authorities = bundle.map_or(Ok(Vec::new()), |path| read_authorities(path))?;
+    let builder = configure(&variables, authorities)?.with_bucket_name(bucket);
+    check_keys(&builder, &variables)?;
     let builder = builder.with_allow_http(is_plain);
     // This fails only if the process already has a provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
+    let needs_system = !is_plain && bundle.is_none();
+    let client = build(builder.clone(), needs_system)?;
+    let fallback = builder
+        .with_credentials(Arc::clone(client.credentials()))
+        .with_checksum_algorithm(Checksum::SHA256)
+        .with_config(Key::DisableBulkDelete, "true");
+    Ok(Bucket::new(prefix, client, build(fallback, needs_system)?))
+}
+
+fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<AmazonS3, OpenError> {
     let built = builder.clone().build().or_else(|error| {
-        if !is_plain {
+        if needs_system {
             return Err(error);
         }
-        // The client wants CA certificates even if it never uses TLS.
+        // The client wants the system's CA certificates even if it never uses them.
         let no_certificates = Key::Client(ClientConfigKey::NoSystemCertificates);
         builder.with_config(no_certificates, "true").build()
     });
-    let client = built.map_err(|error| {
+    built.map_err(|error| {
         let cause = errors::root_cause(&error);
         OpenError(format!("can't set up the client for S3: {cause}"))
-    })?;
-    Ok(Arc::new(PrefixStore::new(client, prefix)))
+    })
+}
+
+fn read_authorities(path: &str) -> Result<Vec<Certificate>, OpenError> {
+    let refuse = |why: &str| OpenError(format!("AWS_CA_BUNDLE names {path:?}, which {why}"));
+    let file = std::fs::read(path).map_err(|it| refuse(&format!("can't be read: {it}")))?;
+    // The parser skips a certificate that follows a byte order mark or another one on its line.
+    let text = String::from_utf8_lossy(&file).replace("-----BEGIN", "\n-----BEGIN");
+    let found = Certificate::from_pem_bundle(text.as_bytes()).ok();
+    let found = found.filter(|it| !it.is_empty());
+    found.ok_or_else(|| refuse("is no PEM file of certificates"))
 }
 
 pub(crate) fn check_bucket(name: &str) -> Result<(), OpenError> {
@@ -75,9 +111,15 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Refuses values with which `object_store` would panic when it makes a request.
-fn configure(variables: &BTreeMap<String, String>) -> Result<AmazonS3Builder, OpenError> {
-    // The timeouts of `store` depend on a file's size.
-    let options = ClientOptions::new()
+fn configure(
+    variables: &BTreeMap<String, String>,
+    authorities: Vec<Certificate>,
+) -> Result<AmazonS3Builder, OpenError> {
+    // The timeouts of `waiting` depend on a file's size.
+    let options = authorities
+        .into_iter()
+        .fold(ClientOptions::new(), ClientOptions::with_root_certificate)
+        .with_dns_resolver(Arc::new(SharedLookUps))
         .with_connect_timeout(CONNECT_TIMEOUT)
         .with_timeout_disabled();
     let mut builder = AmazonS3Builder::new()
@@ -118,6 +160,12 @@ fn check_keys(
         || has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile);
     match (has(Key::AccessKeyId), has(Key::SecretAccessKey)) {
         (true, true) => Ok(()),
+        // The client would take the machine's role in place of the container's.
+        (false, false) if !has_role && has(Key::ContainerCredentialsFullUri) => Err(OpenError(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI works only with \
+             AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: set that, or give keys"
+                .to_owned(),
+        )),
         (false, false) if has_role || !is_forbidden => Ok(()),
         _ => Err(OpenError(
             "S3 needs keys: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned(),

@@ -23,6 +23,7 @@ pub(crate) async fn check(store: &dyn Store) {
 
     for (path, range, expected) in [
         ("a/1", 0..u64::MAX, Some("01234")),
+        ("a/1", 0..2, Some("01")),
         ("a/1", 1..3, Some("12")),
         ("a/1", 3..9, Some("34")),
         ("a/1", 2..2, Some("")),
@@ -45,6 +46,12 @@ pub(crate) async fn check(store: &dyn Store) {
     assert_eq!(list("a", "a/0").await, paths[1..5]);
     for (folder, after) in [("a", "b"), ("none", ""), ("top", "")] {
         assert!(list(folder, after).await.is_empty(), "{folder} {after}");
+    }
+    for (prefix, expected) in [("", 0..6), ("a", 0..5), ("a/b", 2..4), ("top/", 0..0)] {
+        let page = store.find(prefix, None).await.unwrap();
+        let mut found: Vec<_> = page.files.into_iter().map(|it| it.path).collect();
+        found.sort();
+        assert_eq!(found, paths[expected], "{prefix}");
     }
     let first = store.list("a", "").await.unwrap().remove(0);
     assert!(first.bytes == 5 && first.modified_millis > 0, "{first:?}");

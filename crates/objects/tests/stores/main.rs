@@ -1,7 +1,8 @@
-//! Directories, and what needs no S3 server.
+//! Directories, and what needs no real S3 server.
 #![allow(clippy::unwrap_used)]
 
 mod contract;
+mod servers;
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -9,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use backup::{MemoryStore, Store};
+use backup::{MemoryStore, Refusal, Store};
 use objects::OpenError;
 
 fn directory(path: &Path) -> Arc<dyn Store> {
@@ -128,5 +129,45 @@ async fn a_server_that_never_answers_fails_every_request() {
             reasons.iter().any(|it| failure.starts_with(it)),
             "{failure}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_prefix_finds_files_of_any_name_or_fails_and_other_entries_do_not_matter() {
+    let root = tempfile::tempdir().unwrap();
+    let store = directory(root.path());
+    fs::create_dir(root.path().join("in")).unwrap();
+    for name in ["in/part#2", "in/.minidynamo-unfinished#7", "bad\nname"] {
+        fs::write(root.path().join(name), "x").unwrap();
+    }
+    std::os::unix::fs::symlink("nowhere", root.path().join("link")).unwrap();
+    let files = store.find("in", None).await.unwrap().files;
+    assert!(files.iter().map(|it| &it.path).eq(["in/part#2"]));
+    assert_eq!(store.get("in/part#2", 0..9).await.unwrap().unwrap(), "x");
+    for prefix in ["bad", "link"] {
+        let error = store.find(prefix, None).await.unwrap_err();
+        assert_eq!(store.refusal(&error), Some(Refusal::InvalidFile), "{error}");
+    }
+}
+
+#[test]
+fn a_role_or_a_ca_that_would_be_ignored_is_refused() {
+    for (name, value, said) in [
+        (
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            "http://127.0.0.1:0",
+            "TOKEN_FILE",
+        ),
+        ("AWS_CA_BUNDLE", "missing.pem", "can't be read"),
+        ("AWS_CA_BUNDLE", "Cargo.toml", "no PEM file"),
+    ] {
+        let variables = [
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+            ("AWS_ENDPOINT_URL", "https://127.0.0.1:0"),
+            (name, value),
+        ];
+        let opened = objects::open_with("s3://b", variables.map(|(a, b)| (a.into(), b.into())));
+        let refusal = opened.unwrap_err().to_string();
+        assert!(refusal.contains(said), "{refusal}");
     }
 }
