@@ -1,10 +1,12 @@
 //! The requests of exports to a bucket and of imports from one. [`describe`] and [`List`] write the
 //! responses.
 
+mod csv;
 mod description;
 #[cfg(test)]
 mod tests;
 
+use items::KeySchema;
 use model::job::{Job, JobId};
 use model::{Action, Condition, Key, Table, TableName, Write, limits};
 use serde_json::{Map, Value};
@@ -12,33 +14,30 @@ use serde_json::{Map, Value};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::table::CreateTable;
-use crate::{Error, Exception, attribute, backup, index, key, member, table_name};
+use crate::{Error, Exception, Region, attribute, backup, index, key, member, table_name};
 
-pub use description::{List, describe, names};
+pub use csv::Csv;
+pub use description::{List, describe, names_in_summary};
 
 /// The paths of the files must fit into S3's 1024 bytes.
 const MAX_EXPORT_PREFIX_BYTES: usize = 900;
 /// Keeps a job's record small.
 const MAX_REQUEST_BYTES: usize = 32 << 10;
 /// No item's JSON needs more memory as a tree.
-const MAX_TREE_BYTES: usize = 32 << 20;
+const MAX_TREE_BYTES: usize = 64 << 20;
+/// The limit of an import that is not [wide](Job::is_wide).
+const NARROW_TREE_BYTES: usize = 32 << 20;
 
 /// The members of requests that the descriptions repeat.
-const EXPORT_MEMBERS: [&str; 7] = [
-    "ExportTime",
-    "S3Bucket",
-    "S3BucketOwner",
-    "S3Prefix",
-    "S3SseAlgorithm",
-    "S3SseKmsKeyId",
-    "TableArn",
-];
-const IMPORT_MEMBERS: [&str; 4] = [
+const EXPORT_MEMBERS: [&str; 4] = ["ExportTime", "S3Bucket", "S3Prefix", "TableArn"];
+const IMPORT_MEMBERS: [&str; 5] = [
     "InputCompressionType",
     "InputFormat",
+    OPTIONS,
     "S3BucketSource",
     PARAMETERS,
 ];
+const OPTIONS: &str = "InputFormatOptions";
 const PARAMETERS: &str = "TableCreationParameters";
 
 /// The kinds of jobs.
@@ -124,11 +123,15 @@ pub struct NewJob {
     pub request: String,
     /// `ExportTime`
     pub at: Option<u64>,
+    /// The region of an export.
+    pub region: String,
+    pub is_csv: bool,
+    pub is_wide: bool,
 }
 
 impl NewJob {
     /// `ExportTableToPointInTime`
-    pub fn export(request: &Json<'_>) -> Result<Self, Error> {
+    pub fn export(request: &Json<'_>, region: Region<'_>) -> Result<Self, Error> {
         let (mut constraints, member) = (Constraints::default(), Member::request(request));
         constraints.required(&member, &["TableArn"])?;
         let table = constraints.name(&member, "TableArn")?;
@@ -153,13 +156,7 @@ impl NewJob {
             request,
             &["IncrementalExportSpecification", "FilterSpecification"],
         )?;
-        // To accept it would promise an encryption that the files don't get.
-        let encryption = member::text(request, "S3SseAlgorithm")?;
-        refuse(
-            encryption,
-            "KMS",
-            "set the bucket's default encryption instead",
-        )?;
+        refuse_protection(request)?;
         Ok(Self {
             kind: Kind::Export,
             table: table.ok_or_else(|| Error::validation("Invalid TableArn"))?,
@@ -168,6 +165,9 @@ impl NewJob {
             token,
             request: kept(request, &EXPORT_MEMBERS)?,
             at: backup::millis(request, "ExportTime")?,
+            region: region.name().to_owned(),
+            is_csv: false,
+            is_wide: false,
         })
     }
 
@@ -184,12 +184,8 @@ impl NewJob {
             constraints.choice(&member, "InputCompressionType", &["GZIP", "ZSTD", "NONE"])?;
         let token = token(&mut constraints, &member)?;
         constraints.check()?;
-        refuse(format, "ION", "use DYNAMODB_JSON")?;
-        refuse(
-            format,
-            "CSV",
-            "use DYNAMODB_JSON, or the command `minidynamo import`",
-        )?;
+        refuse(format, "ION", "use DYNAMODB_JSON or CSV")?;
+        refuse_protection(member::required(request, "S3BucketSource")?)?;
         refuse(compression, "ZSTD", "use GZIP or NONE")?;
         let parameters = member::required(request, PARAMETERS)?;
         let foreign = [
@@ -207,6 +203,9 @@ impl NewJob {
             token,
             request: kept(request, &IMPORT_MEMBERS)?,
             at: None,
+            region: String::new(),
+            is_csv: Csv::parse(request)?.is_some(),
+            is_wide: true,
         })
     }
 }
@@ -277,6 +276,22 @@ fn refuse(found: Option<&str>, refused: &str, advice: &str) -> Result<(), Error>
     Ok(())
 }
 
+/// To accept these members would promise a protection that the files don't get.
+fn refuse_protection(object: &Json<'_>) -> Result<(), Error> {
+    let encryption = "leave it out, and set the bucket's default encryption";
+    for (name, advice) in [
+        ("S3SseAlgorithm", encryption),
+        ("S3SseKmsKeyId", encryption),
+        (
+            "S3BucketOwner",
+            "leave it out, as --export-buckets fixes the buckets",
+        ),
+    ] {
+        refuse(object.get(name).map(|_| name), name, advice)?;
+    }
+    Ok(())
+}
+
 fn refuse_members(object: &Json<'_>, names: &[&str]) -> Result<(), Error> {
     match names.iter().find(|name| object.get(name).is_some()) {
         Some(name) => Err(Error::invalid_value(&format!(
@@ -305,21 +320,42 @@ fn kept(request: &Json<'_>, names: &[&str]) -> Result<String, Error> {
     Ok(kept)
 }
 
+/// The table of an export does not exist. The message repeats its ARN.
+pub fn table_not_found(request: &Json<'_>) -> Error {
+    let arn = member::text(request, "TableArn").ok().flatten();
+    let message = format!(
+        "Table not found: {:.1024}",
+        arn.unwrap_or_default().escape_debug().to_string()
+    );
+    Error::new(Exception::TableNotFound, message)
+}
+
 /// The table that an import creates.
 pub fn new_table(job: &Job) -> Result<CreateTable, Error> {
     let request = Json::parse(job.request.as_bytes())?;
     CreateTable::parse(member::required(&request, PARAMETERS)?, job.id.millis)
 }
 
-/// Checks an item of an import as `PutItem` does. The error quotes none of its values.
-pub fn item(json: &str, table: &Table) -> Result<(Key, bytes::Bytes), String> {
+/// Checks an item of an import as a put does. The error quotes none of its values.
+pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Bytes), String> {
     let too_large = || "the item has more than 400 KB".to_owned();
-    if Json::memory(json.as_bytes()) > MAX_TREE_BYTES {
+    let most = if is_wide {
+        MAX_TREE_BYTES
+    } else {
+        NARROW_TREE_BYTES
+    };
+    if Json::memory(json.as_bytes()) > most {
         return Err(too_large());
     }
-    let item = Json::parse(json.as_bytes()).and_then(|json| attribute::parse_item(&json));
-    let item = item.map_err(|_| "this is no valid item in DynamoDB's JSON")?;
-    if item.size() > limits::MAX_ITEM_BYTES {
+    let invalid = |_| "this is no valid item: a value lacks its type, or does not fit it";
+    let json = Json::parse(json.as_bytes()).map_err(invalid)?;
+    let item = attribute::parse_item(&json).map_err(invalid)?;
+    let fits_as_plain_value = || {
+        item.size() <= limits::MAX_PLAIN_ITEM_BYTES
+            && table.settings.schema == KeySchema::plain()
+            && plain_value_bytes(&json).is_some_and(|it| it <= limits::MAX_VALUE_BYTES)
+    };
+    if item.size() > limits::MAX_ITEM_BYTES && !(is_wide && fits_as_plain_value()) {
         return Err(too_large());
     }
     let key = key::of_item(&item, &table.settings.schema).map_err(|it| it.message)?;
@@ -331,4 +367,12 @@ pub fn item(json: &str, table: &Table) -> Result<(Key, bytes::Bytes), String> {
     };
     index::check(&write, &table.features).map_err(|it| it.message)?;
     Ok((write.key, item.into_bytes()))
+}
+
+/// The length of the value, if the item has only what a put of gRPC writes.
+fn plain_value_bytes(item: &Json<'_>) -> Option<usize> {
+    let base64 = item.get("value")?.get("B")?.as_str().ok()?;
+    let expires = item.get("expires").and_then(|it| it.get("N"));
+    let is_plain = item.as_object().ok()?.len() == 2 + usize::from(expires.is_some());
+    is_plain.then(|| base64.trim_end_matches('=').len() * 3 / 4)
 }

@@ -45,6 +45,11 @@ pub struct Job {
     pub export: Option<Export>,
     /// The files of an import. `None` until they are fixed.
     pub files: Option<Files>,
+    /// The import reads CSV, several items on a line, and all items that an export can write. This
+    /// is fixed at its start, because all its controllers must find the same items. It needs
+    /// [`Level::LASTING_CLOSE`](crate::Level::LASTING_CLOSE).
+    #[serde(default)]
+    pub is_wide: bool,
     /// How far it has come.
     pub progress: Progress,
     /// `None` while it runs. After that the record does not change.
@@ -58,6 +63,9 @@ pub struct Export {
     pub from: LoadFrom,
     /// The time, for descriptions.
     pub millis: u64,
+    /// The region of the request, for the ARNs in the summary. Older controllers drop it.
+    #[serde(default)]
+    pub region: String,
     /// The table's key attributes.
     pub schema: KeySchema,
     /// The number of its shards.
@@ -82,11 +90,11 @@ pub struct Files {
 pub struct Progress {
     /// The number of complete files.
     pub files: usize,
-    /// The number of the last line that was read in the next file.
+    /// The number of the last record that was read in the next file: a line, an object or a row.
     pub line: u64,
     /// The items, good or bad.
     pub items: u64,
-    /// The size of the good ones.
+    /// The size of an export's items, or of the unpacked text that an import has read.
     pub bytes: u64,
     /// The number of the bad ones.
     pub errors: u64,

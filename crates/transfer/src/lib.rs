@@ -32,6 +32,6 @@ pub use error::Error;
 pub use input::{Format, Input, Options, Place, Sink};
 pub use item::Item;
 pub use items::Kind;
-pub use lines::{Lines, Pause, Piece};
+pub use lines::{Lines, Pause, Piece, Record};
 pub use part::PartWriter;
 pub use schema::Schema;

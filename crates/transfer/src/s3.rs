@@ -6,7 +6,7 @@
 //! | `data/*.json.gz` | the [parts](crate::PartWriter) |
 //! | `manifest-files.json` | a [`DataFile`] on each line |
 //! | `manifest-summary.json` | a [`Summary`]. It is written last |
-//! | `manifest-files.md5`, `manifest-summary.md5` | the checksums of the manifests |
+//! | `manifest-files.md5`, `manifest-summary.md5` | the checksums of the manifests, in Base64 |
 
 use std::io::{self, Read};
 
@@ -48,7 +48,7 @@ pub struct Details {
     pub export_time: String,
     pub s3_bucket: String,
     pub s3_prefix: Option<String>,
-    pub s3_sse_algorithm: &'static str,
+    pub s3_sse_algorithm: Option<String>,
     pub s3_sse_kms_key_id: Option<String>,
     pub manifest_files_s3_key: String,
     pub billed_size_bytes: u64,
@@ -122,21 +122,20 @@ pub fn manifests(
         export_type: Some("FULL_EXPORT".to_owned()),
         details: Details {
             version: "2020-06-30",
-            s3_sse_algorithm: "AES256",
             manifest_files_s3_key: path(FILES),
             ..details
         },
     })?;
     Ok([
-        (path("manifest-files.md5"), hex_md5(&list).into()),
+        (path("manifest-files.md5"), checksum(&list).into()),
         (path(FILES), list),
-        (path("manifest-summary.md5"), hex_md5(&summary).into()),
+        (path("manifest-summary.md5"), checksum(&summary).into()),
         (path(SUMMARY), summary),
     ])
 }
 
-fn hex_md5(content: &[u8]) -> String {
-    hex(Md5::digest(content).into())
+fn checksum(content: &[u8]) -> String {
+    BASE64_STANDARD.encode(Md5::digest(content))
 }
 
 fn hex(digest: [u8; 16]) -> String {
@@ -173,6 +172,9 @@ mod tests {
 
     #[test]
     fn checksums_are_written_as_in_dynamodb() {
+        let [(_, of_no_files), ..] =
+            manifests("f", String::new(), Details::default(), &[]).unwrap();
+        assert_eq!(of_no_files, b"1B2M2Y8AsgTpgAmY7PhCfg==");
         let file = DataFile::new(&folder("a/b/", "1"), b"", 0);
         assert_eq!(file.md5_checksum.unwrap(), "1B2M2Y8AsgTpgAmY7PhCfg==");
         assert_eq!(

@@ -16,8 +16,13 @@ const MAX_PAGE: u32 = 25;
 /// of the id.
 const TIME_DIGITS: usize = 104;
 
-/// The ARNs of a job and of its table, and the table's id.
-pub fn names(job: &Job, region: Region<'_>) -> (String, String, Option<String>) {
+/// The ARNs of an export and of its table, as its first answer had them, and the table's id.
+pub fn names_in_summary(job: &Job) -> (String, String, Option<String>) {
+    let region = job.export.as_ref().map(|it| Region::new(&it.region));
+    names(job, region.unwrap_or_default())
+}
+
+fn names(job: &Job, region: Region<'_>) -> (String, String, Option<String>) {
     let table = arn_in(&job.table, region);
     let arn = format!("{table}{}{}", Kind::of(job).separator(), job.id);
     (arn, table, job.table_id.map(uuid))

@@ -3,7 +3,6 @@ use model::job::Progress;
 use serde_json::json;
 
 use super::*;
-use crate::Region;
 
 fn parse(kind: Kind, more: &Value) -> Result<NewJob, Error> {
     let key = |name| json!([{"AttributeName": name, "KeyType": "HASH"}]);
@@ -26,7 +25,7 @@ fn parse(kind: Kind, more: &Value) -> Result<NewJob, Error> {
     let request = request.to_string();
     let request = Json::parse(request.as_bytes()).unwrap();
     match kind {
-        Kind::Export => NewJob::export(&request),
+        Kind::Export => NewJob::export(&request, Region::default()),
         Kind::Import => NewJob::import(&request),
     }
 }
@@ -43,6 +42,7 @@ fn import(millis: u64) -> Job {
         request: new.request,
         export: None,
         files: None,
+        is_wide: true,
         progress: Progress::default(),
         end: None,
     }
@@ -79,9 +79,21 @@ fn what_is_not_supported_is_named() {
             json!({}),
             "FilterSpecification",
         ),
-        (Kind::Export, "S3SseAlgorithm", json!("KMS"), "KMS"),
+        (Kind::Export, "S3SseAlgorithm", json!("AES256"), "S3Sse"),
+        (Kind::Export, "S3SseKmsKeyId", json!("key"), "S3Sse"),
+        (
+            Kind::Export,
+            "S3BucketOwner",
+            json!("111122223333"),
+            "S3BucketOwner",
+        ),
         (Kind::Import, "InputFormat", json!("ION"), "ION"),
-        (Kind::Import, "InputFormat", json!("CSV"), "CSV"),
+        (
+            Kind::Import,
+            "S3BucketSource",
+            json!({"S3Bucket": "b", "S3BucketOwner": "111122223333"}),
+            "S3BucketOwner",
+        ),
         (Kind::Import, "InputCompressionType", json!("ZSTD"), "ZSTD"),
         (
             Kind::Import,
@@ -106,7 +118,7 @@ fn items_are_checked_like_puts_and_errors_have_no_values() {
         features: new.features,
         ..Table::new(TableId(1), new.name, vec![vec![]])
     };
-    assert!(item(r#"{"p":{"S":"a"}}"#, &table).is_ok());
+    assert!(item(r#"{"p":{"S":"a"}}"#, &table, true).is_ok());
     for (json, problem) in [
         (json!({"p": "secret"}), "no valid item"),
         (
@@ -123,7 +135,7 @@ fn items_are_checked_like_puts_and_errors_have_no_values() {
             "400 KB",
         ),
     ] {
-        let error = item(&json.to_string(), &table).unwrap_err();
+        let error = item(&json.to_string(), &table, true).unwrap_err();
         assert!(
             error.contains(problem) && !error.contains("secret"),
             "{error}"
@@ -156,4 +168,52 @@ fn the_pages_have_each_job_once_and_its_arn_finds_it() {
         request["NextToken"] = token.into();
     }
     assert_eq!(found, jobs.map(|job| job.id));
+}
+
+#[test]
+fn the_options_of_csv_are_checked_and_kept() {
+    let with = |format, csv| {
+        parse(
+            Kind::Import,
+            &json!({"InputFormat": format, OPTIONS: {"Csv": csv}}),
+        )
+    };
+    let new = with("CSV", json!({"Delimiter": "\t", "HeaderList": ["p", "x"]})).unwrap();
+    let csv = Csv::of(&new.request).unwrap().unwrap();
+    assert!(csv.delimiter == b'\t' && csv.types.keys().eq(["g", "p"]));
+    assert_eq!(csv.header.unwrap(), ["p", "x"]);
+    for (format, csv, named) in [
+        ("DYNAMODB_JSON", json!({}), OPTIONS),
+        ("CSV", json!({"Delimiter": "x"}), "delimiter"),
+        ("CSV", json!({"Delimiter": ",;"}), "delimiter"),
+        ("CSV", json!({"HeaderList": []}), "HeaderList"),
+        ("CSV", json!({"HeaderList": ["p", "p"]}), "HeaderList"),
+    ] {
+        let error = with(format, csv).unwrap_err();
+        assert!(error.message.contains(named), "{error}");
+    }
+}
+
+#[test]
+fn the_largest_items_of_an_export_are_imported() {
+    let mut table = Table::new(TableId(1), "plain".parse().unwrap(), vec![vec![]]);
+    table.settings.schema = KeySchema::plain();
+    let zeros = "AAAA".repeat(limits::MAX_VALUE_BYTES / 3);
+    let strings = vec![r#"{"S":""}"#; 400_000].join(",");
+    for (rest, fits) in [
+        (
+            format!(r#""value":{{"B":"{zeros}AA=="}},"expires":{{"N":"7"}}"#),
+            true,
+        ),
+        (
+            format!(r#""value":{{"B":"{zeros}AA=="}},"other":{{"N":"7"}}"#),
+            false,
+        ),
+        (format!(r#""value":{{"B":"{zeros}AAA="}}"#), false),
+        (format!(r#""list":{{"L":[{strings}]}}"#), true),
+    ] {
+        let json = format!(r#"{{"key":{{"B":"YQ=="}},{rest}}}"#);
+        assert_eq!(item(&json, &table, true).is_ok(), fits);
+        assert!(item(&json, &table, false).is_err());
+    }
 }

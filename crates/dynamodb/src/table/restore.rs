@@ -162,7 +162,7 @@ impl<'a> Restore<'a> {
         }
         merge(
             &mut described,
-            &json!({SUMMARY: null, "BillingModeSummary": null}),
+            &json!({SUMMARY: null, "BillingModeSummary": null, crate::tags::OF_STREAMS: null}),
         );
         merge(&mut described, &json!({ SUMMARY: summary }));
         settings.description = described.to_string();
@@ -265,6 +265,13 @@ fn target(request: &Json<'_>, mut constraints: Constraints) -> Result<TableName,
         NewIndex::parse_all(&member, list, &mut constraints)?;
     }
     constraints.check()?;
+    // An empty list asks for no vector index.
+    let vectors = request.get("VectorIndexOverride").map(Json::as_array);
+    if vectors.transpose()?.is_some_and(|it| !it.is_empty()) {
+        return Err(Error::invalid_value(
+            "this server does not support VectorIndexOverride: leave it out",
+        ));
+    }
     target.ok_or_else(|| Error::constraint("TargetTableName", "Member must not be null"))
 }
 
@@ -278,4 +285,22 @@ fn shape(index: &Value) -> (&Value, &Value, Vec<Option<&str>>) {
     let mut listed: Vec<_> = listed.map(Value::as_str).collect();
     listed.sort_unstable();
     (&index["KeySchema"], &projection["ProjectionType"], listed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn vector_indexes_are_refused() {
+        for (indexes, is_refused) in [(json!([]), false), (json!([{}]), true)] {
+            let request = json!({"TargetTableName": "copy", "VectorIndexOverride": indexes});
+            let request = request.to_string();
+            let request = Json::parse(request.as_bytes()).unwrap();
+            assert_eq!(
+                target(&request, Constraints::default()).is_err(),
+                is_refused
+            );
+        }
+    }
 }

@@ -4,8 +4,9 @@ use ::dynamodb::access::Right;
 use ::dynamodb::job::{self as protocol, Kind, List, NewJob};
 use ::dynamodb::json::Json;
 use ::dynamodb::{Error, Exception, OperationName, Region, table};
-use model::Level;
+use api::Reason;
 use model::job::{Job, JobId};
+use model::{Level, TableId};
 use tokio::time::{Instant, timeout_at};
 use transfer::s3;
 
@@ -16,7 +17,6 @@ use crate::backups::restore::{self, Point};
 use crate::backups::{self, Backoff};
 use crate::database::call::Call;
 use crate::jobs::record::{self, Added, MAX_RUNNING};
-use crate::tables::A_MOMENT;
 
 impl Service {
     pub(super) async fn job(
@@ -28,9 +28,13 @@ impl Service {
         let (call, region) = (context.call, context.region);
         let job = match operation {
             OperationName::ExportTableToPointInTime => {
-                self.begin_job(&NewJob::export(request)?, call).await?
+                self.begin_job(NewJob::export(request, region)?, request, call)
+                    .await?
             }
-            OperationName::ImportTable => self.begin_job(&NewJob::import(request)?, call).await?,
+            OperationName::ImportTable => {
+                self.begin_job(NewJob::import(request)?, request, call)
+                    .await?
+            }
             OperationName::DescribeExport => self.find_job(Kind::Export, request, call).await?,
             OperationName::DescribeImport => self.find_job(Kind::Import, request, call).await?,
             OperationName::ListExports => {
@@ -46,11 +50,25 @@ impl Service {
         ))
     }
 
-    async fn begin_job(&self, new: &NewJob, call: Call<'_>) -> Result<Job, Failure> {
+    async fn begin_job(
+        &self,
+        mut new: NewJob,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Job, Failure> {
         let admin = self
             .database
             .admin(call, Some(&new.table), Right::Operator)?;
         admin.check_level(Level::BACKUPS, call.deadline).await?;
+        if new.is_wide {
+            match admin.check_level(Level::LASTING_CLOSE, call.deadline).await {
+                Err(older) if older.reason == Reason::InvalidRequest && !new.is_csv => {
+                    new.is_wide = false;
+                }
+                checked => checked?,
+            }
+        }
+        let new = &new;
         // The table comes first: if an earlier attempt has created it, the jobs show that attempt.
         let exists = self.find(call, &new.table, Right::Admin).await?.is_some();
         let jobs = record::all(admin).await?;
@@ -59,7 +77,7 @@ impl Service {
             (None, Kind::Import, true) => Added::NameTaken,
             (None, Kind::Import, false) => record::add(admin, jobs, new, None).await?,
             (None, Kind::Export, false) => {
-                return Err(table::not_found_for_backups(&new.table).into());
+                return Err(protocol::table_not_found(request).into());
             }
             (None, Kind::Export, true) => {
                 let point = point(admin, new, call.deadline).await?;
@@ -67,17 +85,14 @@ impl Service {
             }
         };
         match added {
-            Added::Job(job) => {
+            Added::Job(mut job) => {
                 if job.table_id.is_none() {
                     let soon =
                         call.deadline - call.deadline.saturating_duration_since(Instant::now()) / 2;
-                    drop(
-                        timeout_at(
-                            soon.min(Instant::now() + A_MOMENT),
-                            has_table(admin, job.id),
-                        )
-                        .await,
-                    );
+                    job.table_id = timeout_at(soon, table_of(admin, job.id))
+                        .await
+                        .ok()
+                        .flatten();
                 }
                 Ok(*job)
             }
@@ -133,14 +148,13 @@ async fn point(admin: &Admin, new: &NewJob, deadline: Instant) -> Result<Point, 
 }
 
 /// Waits until the controller has created the table of an import, because clients describe it next.
-async fn has_table(admin: &Admin, id: JobId) {
+async fn table_of(admin: &Admin, id: JobId) -> Option<TableId> {
     let mut backoff = Backoff::new();
-    while let Ok(Some(Job {
-        table_id: None,
-        end: None,
-        ..
-    })) = record::find(admin, id).await
-    {
+    loop {
+        let job = record::find(admin, id).await.ok()??;
+        if job.table_id.is_some() || !job.is_running() {
+            return job.table_id;
+        }
         backoff.pause().await;
     }
 }

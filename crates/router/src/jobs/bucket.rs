@@ -1,8 +1,9 @@
-//! A job's bucket. A request is repeated until the store has failed for too long, which ends the job.
+//! A job's bucket. A request is repeated until the store refuses it or has failed for too long.
+//! That ends the job.
 
 use std::ops::Range;
 
-use backup::{Entry, Store, StoreError};
+use backup::{Entry, Refusal, Store, StoreError};
 use bytes::Bytes;
 use model::job::Job;
 use tokio::time::{Instant, timeout};
@@ -11,6 +12,9 @@ use super::Stop;
 use crate::admin::Admin;
 use crate::backups::Backoff;
 use crate::options::BackupTiming;
+
+/// Bounds the memory for an import's list. An export of 15 TiB has fewer.
+const MAX_FILES: usize = 1_000_000;
 
 pub(super) struct Bucket<'a> {
     name: &'a str,
@@ -44,10 +48,22 @@ impl<'a> Bucket<'a> {
 
     /// The files whose paths begin with this text, in the order of the paths.
     pub(super) async fn list(&self, prefix: &str) -> Result<Vec<Entry>, Stop> {
-        let folder = prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
-        let mut files = self.retry(|| self.store.list(folder, "")).await?;
-        files.retain(|file| file.path.starts_with(prefix));
-        Ok(files)
+        let (mut files, mut token) = (Vec::new(), None);
+        loop {
+            let page = self
+                .retry(|| self.store.find(prefix, token.clone()))
+                .await?;
+            files.extend(page.files);
+            if files.len() > MAX_FILES {
+                let message = format!("more than {MAX_FILES} files have this prefix: join them");
+                return Err(Stop::failed("ImportFailed", message));
+            }
+            token = page.next;
+            if token.is_none() {
+                files.sort_unstable_by(|a, b| a.path.cmp(&b.path));
+                return Ok(files);
+            }
+        }
     }
 
     async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
@@ -58,7 +74,10 @@ impl<'a> Bucket<'a> {
         loop {
             let reason = match timeout(self.timing.store_timeout, request()).await {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(StoreError(reason))) => reason,
+                Ok(Err(error)) => match self.store.refusal(&error) {
+                    Some(refusal) => return Err(refused(refusal, &error.0)),
+                    None => error.0,
+                },
                 Err(_) => "it does not answer".to_owned(),
             };
             let waited = begun.elapsed();
@@ -73,4 +92,13 @@ impl<'a> Bucket<'a> {
             backoff.pause().await;
         }
     }
+}
+
+fn refused(refusal: Refusal, reason: &str) -> Stop {
+    let (code, summary) = match refusal {
+        Refusal::NoSuchBucket => ("S3NoSuchBucket", "The specified bucket does not exist"),
+        Refusal::AccessDenied => ("S3AccessDenied", "Access Denied"),
+        Refusal::InvalidFile => ("S3InvalidObject", "Rename or remove a file"),
+    };
+    Stop::failed(code, format!("{summary}: {reason:.600}"))
 }

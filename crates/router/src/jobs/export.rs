@@ -6,8 +6,8 @@
 
 use std::io;
 
+use ::dynamodb::item_file;
 use ::dynamodb::time::utc;
-use ::dynamodb::{Region, item_file};
 use bytes::Bytes;
 use items::EncodedItem;
 use model::job::{Export, Job};
@@ -61,7 +61,7 @@ pub(super) async fn attempt(
         }
     })
     .await?;
-    let (export_arn, table_arn, table_id) = ::dynamodb::job::names(&job, Region::default());
+    let (export_arn, table_arn, table_id) = ::dynamodb::job::names_in_summary(&job);
     let written_millis = job.export.and_then(|it| it.written_millis);
     let details = Details {
         export_arn,

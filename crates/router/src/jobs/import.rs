@@ -2,11 +2,11 @@
 //! clears the mark.
 //!
 //! An item's position is its number among the items of all files, so it is the same in every
-//! attempt. The record says up to which line the shards have the items.
+//! attempt. The record says up to which line, object or row the shards have the items.
 
 use std::sync::Arc;
 
-use ::dynamodb::job as protocol;
+use ::dynamodb::job::{self as protocol, Csv};
 use backup::{Entry, Target as _};
 use model::job::{Files, Job, Outcome, Progress};
 use model::{IndexWrite, LoadFrom, Table, TableId, TableState};
@@ -153,12 +153,16 @@ async fn load_all(
     let mut import = Import {
         admin,
         job,
+        csv: Csv::of(&job.request).map_err(internal)?,
         table,
         bucket,
         loader,
         progress,
         saved: Instant::now(),
     };
+    if mutant!(ImportSkipsBegunFile) && import.progress.line > 0 {
+        (import.progress.files, import.progress.line) = (import.progress.files + 1, 0);
+    }
     for file in files.iter().skip(import.progress.files) {
         import.load_file(file).await?;
     }
@@ -169,6 +173,7 @@ async fn load_all(
 struct Import<'a> {
     admin: &'a Admin,
     job: &'a Job,
+    csv: Option<Csv>,
     table: Arc<TableEntry>,
     bucket: Bucket<'a>,
     loader: Loader<'a>,
@@ -180,7 +185,12 @@ struct Import<'a> {
 impl Import<'_> {
     async fn load_file(&mut self, file: &Entry) -> Result<(), Stop> {
         let (timing, mut offset) = (&self.admin.options.timing.backups, 0);
-        let mut lines = Lines::new(self.fetch(file, &mut offset).await?);
+        let (first, is_wide) = (self.fetch(file, &mut offset).await?, self.job.is_wide);
+        let mut lines = match self.csv.clone() {
+            Some(csv) => Lines::csv(first, csv.delimiter, csv.header, csv.types),
+            None if is_wide => Lines::objects(first),
+            None => Lines::whole(first),
+        };
         loop {
             let (table, path, bytes) = (
                 Arc::clone(&self.table),
@@ -189,7 +199,14 @@ impl Import<'_> {
             );
             let mut progress = self.progress.clone();
             let read = move || {
-                let read = parse(&mut lines, bytes, &table.value, &path, &mut progress);
+                let read = parse(
+                    &mut lines,
+                    bytes,
+                    &table.value,
+                    is_wide,
+                    &path,
+                    &mut progress,
+                );
                 (read, lines, progress)
             };
             let (pause, writes);
@@ -238,26 +255,30 @@ impl Import<'_> {
     }
 }
 
-/// Reads some lines, and counts those that `progress` does not have yet.
+/// Reads some records, and counts those that `progress` does not have yet.
 fn parse(
     lines: &mut Lines,
     bytes: usize,
     table: &Table,
+    is_wide: bool,
     path: &str,
     progress: &mut Progress,
 ) -> (Pause, Vec<IndexWrite>) {
     let mut writes = Vec::new();
-    let pause = lines.read(bytes, |line, json| {
-        if line <= progress.line {
+    let pause = lines.read(bytes, |record| {
+        if record.number <= progress.line {
             return;
         }
-        (progress.line, progress.items) = (line, progress.items + 1);
+        (progress.line, progress.bytes) = (record.number, progress.bytes + record.bytes);
+        let (line, Some(json)) = (record.line, record.item) else {
+            return;
+        };
+        progress.items += 1;
         match json
             .map_err(str::to_owned)
-            .and_then(|json| protocol::item(json, table))
+            .and_then(|json| protocol::item(json, table, is_wide))
         {
             Ok((key, entry)) => {
-                progress.bytes += items::EncodedItem::from_bytes(entry.clone()).size() as u64;
                 writes.push(IndexWrite {
                     position: progress.items,
                     key,

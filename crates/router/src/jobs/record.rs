@@ -88,8 +88,9 @@ pub(crate) async fn add(
         prefix: new.prefix.clone(),
         token: new.token.clone(),
         request: new.request.clone(),
-        export: point.map(|point| export(admin, point)),
+        export: point.map(|point| export(admin, new, point)),
         files: None,
+        is_wide: new.is_wide,
         progress: Progress::default(),
         end: None,
     };
@@ -129,7 +130,7 @@ fn refusal(jobs: &Jobs, new: &NewJob) -> Option<Added> {
     (running().count() >= MAX_RUNNING).then_some(Added::TooMany)
 }
 
-fn export(admin: &Admin, point: &Point) -> Export {
+fn export(admin: &Admin, new: &NewJob, point: &Point) -> Export {
     Export {
         from: LoadFrom::Archive {
             archive: point.archive,
@@ -137,6 +138,7 @@ fn export(admin: &Admin, point: &Point) -> Export {
             time: point.time,
         },
         millis: point.time.millis(),
+        region: new.region.clone(),
         schema: point.table.settings.schema.clone(),
         shards: point.table.shards,
         part_bytes: admin.options.timing.backups.file_bytes * PART_FILES,

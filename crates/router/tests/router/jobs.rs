@@ -405,3 +405,29 @@ async fn a_store_that_stays_away_fails_an_export_which_leaves_no_table() {
     assert_eq!(site.end(&begun).await["FailureCode"], "RestoreFailed");
     site.until_no_hidden_table().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_of_csv_continues_within_a_file_and_counts_its_text() {
+    let site = Site::start().await;
+    let rows: Vec<_> = (0..ITEMS)
+        .map(|it| format!("item {it}|all|{it}|\n"))
+        .collect();
+    let text = format!("p|g|n|empty\n{}", rows.concat());
+    site.bucket.write("rows", text.clone()).await;
+    let mut request = import("books", "rows");
+    request["InputFormat"] = "CSV".into();
+    request["InputFormatOptions"] = json!({"Csv": {"Delimiter": "|"}});
+    let table = &mut request["TableCreationParameters"];
+    table["AttributeDefinitions"][1] = json!({"AttributeName": "n", "AttributeType": "N"});
+    table["GlobalSecondaryIndexes"][0]["KeySchema"][0]["AttributeName"] = "n".into();
+    site.bucket.allow(3);
+    let begun = site.call("ImportTable", request).await;
+    site.bucket.until_refused().await;
+
+    let site = site.replace_controller().await;
+    let job = site.end(&begun).await;
+    assert_eq!(job["TableId"], inner(&begun)["TableId"]);
+    assert_eq!(job["ProcessedItemCount"], ITEMS, "{job}");
+    assert_eq!(job["ProcessedSizeBytes"], text.len());
+    assert_eq!(site.items("books").await, items(0..ITEMS));
+}
