@@ -1421,6 +1421,14 @@ catalogue! {
         caught_by: Test("router"),
     }
 
+    // Exports and imports.
+    ImportSkipsBegunFile "import-skips-begun-file" {
+        mistake: "A controller that continues an import takes a begun file for a complete one.",
+        violates: "an import equals its files",
+        needs: "a new controller in the middle of a file",
+        caught_by: Ci("jobs", "import-equals-files"),
+    }
+
     // The client.
     ClientDenies "client-denies" {
         mistake: "The client says of a write whose answer was lost that it was not applied.",

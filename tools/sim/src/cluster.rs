@@ -77,6 +77,7 @@ pub struct Cluster {
     pub ensemble: Ensemble,
     /// `None` unless the scenario has backups.
     pub backup_store: Option<Arc<SimulatedStore>>,
+    has_jobs: bool,
     journal: Option<SharedJournal>,
     /// Faults of the messages between replicas.
     pub tamper: Tamper,
@@ -124,6 +125,7 @@ impl Cluster {
         Self {
             seed,
             backup_store: backups.map(store).map(Arc::new),
+            has_jobs: scenario.workload.jobs,
             journal,
             tuning: tuning(scenario),
             timing: timing(scenario),
@@ -267,7 +269,7 @@ impl Cluster {
             return;
         };
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
-        let backup_store = self.backup_store.clone();
+        let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
@@ -275,6 +277,9 @@ impl Cluster {
             options.environment = environment;
             options.fresh_index_reads = true;
             options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));
+            if has_jobs {
+                settings::allow_jobs(&mut options);
+            }
             run_router(options, exit, move |count| {
                 in_flight.lock().insert(id, count);
             })

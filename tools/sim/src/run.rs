@@ -17,7 +17,7 @@ use crate::nemesis::Nemesis;
 use crate::panics;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
-use crate::workload::{BackupUsers, ITEM_TABLE, Record, Replay, Worker, Workload, churn};
+use crate::workload::{BackupUsers, ITEM_TABLE, Jobs, Record, Replay, Worker, Workload, churn};
 
 /// The result of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -288,6 +288,7 @@ impl<'a> Run<'a> {
         let mut rng = Rng::new(self.cluster.seed(), "clients");
         let seed = self.cluster.seed();
         let mut auditor = self.cluster.auditor();
+        let bucket = self.cluster.backup_store.clone().filter(|_| workload.jobs);
         self.cluster.start_clients(move |environment| async move {
             let mut worker =
                 |number| Worker::new(number, &routers, &environment, record.clone(), rng.split());
@@ -295,12 +296,15 @@ impl<'a> Run<'a> {
             first.set_up(&workload).await;
             first.open_accounts(&workload).await;
             let backups = workload.backups.zip(auditor.as_ref());
+            let backups = backups.filter(|_| !workload.jobs);
             let users = backups.and_then(|(backups, auditor)| {
                 BackupUsers::new(backups, auditor, |number| worker(7000 + number))
             });
             if let Some(users) = &users {
                 users.set_up().await;
             }
+            let jobs = bucket.and_then(|it| Jobs::new(it.files(), |number| worker(8000 + number)));
+            futures::future::join_all(jobs.as_ref().map(Jobs::set_up)).await;
             phase.store(READY, Ordering::Relaxed);
             let churners = (0..workload.churners).filter_map(|number| worker(1000 + number));
             let churners: Vec<_> = churners
@@ -345,6 +349,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(pulses),
                 futures::future::join_all(purge),
                 futures::future::join_all(backups),
+                futures::future::join_all(jobs.map(Jobs::work)),
                 serve,
                 things
             );

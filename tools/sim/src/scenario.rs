@@ -3,6 +3,7 @@
 mod backups;
 mod disks;
 mod features;
+mod jobs;
 mod replication;
 mod tables;
 mod transactions;
@@ -120,6 +121,7 @@ pub fn all() -> Vec<Scenario> {
         features::index_outage(),
         features::lost_features(),
         features::full_streams(),
+        jobs::jobs(),
         backups::backups(),
         backups::backup_races(),
         backups::backup_clocks(),
@@ -165,6 +167,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             index_lookups: 0.0,
             purged_items: 0,
             backups: None,
+            jobs: false,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,

@@ -11,6 +11,7 @@ mod conflicts;
 mod doors;
 mod features;
 mod items;
+mod jobs;
 mod large;
 mod pulse;
 mod purge;
@@ -36,6 +37,7 @@ pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;
 pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
+pub use self::jobs::{BUCKET, Jobs};
 pub use self::purge::SHARDS as PURGE_SHARDS;
 use self::sdk::Sdk;
 pub use self::transact::Transactions;
@@ -96,6 +98,8 @@ pub struct Workload {
     /// The clients that back up and restore their own tables (see `workload::backups`). Only with
     /// them do routers have a backup store.
     pub backups: Option<Backups>,
+    /// Clients of exports and imports take the place of those of backups (see `workload::jobs`).
+    pub jobs: bool,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.

@@ -7,7 +7,7 @@ use storage::log::LogOptions;
 
 use crate::invariants::Bounds;
 use crate::scenario::Scenario;
-use crate::workload::{BACKUP_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
+use crate::workload::{BACKUP_SHARDS, BUCKET, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
 
 /// Maximum number of bytes that may wait for a node's disks.
 const BACKLOG_BYTES: usize = 4 << 20;
@@ -67,7 +67,21 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
             ..timing.backups
         };
     }
+    if scenario.workload.jobs {
+        // No export outlasts its copy, and an import records its progress within a file.
+        timing.backups.day = Duration::from_hours(1);
+        timing.backups.check_every = Duration::from_millis(200);
+    }
     timing
+}
+
+/// The backup store is also the bucket of jobs, so that both have its faults. Imports, which can't
+/// choose their shards, get few.
+pub(super) fn allow_jobs(options: &mut router::Options) {
+    if let (Some(store), Some(dynamodb)) = (&options.backup_store, &mut options.dynamodb) {
+        options.export_buckets.insert(BUCKET.into(), store.clone());
+        dynamodb.default_shards = Some(2);
+    }
 }
 
 pub(super) fn log_options() -> LogOptions {
