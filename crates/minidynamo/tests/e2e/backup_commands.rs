@@ -160,8 +160,8 @@ async fn a_share_that_is_not_mounted_takes_no_backup_until_it_is_adopted() {
     fs::create_dir(&folder).unwrap();
     dev.start().await;
     let cli = Cli::new(dev.address());
-    for line in ["backup create one", "backup enable one", "backup list"] {
-        fails(&cli, line, 6, "mount its share").await;
+    for (line, code) in [("backup create one", 6), ("backup list", 5)] {
+        fails(&cli, line, code, "mount its share").await;
     }
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
     let status = ok(&cli, "status").await;

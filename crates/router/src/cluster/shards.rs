@@ -4,8 +4,8 @@
 //!
 //! * ZooKeeper learns of a group's new members a moment late, and a new one may lead by then. So the
 //!   leader says who the members are.
-//! * While a leader hands over, no replica leads. So if all nodes of a shard answer, its problem
-//!   counts only if it lasts.
+//! * While a leader hands over, no replica leads, and the followers take their data for old. Both
+//!   count only if they last. If a node of the shard is silent, a missing leader counts at once.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,8 +31,8 @@ pub(crate) struct Shards {
     pub(crate) problems: Vec<ShardProblem>,
     /// Number of shards that serve, but lack a replica.
     pub(crate) under_replicated: u32,
-    /// Number of replicas whose data is old, without those that are joining or have left.
-    pub(crate) behind_replicas: u32,
+    /// The replicas whose data is old, without those that are joining or have left.
+    pub(crate) behind: BTreeSet<(ShardId, NodeId)>,
 }
 
 pub(crate) struct ShardProblem {
@@ -53,7 +53,7 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
     let nodes: BTreeSet<_> = nodes.filter(|it| cluster.answer(*it).is_some()).collect();
     let confirm = async {
         for pause in PAUSES {
-            if !shards.problems.iter().any(|it| it.may_be_handover) {
+            if shards.behind.is_empty() && !shards.problems.iter().any(|it| it.may_be_handover) {
                 return;
             }
             sleep(Duration::from_millis(pause)).await;
@@ -64,6 +64,7 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
             shards
                 .problems
                 .retain(|it| !it.may_be_handover || lasting.contains(&it.id));
+            shards.behind.retain(|it| later.behind.contains(it));
             shards.under_replicated = later.under_replicated;
         }
     };
@@ -80,8 +81,8 @@ fn judge(cluster: &Cluster<'_>) -> Shards {
             let nodes = led.as_ref().unwrap_or(&shard.nodes);
             let replicas: Vec<_> = nodes.iter().map(|it| cluster.replica(id, *it)).collect();
             let staying = nodes.iter().filter(|it| shard.nodes.contains(it));
-            let staying = staying.filter_map(|it| cluster.replica(id, *it));
-            shards.behind_replicas += staying.filter(|it| it.behind).count() as u32;
+            let behind = staying.filter(|it| cluster.replica(id, **it).is_some_and(|it| it.behind));
+            shards.behind.extend(behind.map(|node| (id, *node)));
             let answering = replicas.iter().flatten();
             let whole = answering.filter(|it| is_whole(it.state())).count();
             if led.is_none()

@@ -69,7 +69,7 @@ pub(crate) async fn status(
             oldest_in_doubt_millis: status.in_doubt_millis.into_iter().max().unwrap_or_default(),
         }),
         nodes,
-        behind_replicas: status.shards.behind_replicas,
+        behind_replicas: status.shards.behind.len() as u32,
         notices: status.notices,
         outdated: status.outdated,
         backups: backups.collect(),
