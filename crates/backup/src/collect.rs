@@ -40,7 +40,7 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
         copies.incomplete.retain(|_| !copies.complete.is_empty());
         return remove_abandoned(folder, &copies.incomplete, retention.limit(0)).await;
     }
-    let timeline = Timeline::read(folder).await?;
+    let timeline = Timeline::read_all(folder).await?;
     let recorded = timeline
         .newest
         .as_ref()

@@ -5,23 +5,23 @@ use std::fmt;
 use std::io::BufRead;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use items::KeySchema;
 use model::{ArchiveId, Key, Timestamp};
 use serde::de::DeserializeOwned;
 
-use crate::repository::{AT_ONCE, PAGE};
+use crate::repository::PAGE;
 use crate::{
-    ChangeLine, End, Entry, Error, Header, Info, Manifest, Repository, StoreError, checksum, lines,
+    ChangeLine, Copies, End, Entry, Error, Header, Info, Manifest, Repository, StoreError,
+    checksum, lines,
 };
 
 const INFO: &str = "archive.json";
 const END: &str = "end.json";
 const CHANGES: &str = "changes";
-const COPIES: &str = "copies";
-const MANIFEST: &str = "manifest.json";
+pub(crate) const COPIES: &str = "copies";
+pub(crate) const MANIFEST: &str = "manifest.json";
 /// A restore from this copy has met a damaged file.
-const SUSPECT: &str = "suspect";
+pub(crate) const SUSPECT: &str = "suspect";
 
 /// Reads and writes the files of one archive.
 #[derive(Debug, Clone)]
@@ -29,6 +29,8 @@ pub struct Folder {
     pub(crate) repository: Repository,
     /// The archive.
     pub id: ArchiveId,
+    /// Whether reading it may update the index of its copies.
+    pub(crate) is_own: bool,
 }
 
 /// The name of a file of lines.
@@ -37,19 +39,6 @@ pub struct FileName {
     /// Orders the files. In a copy it is the number of the items up to the end of this file.
     pub number: u64,
     checksum: String,
-}
-
-/// The copies of an archive.
-#[derive(Debug, Clone, Default)]
-pub struct Copies {
-    /// The complete ones with their ids, oldest first.
-    pub complete: Vec<(u64, Manifest)>,
-    /// Those that are being written, or whose writers have died.
-    pub incomplete: Vec<u64>,
-    /// The complete ones with which a restore has failed.
-    pub suspect: BTreeSet<u64>,
-    /// One error for each manifest that can't be read.
-    pub damage: Vec<Error>,
 }
 
 impl FileName {
@@ -71,15 +60,16 @@ impl fmt::Display for FileName {
     }
 }
 
-impl Copies {
-    /// The copy for a restore to this time: the newest that serves it, and if possible no suspect.
-    pub fn serving(&self, time: Timestamp) -> Option<&(u64, Manifest)> {
-        let serving = self.complete.iter().filter(|(_, it)| it.highest <= time);
-        serving.max_by_key(|(id, _)| !self.suspect.contains(id))
-    }
-}
-
 impl Folder {
+    /// The same folder for the cluster that writes it.
+    #[must_use]
+    pub fn into_own(self) -> Self {
+        Self {
+            is_own: true,
+            ..self
+        }
+    }
+
     /// `None` if there is no such archive.
     pub async fn info(&self) -> Result<Option<Info>, Error> {
         self.read_json(&self.path(INFO)).await
@@ -107,39 +97,6 @@ impl Folder {
         self.repository
             .put(&self.path(END), checksum::seal(&end))
             .await
-    }
-
-    /// Finds all copies.
-    pub async fn copies(&self) -> Result<Copies, Error> {
-        let names = self.repository.folders(&self.path(COPIES)).await?;
-        let ids: Vec<_> = names
-            .iter()
-            .filter_map(|it| u64::from_str_radix(it, 16).ok())
-            .collect();
-        let mut copies = Copies::default();
-        for some in ids.chunks(AT_ONCE) {
-            let read = |&id| async move {
-                let suspect = self.repository.get(&self.in_copy(id, SUSPECT)).await;
-                (
-                    id,
-                    self.read_json(&self.in_copy(id, MANIFEST)).await,
-                    suspect,
-                )
-            };
-            for (id, manifest, suspect) in join_all(some.iter().map(read)).await {
-                copies.suspect.extend(suspect?.map(|_| id));
-                match manifest {
-                    Ok(Some(manifest)) => copies.complete.push((id, manifest)),
-                    Ok(None) => copies.incomplete.push(id),
-                    Err(error) if error.is_damage() => copies.damage.push(error),
-                    Err(error) => return Err(error),
-                }
-            }
-        }
-        copies
-            .complete
-            .sort_by_key(|(id, manifest)| (manifest.highest, *id));
-        Ok(copies)
     }
 
     /// The manifest of a copy that must be complete.
@@ -253,6 +210,16 @@ impl Folder {
         Error::damaged(path, "is missing, or one before it")
     }
 
+    /// The error for a fork. Both clusters had the changes up to `common`.
+    pub(crate) fn forks_at(&self, name: &FileName, common: Option<Timestamp>) -> Error {
+        let time = common.map_or("an earlier time".to_owned(), |it| {
+            format!("{} or earlier", dynamodb::time::utc(it.ended_millis()))
+        });
+        let problem =
+            format!("and one before it are from two copies of the cluster: restore to {time}");
+        Error::damaged(self.path(&format!("{CHANGES}/{name}")), problem)
+    }
+
     /// The error for change files that end too early, after this number.
     pub(crate) fn ends_after(&self, number: u64) -> Error {
         missing(self.path(&format!("{CHANGES}/{:014}-*.gz", number.saturating_add(1))))
@@ -319,7 +286,7 @@ impl Folder {
         Ok(files)
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.id)
     }
 
@@ -327,11 +294,14 @@ impl Folder {
         self.path(&format!("{COPIES}/{copy:016x}"))
     }
 
-    fn in_copy(&self, copy: u64, name: &str) -> String {
+    pub(crate) fn in_copy(&self, copy: u64, name: &str) -> String {
         format!("{}/{name}", self.copy_path(copy))
     }
 
-    async fn read_json<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+    pub(crate) async fn read_json<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<Option<T>, Error> {
         let file = self.repository.get(path).await?;
         let content = file.map(|file| checksum::unseal(&file)).transpose();
         content.map_err(|problem| Error::damaged(path, problem))

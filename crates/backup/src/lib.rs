@@ -13,11 +13,12 @@
 //! CLUSTER/TABLE/ARCHIVE/archive.json                an Info
 //!                       end.json                    an End, if it was stopped or broke
 //!                       changes/NUMBER-SHA256.gz    a Header, then one change on each line
+//!                       copies.json                 the times of the copies, as a cache
 //!                       copies/ID/NUMBER-SHA256.gz  one item on each line
 //!                       copies/ID/manifest.json     a Manifest. It is written last
 //! ```
 //!
-//! Files never change, and each read verifies a checksum. Two routers may write an archive at once,
+//! Other files never change, and each read verifies a checksum. Two routers may write an archive at once,
 //! without locks. So change files may overlap and share a number. A reader goes in the order of the
 //! names, skips the positions that it has had, and fails at a gap.
 //!
@@ -39,7 +40,9 @@ mod mutant;
 
 mod checksum;
 mod collect;
+mod copies;
 mod folder;
+mod lineage;
 mod lines;
 mod memory;
 mod records;
@@ -52,10 +55,11 @@ mod timeline;
 mod verify;
 
 pub use collect::{MAX_RECOVERY_DAYS, Retention, collect};
-pub use folder::{Copies, FileName, Folder};
+pub use copies::Copies;
+pub use folder::{FileName, Folder};
 pub use lines::ChangeLine;
 pub use memory::MemoryStore;
-pub use records::{Definition, End, Ending, Gap, Header, Info, Manifest, Positions};
+pub use records::{Definition, End, Ending, Gap, Header, Info, Manifest, Origin, Positions};
 pub use replay::{Target, replay};
 pub use repository::Repository;
 pub use store::{Entry, Page, Refusal, Store, StoreError};

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use model::{Backups, Features, Table, TableId, TableName, TableSettings, TableState, Timestamp};
+use model::{
+    Backups, Features, RoundId, Rounds, Table, TableId, TableName, TableSettings, TableState,
+    Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 /// A position in the change log of each *source*, the shard that has logged a change. The set of
@@ -111,6 +114,20 @@ pub struct Header {
     /// All changes up to this timestamp are at or before the positions `after`.
     #[serde(with = "text::optional")]
     pub resolved: Option<Timestamp>,
+    /// `None` if the router or the shards were too old to note it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+}
+
+/// The round that has written a change file. It tells the files of a cluster from those of a copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// The round.
+    pub round: RoundId,
+    /// The rounds that its shards had taken part in.
+    pub follows: Rounds,
+    /// Whether all shards of the table have noted it.
+    pub has_all_shards: bool,
 }
 
 impl Definition {

@@ -17,6 +17,7 @@ use futures::future::join;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
 
+use crate::lineage::Lineage;
 use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions, StoreError};
 
 /// The source of the copy's items. No shard has this number, or the next.
@@ -149,8 +150,10 @@ async fn redo_from<T: Target>(
     let listed = folder.change_files(first).await?;
     let mut files = change_files(folder, listed.iter().map(|it| it.0.to_string()).collect());
     let mut names = listed.iter().map(|(name, _)| name);
+    let mut lineage = Lineage::default();
     while let Some((name, file)) = names.next().zip(files.next().await) {
         let (header, changes) = file?;
+        lineage.check(folder, name, &header)?;
         if header.leaves_gap(had) {
             return Ok(Some(folder.gap_before(name)));
         }
@@ -188,6 +191,14 @@ async fn redo_from<T: Target>(
             .load_all(by_source.into_iter().map(batch).collect())
             .await?;
         if header.resolved >= Some(time) {
+            // The first files of a fork have the same number.
+            while let Some(rival) = names.next().filter(|it| it.number == name.number) {
+                match files.next().await {
+                    Some(Ok((header, _))) => lineage.check(folder, rival, &header)?,
+                    Some(Err(error)) if !error.is_damage() => return Err(error.into()),
+                    _ => {}
+                }
+            }
             return Ok(None);
         }
     }

@@ -40,6 +40,7 @@ impl Repository {
     pub fn folder(&self, id: ArchiveId) -> Folder {
         Folder {
             repository: self.clone(),
+            is_own: false,
             id,
         }
     }

@@ -13,6 +13,9 @@ use model::{ArchiveId, ClusterId, IndexWrite, Key, NodeId, Table, TableId, Times
 
 use super::*;
 
+mod forks;
+mod many_copies;
+
 const ID: ArchiveId = ArchiveId {
     number: 1,
     table: TableId(2),
@@ -126,6 +129,7 @@ impl Archive {
             before: [(0, before)].into(),
             after: [(0, before + changes.len() as u64)].into(),
             resolved: Some(Timestamp::end_of_millis(resolved)),
+            origin: None,
         };
         let lines = (before + 1..).zip(changes).map(line).collect();
         self.folder

@@ -15,7 +15,7 @@ const MOST_REPEATS: u64 = 64;
 /// What a continuous archive holds.
 #[derive(Debug, Clone)]
 pub struct Timeline {
-    /// Its copies.
+    /// Its oldest and its newest copy, and perhaps others.
     pub copies: Copies,
     /// The first line of the change file with the newest resolved time.
     pub newest: Option<Header>,
@@ -24,9 +24,23 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Reads the manifests and the last change files.
+    /// Reads a few manifests and the last change files.
     pub async fn read(folder: &Folder) -> Result<Self, Error> {
-        let copies = folder.copies().await?;
+        Self::read_for(folder, None).await
+    }
+
+    /// The same with the copy for a restore to the end of this millisecond.
+    pub async fn read_for(folder: &Folder, millis: Option<u64>) -> Result<Self, Error> {
+        let time = Timestamp::end_of_millis(millis.unwrap_or_default());
+        Self::with_copies(folder, folder.copies_for(time).await?).await
+    }
+
+    /// The same with all copies.
+    pub async fn read_all(folder: &Folder) -> Result<Self, Error> {
+        Self::with_copies(folder, folder.copies().await?).await
+    }
+
+    async fn with_copies(folder: &Folder, copies: Copies) -> Result<Self, Error> {
         let first = copies.complete.last().map_or(0, |(_, it)| it.first_change);
         let mut timeline = Self {
             copies,

@@ -2,6 +2,7 @@
 
 use items::KeySchema;
 
+use crate::lineage::Lineage;
 use crate::{Error, Folder, Manifest};
 
 /// What [`verify`] has found so far.
@@ -69,6 +70,7 @@ pub async fn verify(
     let oldest = copies.complete.first().map(|(_, it)| it);
     let mut had = oldest.map(|it| it.start.clone()).unwrap_or_default();
     let (mut follows_damage, mut resolved) = (false, None);
+    let (mut lineage, mut fork) = (Lineage::default(), None);
     for (name, _) in &changes {
         let header = found
             .note(folder.read_changes(&name.to_string()).await)?
@@ -77,12 +79,14 @@ pub async fn verify(
             if header.leaves_gap(&had) && !follows_damage {
                 found.damage.push(folder.gap_before(name));
             }
+            fork = fork.or_else(|| lineage.check(folder, name, header).err());
             header.advance(&mut had);
             resolved = resolved.max(header.resolved);
         }
         follows_damage = header.is_none();
         progress(&found);
     }
+    found.damage.extend(fork);
     if info.time.is_none() && resolved < oldest.map(|it| it.highest) && !follows_damage {
         found
             .damage

@@ -107,6 +107,50 @@ pub enum Breakage {
     Interrupted,
 }
 
+/// Names a round that moves changes to an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RoundId {
+    /// Rises with each round of its writer. It follows the clock, in milliseconds.
+    pub number: u64,
+    /// A random number of the router's process.
+    pub writer: u32,
+}
+
+/// The rounds that a shard has taken part in, as a vector clock: the latest one of each writer.
+///
+/// A copy of a cluster has other processes. So it does not know the original's later rounds, and
+/// the original knows none of the copy's.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rounds(Vec<RoundId>);
+
+impl Rounds {
+    /// Beyond this number, the writers with the oldest rounds are dropped.
+    const MAX_WRITERS: usize = 32;
+
+    /// Whether the round is among them, or may have been dropped.
+    pub fn contains(&self, round: RoundId) -> bool {
+        let covers = |it: &RoundId| it.writer == round.writer && it.number >= round.number;
+        self.0.iter().any(covers) || self.0.get(Self::MAX_WRITERS - 1) > Some(&round)
+    }
+
+    /// Adds a round.
+    pub fn insert(&mut self, round: RoundId) {
+        if !self.contains(round) {
+            self.0.retain(|it| it.writer != round.writer);
+            self.0
+                .insert(self.0.partition_point(|it| *it > round), round);
+            self.0.truncate(Self::MAX_WRITERS);
+        }
+    }
+
+    /// Adds all rounds of another shard.
+    pub fn merge(&mut self, other: &Self) {
+        for &round in &other.0 {
+            self.insert(round);
+        }
+    }
+}
+
 impl Backups {
     /// Whether the table has no archive and is not loading.
     pub fn is_empty(&self) -> bool {
@@ -157,5 +201,23 @@ impl fmt::Display for Breakage {
             Self::ClockReset => "a shard's clock was set back",
             Self::Interrupted => "ZooKeeper was restored from an old backup",
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_stay_known_when_their_writers_are_dropped_and_later_ones_stay_unknown() {
+        let round = |writer, number| RoundId { number, writer };
+        let mut rounds = Rounds::default();
+        for writer in 1..100 {
+            assert!(!rounds.contains(round(writer, writer.into())));
+            rounds.insert(round(writer, writer.into()));
+            assert!((1..=writer).all(|it| rounds.contains(round(it, it.into()))));
+        }
+        assert_eq!(rounds.0.len(), Rounds::MAX_WRITERS);
+        assert!(!rounds.contains(round(90, 91)) && !rounds.contains(round(0, 90)));
     }
 }

@@ -1,0 +1,133 @@
+//! Finds the copies of an archive.
+//!
+//! A busy table has hundreds, and a restore needs one. So an *index* has the time of each complete
+//! copy. It is only a cache: the list of folders says which copies exist, and their manifests decide.
+
+use std::collections::BTreeSet;
+
+use futures::future::{join, join_all};
+use model::Timestamp;
+
+use crate::folder::{COPIES, MANIFEST, SUSPECT};
+use crate::repository::AT_ONCE;
+use crate::{Error, Folder, Manifest, checksum};
+
+const INDEX: &str = "copies.json";
+/// Up to this many copies are read without the index.
+const FEW: usize = 4;
+
+/// The [`Manifest::highest`] and the id of each copy.
+type Index = BTreeSet<(Timestamp, u64)>;
+
+/// The copies of an archive.
+#[derive(Debug, Clone, Default)]
+pub struct Copies {
+    /// The complete ones with their ids, oldest first.
+    pub complete: Vec<(u64, Manifest)>,
+    /// Those that are being written, or whose writers have died.
+    pub incomplete: Vec<u64>,
+    /// The complete ones with which a restore has failed.
+    pub suspect: BTreeSet<u64>,
+    /// One error for each manifest that can't be read.
+    pub damage: Vec<Error>,
+}
+
+impl Copies {
+    /// The copy for a restore to this time: the newest that serves it, and if possible no suspect.
+    pub fn serving(&self, time: Timestamp) -> Option<&(u64, Manifest)> {
+        let serving = self.complete.iter().filter(|(_, it)| it.highest <= time);
+        serving.max_by_key(|(id, _)| !self.suspect.contains(id))
+    }
+}
+
+impl Folder {
+    /// Finds all copies, with two requests for each.
+    pub async fn copies(&self) -> Result<Copies, Error> {
+        let mut copies = Copies::default();
+        self.read_copies(&self.copy_ids().await?, &mut copies)
+            .await?;
+        Ok(copies)
+    }
+
+    /// Finds at least the oldest copy, the newest one, and the one that is
+    /// [serving](Copies::serving) this time.
+    pub async fn copies_for(&self, time: Timestamp) -> Result<Copies, Error> {
+        let mut ids = self.copy_ids().await?;
+        let mut index = if ids.len() > FEW {
+            self.index().await?
+        } else {
+            Index::new()
+        };
+        index.retain(|(_, id)| ids.remove(id));
+        let mut copies = Copies::default();
+        self.read_copies(&ids, &mut copies).await?;
+        index.extend(copies.complete.iter().map(|(id, it)| (it.highest, *id)));
+        if self.is_own && copies.complete.len() > FEW {
+            // A store that is full can still be read.
+            drop(
+                self.repository
+                    .put(&self.path(INDEX), checksum::seal(&index))
+                    .await,
+            );
+        }
+        loop {
+            // Each search passes over the copies that have turned out to be of no use.
+            let is_sound =
+                |id| copies.complete.iter().any(|it| it.0 == id) && !copies.suspect.contains(&id);
+            let is_open = |it: &&(Timestamp, u64)| !ids.contains(&it.1) || is_sound(it.1);
+            let wanted = [
+                index.iter().find(is_open),
+                index.iter().rfind(is_open),
+                index.range(..=(time, u64::MAX)).rfind(is_open),
+            ];
+            let wanted: BTreeSet<_> = wanted.into_iter().flatten().map(|it| it.1).collect();
+            let unread = &wanted - &ids;
+            if unread.is_empty() {
+                return Ok(copies);
+            }
+            self.read_copies(&unread, &mut copies).await?;
+            ids.extend(unread);
+        }
+    }
+
+    async fn index(&self) -> Result<Index, Error> {
+        match self.read_json(&self.path(INDEX)).await {
+            Err(error) if error.is_damage() => Ok(Index::new()),
+            read => Ok(read?.unwrap_or_default()),
+        }
+    }
+
+    async fn copy_ids(&self) -> Result<BTreeSet<u64>, Error> {
+        let names = self.repository.folders(&self.path(COPIES)).await?;
+        Ok(names
+            .iter()
+            .filter_map(|it| u64::from_str_radix(it, 16).ok())
+            .collect())
+    }
+
+    async fn read_copies(&self, ids: &BTreeSet<u64>, copies: &mut Copies) -> Result<(), Error> {
+        let ids: Vec<_> = ids.iter().copied().collect();
+        for some in ids.chunks(AT_ONCE) {
+            let read = |&id| async move {
+                let (manifest, suspect) = (self.in_copy(id, MANIFEST), self.in_copy(id, SUSPECT));
+                (
+                    id,
+                    join(self.read_json(&manifest), self.repository.get(&suspect)).await,
+                )
+            };
+            for (id, (manifest, suspect)) in join_all(some.iter().map(read)).await {
+                copies.suspect.extend(suspect?.map(|_| id));
+                match manifest {
+                    Ok(Some(manifest)) => copies.complete.push((id, manifest)),
+                    Ok(None) => copies.incomplete.push(id),
+                    Err(error) if error.is_damage() => copies.damage.push(error),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        copies
+            .complete
+            .sort_by_key(|(id, manifest)| (manifest.highest, *id));
+        Ok(())
+    }
+}
