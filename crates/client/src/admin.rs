@@ -101,15 +101,7 @@ impl Client {
     /// Returns the cluster's id and the number of its data nodes. Unlike [`status`](Self::status), it
     /// needs only the right `read`.
     pub async fn cluster(&self) -> Result<(String, usize), Error> {
-        let answer = self.admin(Kind::Read, |attempt| {
-            // No name follows this one.
-            let request = attempt.request(v1::ListTablesRequest {
-                after: "~".to_owned(),
-                limit: 1,
-            });
-            async move { attempt.tables().list_tables(request).await }
-        });
-        let page = answer.await?;
+        let page = self.empty_page().await?;
         if !page.cluster_id.is_empty() && page.data_nodes > 0 {
             return Ok((page.cluster_id, page.data_nodes as usize));
         }
@@ -191,6 +183,44 @@ impl Client {
             async move { attempt.cluster().move_replica(request).await }
         });
         answer.await.map(drop)
+    }
+
+    /// The id under which the cluster writes its backups.
+    pub async fn backup_cluster(&self) -> Result<String, Error> {
+        match self.empty_page().await?.backup_cluster_id {
+            id if id.is_empty() => Ok(self.cluster().await?.0),
+            id => Ok(id),
+        }
+    }
+
+    async fn empty_page(&self) -> Result<v1::ListTablesResponse, Error> {
+        let answer = self.admin(Kind::Read, |attempt| {
+            // No name follows this one.
+            let request = attempt.request(v1::ListTablesRequest {
+                after: "~".to_owned(),
+                limit: 1,
+            });
+            async move { attempt.tables().list_tables(request).await }
+        });
+        answer.await
+    }
+
+    /// Shows an unfinished transaction. With `commit`, it also commits or cancels it, unless that
+    /// contradicts a shard.
+    pub async fn transaction(
+        &self,
+        id: &str,
+        commit: Option<bool>,
+    ) -> Result<v1::TransactionResponse, Error> {
+        let kind = commit.map_or(Kind::Read, |_| Kind::Once);
+        self.admin(kind, |attempt| {
+            let request = attempt.request(v1::TransactionRequest {
+                id: id.to_owned(),
+                commit,
+            });
+            async move { attempt.cluster().transaction(request).await }
+        })
+        .await
     }
 
     /// Replaces a shard that has lost its majority for good by a new shard with the data of its

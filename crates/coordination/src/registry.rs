@@ -6,7 +6,7 @@
 //! | router | [`register_router`], [`read_tables`], [`create_table`], take part in the [`Election`] of the controller |
 //! | data node | [`read_member`], [`change_member`], [`register_live_node`], [`read_tombstones`], [`confirm_destroyed`], [`sweep_tombstones`] |
 //! | controller | [`set_table_state`], [`set_table_placement`], [`remove_table`], [`restore_table`] |
-//! | router, for transactions | [`begin_transaction`], [`decide_transaction`], [`create_cancelled`], [`finish_transaction`] |
+//! | router, for transactions | [`begin_transaction`], [`decide_transaction`], [`create_decided`], [`finish_transaction`] |
 //! | router, for exports and imports | [`create_job`], [`change_job`], [`remove_job`] |
 //! | router, on request of an operator | [`forget_node`], [`drain_node`] |
 //!
@@ -51,8 +51,8 @@ pub use format_1::has_nodes_of_format_1;
 pub use initialise::{initialise, initialise_as, replace_new_cluster};
 pub use jobs::{Jobs, change_job, create_job, read_job, read_jobs, remove_job};
 pub use ledger::{
-    Beginning, Decided, begin_transaction, create_cancelled, decide_transaction,
-    finish_transaction, list_transactions, read_transaction, read_transactions,
+    Beginning, Decided, begin_transaction, create_decided, decide_transaction, finish_transaction,
+    list_transactions, read_transaction, read_transactions,
 };
 pub use nodes::{
     change_member, drain_node, node_at_address, read_member, register_live_node, register_member,

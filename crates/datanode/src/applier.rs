@@ -331,13 +331,16 @@ impl Applier {
                     None => not_hosted(),
                 }),
                 Some(_) if reply.is_cancelled() => Err(cancelled()),
-                Some((_, reader)) if reader.sealed() => Ok(Response::Refused(Refusal::Sealed)),
+                Some((_, reader)) if reader.sealed() && !read.outlasts_seal() => {
+                    Ok(Response::Refused(Refusal::Sealed))
+                }
                 Some(_) if reply.is_crowded() => {
                     Err(overloaded("too many answers wait to be sent"))
                 }
                 Some((machine, reader)) => match read {
                     Read::Get { key, .. } => replica_readers::get(reader, &key),
                     Read::TransactGet { keys } => replica_readers::transact_get(machine, &keys),
+                    Read::Prepared => Ok(Response::PreparedList(Box::new(machine.prepared_list()))),
                     read => {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
                         let page = move || {

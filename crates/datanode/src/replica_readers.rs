@@ -238,6 +238,14 @@ impl ReplicaReaders {
         readers.iter().map(ReadHandle::undecided_count).sum()
     }
 
+    /// Those of these replicas that keep commits, unless their tables are being deleted.
+    pub(crate) fn keeping_commits(&self, shards: &[ShardId]) -> impl Iterator<Item = ShardId> {
+        let readers = self.readers(shards).into_iter();
+        readers
+            .filter(|it| it.keeps_commits() && !it.sealed())
+            .map(|it| it.shard())
+    }
+
     /// Returns the transactions that have been prepared on these replicas since the given time or
     /// longer, with their ages. Times are on the node's monotonic clock. The oldest come first, and
     /// the list is limited to what fits in an answer. Reads from disk.
@@ -382,7 +390,8 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
         }),
         Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
-        Read::Get { .. } | Read::TransactGet { .. } => {
+        Read::Commits { after } => items.commits(*after),
+        Read::Get { .. } | Read::TransactGet { .. } | Read::Prepared => {
             return Err(Error::invalid("kind", "this read has no pages"));
         }
     };

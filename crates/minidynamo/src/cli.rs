@@ -159,6 +159,8 @@ pub enum Command {
     MoveReplica(commands::move_replica::Args),
     /// Rebuild a shard from its last replica; this can lose writes
     RecoverShard(commands::recover_shard::Args),
+    /// Show an unfinished transaction on each shard, or decide it
+    Transaction(commands::transaction::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),
     /// Print the script that completes commands in bash, zsh, fish

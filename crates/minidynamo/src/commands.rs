@@ -32,6 +32,7 @@ pub mod status;
 pub mod transact_get;
 pub mod transact_put;
 pub mod transact_write;
+pub mod transaction;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;

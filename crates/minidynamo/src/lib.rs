@@ -152,6 +152,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::DropQuarantined(args) => Context::run(&cli.client, async |context| {
             commands::quarantined::discard(&args, &context).await
         }),
+        Command::Transaction(args) => Context::run(&cli.client, async |context| {
+            commands::transaction::run(&args, &context).await
+        }),
         Command::RecoverShard(args) => Context::run(&cli.client, async |context| {
             commands::recover_shard::run(&args, &context).await
         }),

@@ -25,7 +25,8 @@ impl Level {
     pub const BACKUPS: Self = Self(5);
     /// Shards remove expired tokens in batches.
     pub const CHEAP_TOKENS: Self = Self(6);
-    /// A shard keeps its closed time after its last archive has ended.
+    /// A shard keeps its closed time after its last archive has ended, and its commits until all
+    /// participants have them. It notes the rounds of its archives, also once it is sealed.
     pub const LASTING_CLOSE: Self = Self(7);
     /// The level of this version.
     pub const CURRENT: Self = Self::LASTING_CLOSE;

@@ -35,7 +35,9 @@ pub mod table;
 pub mod timestamp;
 pub mod transaction;
 
-pub use archive::{Archive, ArchiveId, Backups, Bounds, Breakage, Closed, LoadFrom, Loading};
+pub use archive::{
+    Archive, ArchiveId, Backups, Bounds, Breakage, Closed, LoadFrom, Loading, RoundId, Rounds,
+};
 pub use change::{
     Backfill, Cause, Change, ChangePage, Cursor, Feed, IndexFault, IndexWrite, Progress,
     StreamRange,
@@ -58,5 +60,6 @@ pub use shard_map::HashRange;
 pub use table::{Shard, Table, TableName, TableSettings, TableState};
 pub use timestamp::Timestamp;
 pub use transaction::{
-    CancellationReason, Decision, Participant, Token, TokenUse, TransactionState, Undecided,
+    CancellationReason, CommitId, Decision, KeptCommit, Participant, PreparedList, Token, TokenUse,
+    TransactionState, Undecided,
 };

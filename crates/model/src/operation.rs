@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Malformed};
 use crate::key::InvalidKey;
 use crate::{
-    Decision, HashRange, Key, Level, Participant, RequestId, Timestamp, Token, TransactionId,
-    limits,
+    CommitId, Decision, HashRange, Key, Level, Participant, RequestId, Timestamp, Token,
+    TransactionId, limits,
 };
 
 pub use upkeep::Upkeep;
@@ -99,6 +99,13 @@ pub enum Read {
         after: u64,
         /// Ends at this position at the latest.
         last: u64,
+    },
+    /// Reads the ids of all prepared transactions. Strongly consistent.
+    Prepared,
+    /// Reads a page of the commits that the shard keeps, oldest first. Strongly consistent.
+    Commits {
+        /// Starts after this one.
+        after: Option<CommitId>,
     },
 }
 
@@ -513,7 +520,11 @@ impl Read {
             }
             Self::Scan { scan, .. } => scan.check(Key::check)?,
             Self::IndexScan { scan, .. } => scan.check(Key::check_entry)?,
-            Self::Changes { .. } | Self::Progress { .. } | Self::ChangeLog { .. } => {}
+            Self::Changes { .. }
+            | Self::Progress { .. }
+            | Self::ChangeLog { .. }
+            | Self::Prepared
+            | Self::Commits { .. } => {}
         }
         Ok(read)
     }
@@ -527,8 +538,17 @@ impl Read {
             | Self::Changes { consistency, .. }
             | Self::Collection { consistency, .. }
             | Self::Progress { consistency } => *consistency,
-            Self::TransactGet { .. } | Self::ChangeLog { .. } => Consistency::Strong,
+            Self::TransactGet { .. }
+            | Self::ChangeLog { .. }
+            | Self::Prepared
+            | Self::Commits { .. } => Consistency::Strong,
         }
+    }
+
+    /// Whether a sealed shard still answers it. Its archive and its transactions must come to an
+    /// end.
+    pub fn outlasts_seal(&self) -> bool {
+        matches!(self, Self::ChangeLog { .. } | Self::Prepared)
     }
 
     /// Makes an eventually consistent read accept old data.
@@ -551,11 +571,13 @@ impl Read {
             Self::Get { .. }
             | Self::TransactGet { .. }
             | Self::Progress { .. }
-            | Self::Collection { .. } => 0,
+            | Self::Collection { .. }
+            | Self::Prepared => 0,
             Self::Scan { .. }
             | Self::IndexScan { .. }
             | Self::Changes { .. }
-            | Self::ChangeLog { .. } => limits::MAX_PAGE_BYTES + limits::MAX_ITEM_BYTES,
+            | Self::ChangeLog { .. }
+            | Self::Commits { .. } => limits::MAX_PAGE_BYTES + limits::MAX_ITEM_BYTES,
         }
     }
 

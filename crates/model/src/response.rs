@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Malformed};
 use crate::{
-    Backups, CancellationReason, ChangePage, Closed, Cursor, Key, Lsn, Progress, Schema, TokenUse,
-    TransactionId, TransactionState,
+    Backups, CancellationReason, ChangePage, Closed, Cursor, KeptCommit, Key, Lsn, PreparedList,
+    Progress, Rounds, Schema, TokenUse, TransactionId, TransactionState,
 };
 
 /// A response from a shard's log or state. If a node can't reach the shard, it reports an error of
@@ -55,6 +55,17 @@ pub enum Response {
     ProgressWithBackups(Box<(Schema, Progress, Backups)>),
     /// Answers [`Upkeep::Close`](crate::Upkeep::Close).
     Closed(Box<Closed>),
+    /// Answers [`Upkeep::CloseRound`](crate::Upkeep::CloseRound).
+    RoundClosed(Box<Closed>, Rounds),
+    /// Answers [`Read::Prepared`](crate::Read::Prepared).
+    PreparedList(Box<PreparedList>),
+    /// Answers [`Read::Commits`](crate::Read::Commits).
+    Commits {
+        /// The page.
+        commits: Vec<KeptCommit>,
+        /// No further ones follow.
+        is_last: bool,
+    },
 }
 
 /// The result of a write that asked for more than a version.

@@ -245,6 +245,11 @@ pub fn default_shape(sharing: usize, all: usize) -> (u32, u32) {
 }
 
 impl Table {
+    /// Whether it is being deleted, and keeps its replicas until its archive has all writes.
+    pub fn stores_last_writes(&self) -> bool {
+        self.state == TableState::Deleting && self.features.backups.continuous().is_some()
+    }
+
     /// A new table in state `creating`, with default settings. `nodes` has the nodes of each
     /// shard's replicas. The shards divide the hash space evenly.
     pub fn new(id: TableId, name: TableName, nodes: Vec<Vec<NodeId>>) -> Self {

@@ -1,5 +1,7 @@
 //! The parts of a transaction, and the reasons for which a shard cancels one.
 
+use std::collections::BTreeSet;
+
 use items::UpdateError;
 use serde::{Deserialize, Serialize};
 
@@ -96,4 +98,25 @@ pub struct Undecided {
     pub timestamp: Timestamp,
     /// All keys that it writes.
     pub participants: Vec<Participant>,
+}
+
+/// Names a commit that a shard keeps. The timestamp comes first, so the commits form a queue.
+pub type CommitId = (Timestamp, TransactionId);
+
+/// A commit that a shard keeps until no other participant has the transaction prepared.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptCommit {
+    /// The transaction.
+    pub id: CommitId,
+    /// The tables and the hashes of its keys in other shards.
+    pub others: Vec<(TableId, u64)>,
+}
+
+/// Answers [`Read::Prepared`](crate::Read::Prepared).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PreparedList {
+    /// All transactions that the shard has prepared.
+    pub transactions: BTreeSet<TransactionId>,
+    /// The shard has kept every commit with a later timestamp. `None` if it keeps none yet.
+    pub keeps_after: Option<Timestamp>,
 }

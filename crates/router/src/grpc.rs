@@ -26,6 +26,7 @@ pub(crate) mod shards;
 pub(crate) mod status;
 pub(crate) mod transact_get;
 pub(crate) mod transact_put;
+mod transaction;
 
 use std::sync::Arc;
 
@@ -232,6 +233,14 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::RecoverShardResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
         accepted.respond(shards::recover_shard(&self.database, message, accepted.call()).await)
+    }
+
+    async fn transaction(
+        &self,
+        request: Request<v1::TransactionRequest>,
+    ) -> Result<Response<v1::TransactionResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(transaction::transaction(&self.database, message, accepted.call()).await)
     }
 
     async fn list_quarantined(

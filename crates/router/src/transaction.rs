@@ -14,6 +14,8 @@
 //! | [`stuck`] | delays recoveries that have failed, so that others come first |
 //! | [`takeover`] | recovers a router's transactions after its session has ended |
 //! | [`sweep`] | the controller's search for leftovers |
+//! | [`release`] | lets shards drop the commits that all participants have |
+//! | [`examine`] | shows a transaction to an operator, and takes a decision for it |
 //! | [`group`] | executes one operation on one group, that is on one shard |
 //! | [`deleted`] | determines whether a group's table is deleted |
 //! | [`counters`] | the counters that `status` shows |
@@ -37,11 +39,13 @@
 pub(crate) mod coordinate;
 pub(crate) mod counters;
 pub(crate) mod deleted;
+pub(crate) mod examine;
 pub(crate) mod group;
 pub(crate) mod one_shard;
 pub(crate) mod plan;
 pub(crate) mod read;
 pub(crate) mod recover;
+mod release;
 pub(crate) mod stuck;
 pub(crate) mod sweep;
 pub(crate) mod takeover;

@@ -21,6 +21,7 @@ use storage::meta::{Remembered, ResponseBlock, ShardMeta};
 use storage::state::{Batch, StateStore, StoreError};
 
 use super::command::CommandBatch;
+use super::commits::Keeping;
 use super::configured::Configured;
 use super::error::{Broken, damaged};
 use super::outcome::Applied;
@@ -101,6 +102,7 @@ impl StateMachine {
             window: &mut self.window,
             known: self.life.lock(),
             prepared: &mut self.prepared,
+            keeping: &mut self.keeping,
             configured: &mut self.configured,
             cause: Cause::Write,
             batch: Batch::new(),
@@ -170,6 +172,7 @@ pub(super) struct Step<'a> {
     pub(super) window: &'a mut RequestWindow,
     known: Known<'a>,
     pub(super) prepared: &'a mut Prepared,
+    pub(super) keeping: &'a mut Option<Keeping>,
     pub(super) configured: &'a mut Option<Configured>,
     /// Why items change at the moment.
     pub(super) cause: Cause,
@@ -286,6 +289,7 @@ impl Step<'_> {
         }
         self.meta.clock_millis = self.meta.clock_millis.max(now_millis);
         self.window.begin_entry(now_millis);
+        self.begin_keeping();
         let mut responses = Vec::with_capacity(commands.len());
         for command in commands {
             responses.push(self.command(command, entry.index)?);

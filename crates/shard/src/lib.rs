@@ -29,6 +29,7 @@
 //! | `configured` | the shard's copy of its table's keys and features |
 //! | `derived` | local indexes and the change log |
 //! | `upkeep` | the commands for indexes, streams and expiry |
+//! | `commits` | keeps commits for as long as another shard may need them |
 //! | `archiving` | the timestamps that backups are cut by, and the writes of a restore |
 //! | `responses` | stores responses that contain items |
 //! | [`clock`] | sets the shard's clock back after leaders' clocks were far ahead |
@@ -64,6 +65,7 @@ mod apply;
 mod archiving;
 pub mod clock;
 pub mod command;
+mod commits;
 mod configured;
 pub mod content;
 mod derived;
@@ -106,6 +108,7 @@ pub use summary::Summaries;
 pub use window::{RequestWindow, WindowBounds};
 pub use work::Work;
 
+use commits::Keeping;
 use error::damaged;
 use responses::Responses;
 use summary::Life;
@@ -128,6 +131,7 @@ pub struct StateMachine {
     life: Life,
     /// The encoded records of all prepared transactions.
     prepared: Prepared,
+    keeping: Option<Keeping>,
     configured: Option<Configured>,
     reader: ReadHandle,
     /// The last known reading of the node's monotonic clock. It never affects the state.
@@ -185,6 +189,7 @@ impl StateMachine {
         let prepared = load_prepared(&*view, shard, generation)?;
         reader.transactions_are(prepared.keys(), 0);
         let machine = Self {
+            keeping: Keeping::load(&*view, shard, generation)?,
             configured: Configured::load(&*view, shard, generation)?,
             store,
             shard,
@@ -216,6 +221,7 @@ impl StateMachine {
         self.prepared = load_prepared(&*view, self.shard, generation)?;
         self.reader
             .transactions_are(self.prepared.keys(), self.monotonic_millis);
+        self.keeping = Keeping::load(&*view, self.shard, generation)?;
         self.configured = Configured::load(&*view, self.shard, generation)?;
         if mutant!(ClosedNotInSnapshot)
             && let Some(archiving) = self
@@ -285,7 +291,9 @@ impl StateMachine {
 
     /// Shows the applied state to read handles.
     fn publish(&self) {
-        self.reader.applied(&self.meta, self.configured.as_ref());
+        let keeps_commits = self.keeping.is_some_and(|it| it.count > 0);
+        self.reader
+            .applied(&self.meta, self.configured.as_ref(), keeps_commits);
     }
 
     fn meta_key(&self) -> Bytes {

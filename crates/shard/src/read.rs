@@ -63,6 +63,7 @@ struct Shared {
     /// The current generation or an earlier one, never a future one.
     generation: AtomicU32,
     sealed: AtomicBool,
+    keeps_commits: AtomicBool,
     last_lsn: AtomicU64,
     configured: Mutex<Option<Configured>>,
     /// The prepared transactions, each with the time from which this node knows it, by its
@@ -78,6 +79,7 @@ impl ReadHandle {
                 shard,
                 generation: AtomicU32::new(generation),
                 sealed: AtomicBool::new(false),
+                keeps_commits: AtomicBool::new(false),
                 last_lsn: AtomicU64::new(0),
                 configured: Mutex::default(),
                 undecided: Mutex::default(),
@@ -93,6 +95,11 @@ impl ReadHandle {
     /// Whether the table is being deleted, according to the entries applied so far.
     pub fn sealed(&self) -> bool {
         self.shared.sealed.load(Ordering::Acquire)
+    }
+
+    /// Whether the shard has commits that wait for their release. Cheap.
+    pub fn keeps_commits(&self) -> bool {
+        self.shared.keeps_commits.load(Ordering::Relaxed)
     }
 
     /// The LSN of the last change. Cheap.
@@ -244,7 +251,15 @@ impl ReadHandle {
         }
     }
 
-    pub(super) fn applied(&self, meta: &ShardMeta, configured: Option<&Configured>) {
+    pub(super) fn applied(
+        &self,
+        meta: &ShardMeta,
+        configured: Option<&Configured>,
+        keeps_commits: bool,
+    ) {
+        self.shared
+            .keeps_commits
+            .store(keeps_commits, Ordering::Relaxed);
         self.shared.sealed.store(meta.sealed, Ordering::Release);
         self.shared
             .last_lsn

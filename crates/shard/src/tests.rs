@@ -4,6 +4,7 @@ mod archives;
 mod attributes;
 mod broken;
 mod commands;
+mod commits;
 mod determinism;
 mod features;
 mod model_based;

@@ -56,8 +56,7 @@
 //!   than that, the window knows only that it is too old.
 //! * After that time, a floor or an item that is older than the transaction proves that it was
 //!   not committed. Without such a proof, the answer is [`TransactionState::Forgotten`].
-//!   Normally the ledger keeps the decision for as long as any shard may need it. This mechanism is
-//!   for the loss of the ledger.
+//!   But a commit is kept for as long as another shard has the transaction prepared (`commits`).
 //! * A rejection because of an intent takes precedence over all others, and a failed condition over
 //!   the timestamp. The reason is that conditions can be evaluated only for items without an
 //!   intent.
@@ -320,7 +319,10 @@ impl Step<'_> {
         if let Some(token) = record.as_ref().and_then(|record| record.token) {
             self.end_token(token, decision)?;
         }
-        if record.is_some() {
+        if let Some(record) = &record {
+            if decision == Decision::Committed {
+                self.keep_commit(transaction, record)?;
+            }
             self.replace_record(transaction, None);
             self.transactions.push((transaction, false));
         }
@@ -389,6 +391,8 @@ impl Step<'_> {
         let identity = RequestId::of_transaction(timestamp.millis(), transaction);
         let state = if self.prepared.contains_key(&transaction) {
             TransactionState::Prepared
+        } else if self.keeps_commit((timestamp, transaction))? {
+            TransactionState::Committed
         } else {
             match self.window.look(identity, self.now_millis) {
                 Seen::Known(Remembered::Committed(_)) => TransactionState::Committed,

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use items::EncodedItem;
 use model::features::expires_at;
 use model::{
-    Action, Archive, Backfill, Cause, Change, Cursor, Feed, IndexFault, IndexWrite, Item, Key, Lsn,
-    Progress, Refusal, Response, Schema, StreamRange, TableId, Timestamp, Upkeep,
+    Action, Archive, Backfill, Cause, Change, Cursor, Feed, IndexFault, IndexWrite, Item, Key,
+    Level, Lsn, Progress, Refusal, Response, Rounds, Schema, StreamRange, TableId, Timestamp,
+    Upkeep,
 };
 use storage::keys::{self, Derived};
 
@@ -30,7 +31,9 @@ pub(super) fn entry_item(entry: Bytes) -> Item {
 
 impl Step<'_> {
     pub(super) fn upkeep(&mut self, upkeep: Upkeep) -> Result<Response, Broken> {
-        if self.meta.sealed {
+        // A deleted table's archive still gets the last writes.
+        let is_for_round = matches!(upkeep, Upkeep::CloseRound { .. } | Upkeep::Settle { .. });
+        if self.meta.sealed && !(is_for_round && self.level >= Level::LASTING_CLOSE) {
             return Ok(Response::Refused(Refusal::Sealed));
         }
         match upkeep {
@@ -42,6 +45,20 @@ impl Step<'_> {
             Upkeep::Close { archive, time } => {
                 return Ok(Response::Closed(Box::new(self.close(archive, time)?)));
             }
+            Upkeep::CloseRound {
+                archive,
+                time,
+                round,
+            } => {
+                let mut rounds: Rounds = self.record(&Derived::Rounds)?.unwrap_or_default();
+                rounds.insert(round);
+                self.set(&Derived::Rounds, Some(&rounds))?;
+                return Ok(Response::RoundClosed(
+                    Box::new(self.close(archive, time)?),
+                    rounds,
+                ));
+            }
+            Upkeep::Release(commits) => self.release(commits)?,
             Upkeep::Load {
                 source,
                 writes,

@@ -41,8 +41,8 @@ use model::{KeyHash, ShardId, TableId, TransactionId};
 
 pub use derived::Derived;
 pub use range::{
-    KeyRange, Ordered, changes, generation, items, prepared, replicas, requests, responses,
-    settings, shard, tokens,
+    KeyRange, Ordered, changes, commits, generation, items, prepared, replicas, requests,
+    responses, settings, shard, tokens,
 };
 pub(crate) use range::{contents, generations_from};
 

@@ -16,8 +16,8 @@
 //!   ▼             one has committed (there is no entry)    │   │
 //!  Inquiring ──────────────────────────────────────────────┘   │ Written (version 1, never 0), or found decided
 //!   │   │         some prepared, none committed or forgotten   │
-//!   │   └───────────────────────────────────────────────▶ Creating
-//!   └──▶ Ended: no participant holds an intent, or one has forgotten
+//!   │   └───────────────────────────────────────────────▶ Deciding(cancelled)
+//!   └──▶ Ended: no participant holds an intent, or an operator must decide
 //! ```
 //!
 //! A missing entry proves nothing by itself. The coordination store may have been restored from a
@@ -35,13 +35,11 @@
 //! | one has cancelled, or has never prepared | cancelled |
 //! | one can't be asked | none yet |
 //! | one is prepared, and another needs the timestamp to answer | none yet |
-//! | one is prepared, and another has forgotten | an operator's |
+//! | one is prepared, another has forgotten, and not all keep such commits | an operator's |
 //! | all others | cancelled |
 //!
-//! A participant that has forgotten may have committed. A long outage can give the same answers
-//! without any restore, so two rules make them rare. A shard says "forgotten" only if neither its
-//! window nor its items prove the opposite. And a coordinator that loses its session before it has
-//! tried to commit still cancels its entry ([`crate::Coordinator::owes_cancellation`]).
+//! Shards keep a commit for as long as any participant is prepared. So one that has forgotten the
+//! transaction has not committed it, unless it is older than a participant's upgrade or recovery.
 
 use model::TransactionState;
 
@@ -78,6 +76,9 @@ pub enum Event {
         /// The number of the group.
         group: usize,
     },
+    /// Whether all groups keep the commits of the transaction's time. `None` if one could not be
+    /// asked.
+    AllKeep(Option<bool>),
     /// The ledger was written.
     Written,
     /// The ledger already contained a decision.
@@ -115,8 +116,10 @@ pub enum Effect {
     },
     /// Change the entry from pending to this decision, conditional on its version.
     Write(Decision),
-    /// Create the entry and set it to cancelled in one step.
-    CreateCancelled,
+    /// Ask all groups whether they keep the commits of the transaction's time.
+    AskKeeping,
+    /// Create the entry and set it to this decision in one step.
+    Create(Decision),
     /// Send a group the decision.
     Apply {
         /// The number of the group.
@@ -168,8 +171,11 @@ enum State {
         pending: bool,
         answers: Vec<Answered>,
     },
+    /// One participant is prepared, and another has forgotten the transaction.
+    Doubting {
+        pending: bool,
+    },
     Deciding(Decision),
-    Creating,
     Applying {
         decision: Decision,
         /// Whether there is a ledger entry to remove afterwards.
@@ -187,6 +193,8 @@ pub struct Recovery {
     state: State,
     /// Whether the ledger was read again because the entry had disappeared. That happens only once.
     reread: bool,
+    /// An operator's decision. It counts only if the shards' answers allow both.
+    ordered: Option<Decision>,
 }
 
 impl Recovery {
@@ -196,7 +204,14 @@ impl Recovery {
             groups,
             state: State::Reading,
             reread: false,
+            ordered: None,
         }
+    }
+
+    /// Takes this decision in place of ending as [`End::Undecidable`].
+    #[must_use]
+    pub fn or_decide(self, ordered: Option<Decision>) -> Self {
+        Self { ordered, ..self }
     }
 
     /// Processes an event and returns the effects to carry out.
@@ -222,19 +237,21 @@ impl Recovery {
                 let decision = *decision;
                 self.apply(decision, true)
             }
-            (State::Creating, Event::Written) => self.apply(Decision::Cancelled, true),
-            (State::Deciding(_) | State::Creating, Event::FoundDecided(decision)) => {
-                self.apply(decision, true)
-            }
-            (State::Deciding(_) | State::Creating, Event::EntryGone) if !self.reread => {
+            (&mut State::Doubting { pending }, Event::AllKeep(all)) => match (all, self.ordered) {
+                (Some(true), _) => self.decide(Decision::Cancelled, pending),
+                (Some(false), Some(ordered)) => self.decide(ordered, pending),
+                (Some(false), None) => self.end(End::Undecidable),
+                (None, _) => self.end(End::GivenUp),
+            },
+            (State::Deciding(_), Event::FoundDecided(decision)) => self.apply(decision, true),
+            (State::Deciding(_), Event::EntryGone) if !self.reread => {
                 self.reread = true;
                 self.state = State::Reading;
                 vec![Effect::Read]
             }
             (State::Reading, Event::ReadFailed)
-            | (State::Deciding(_) | State::Creating, Event::WriteFailed | Event::EntryGone) => {
-                self.end(End::GivenUp)
-            }
+            | (State::Removing(_), Event::RemoveFailed)
+            | (State::Deciding(_), Event::WriteFailed | Event::EntryGone) => self.end(End::GivenUp),
             (State::Applying { groups, .. }, event) => {
                 let (group, reached) = match event {
                     Event::Applied { group } | Event::TableDeleted { group } => {
@@ -252,7 +269,6 @@ impl Recovery {
                 let decision = *decision;
                 self.end(End::Finished(decision))
             }
-            (State::Removing(_), Event::RemoveFailed) => self.end(End::GivenUp),
             // A late event, or one for a step that is finished.
             (_, _) => Vec::new(),
         }
@@ -262,11 +278,11 @@ impl Recovery {
         match standing {
             Some(Standing::Decided(decision)) => self.apply(decision, true),
             Some(Standing::Pending) if mutant!(RecoveryCommitsPending) => {
-                self.decide(Decision::Committed)
+                self.decide(Decision::Committed, true)
             }
             None if mutant!(MissingTakenForCancelled) => self.apply(Decision::Cancelled, false),
             Some(Standing::Pending) if self.groups == 0 || mutant!(PendingCancelledUnasked) => {
-                self.decide(Decision::Cancelled)
+                self.decide(Decision::Cancelled, true)
             }
             Some(Standing::Pending) | None => {
                 self.state = State::Inquiring {
@@ -289,7 +305,7 @@ impl Recovery {
         let some = |state| answers.contains(&Answered::With(state));
         if some(TransactionState::Committed) {
             return if pending {
-                self.decide(Decision::Committed)
+                self.decide(Decision::Committed, true)
             } else {
                 self.apply(Decision::Committed, false)
             };
@@ -298,7 +314,7 @@ impl Recovery {
         // not committed.
         let denied = some(TransactionState::Unknown) || some(TransactionState::Cancelled);
         if pending && denied {
-            return self.decide(Decision::Cancelled);
+            return self.decide(Decision::Cancelled, true);
         }
         if answers.contains(&Answered::No) {
             return Vec::new();
@@ -311,22 +327,26 @@ impl Recovery {
         let is_prepared = some(TransactionState::Prepared);
         let may_be_committed = some(TransactionState::Forgotten) && !denied;
         if is_prepared && may_be_committed && !mutant!(ForgottenTakenForCancelled) {
-            return self.end(End::Undecidable);
+            if mutant!(KeptCommitsUnused) {
+                return self.end(End::Undecidable);
+            }
+            self.state = State::Doubting { pending };
+            return vec![Effect::AskKeeping];
         }
-        if pending {
-            return self.decide(Decision::Cancelled);
-        }
-        if !is_prepared {
+        if !pending && !is_prepared {
             return self.end(End::Nothing);
         }
-        self.state = State::Creating;
-        vec![Effect::CreateCancelled]
+        self.decide(Decision::Cancelled, pending)
     }
 
-    /// Writes the decision into the pending entry.
-    fn decide(&mut self, decision: Decision) -> Vec<Effect> {
+    /// Writes the decision into the entry, which is pending or else missing.
+    fn decide(&mut self, decision: Decision, pending: bool) -> Vec<Effect> {
         self.state = State::Deciding(decision);
-        vec![Effect::Write(decision)]
+        vec![if pending {
+            Effect::Write(decision)
+        } else {
+            Effect::Create(decision)
+        }]
     }
 
     fn apply(&mut self, decision: Decision, entry: bool) -> Vec<Effect> {

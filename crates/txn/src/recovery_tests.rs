@@ -81,7 +81,7 @@ fn a_missing_one_is_cancelled_only_after_all_were_asked_and_it_is_written() {
         .answers(0, Prepared)
         .does([])
         .answers(1, Unknown)
-        .does([Effect::CreateCancelled])
+        .does([Effect::Create(Cancelled)])
         .on(Event::Written)
         .applies(Cancelled)
         .all_applied()
@@ -172,7 +172,29 @@ fn one_that_may_have_been_committed_is_not_cancelled() {
         reads(standing)
             .answers(0, Prepared)
             .answers(1, TransactionState::Forgotten)
+            .does([Effect::AskKeeping])
+            .on(Event::AllKeep(Some(false)))
             .ends(End::Undecidable);
+    }
+}
+
+#[test]
+fn kept_commits_decide_before_an_operator_does() {
+    let pending = Some(Standing::Pending);
+    for (standing, all_keep, effect) in [
+        (pending, Some(true), Effect::Write(Cancelled)),
+        (None, Some(true), Effect::Create(Cancelled)),
+        (pending, Some(false), Effect::Write(Committed)),
+        (None, Some(false), Effect::Create(Committed)),
+        (pending, None, Effect::End(End::GivenUp)),
+    ] {
+        let mut script = reads(standing);
+        script.recovery = script.recovery.or_decide(Some(Committed));
+        script
+            .answers(0, Prepared)
+            .answers(1, TransactionState::Forgotten)
+            .on(Event::AllKeep(all_keep))
+            .does([effect]);
     }
 }
 
@@ -187,13 +209,13 @@ fn one_that_was_not_committed_somewhere_was_not_committed() {
         for (group, state) in states.into_iter().enumerate() {
             effects = recovery.step(Event::Answered { group, state });
         }
-        assert_eq!(effects, [Effect::CreateCancelled]);
+        assert_eq!(effects, [Effect::Create(Cancelled)]);
     }
     // A deleted table gives no information and does not block the recovery.
     reads(None)
         .answers(0, Prepared)
         .on(Event::TableDeleted { group: 1 })
-        .does([Effect::CreateCancelled]);
+        .does([Effect::Create(Cancelled)]);
 }
 
 #[test]
@@ -230,7 +252,7 @@ fn a_deleted_table_counts_as_applied_and_knows_nothing() {
     reads(None)
         .on(Event::TableDeleted { group: 0 })
         .answers(1, Prepared)
-        .does([Effect::CreateCancelled])
+        .does([Effect::Create(Cancelled)])
         .on(Event::Written)
         .on(Event::TableDeleted { group: 0 })
         .on(Event::Applied { group: 1 })

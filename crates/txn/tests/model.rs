@@ -289,10 +289,11 @@ impl World {
                 Set::Decided(found) => Event::FoundDecided(found),
                 Set::Gone => Event::EntryGone,
             },
-            Effect::CreateCancelled => {
+            Effect::AskKeeping => Event::AllKeep(Some(false)),
+            Effect::Create(decision) => {
                 let entry = Entry {
                     version: 1,
-                    standing: Standing::Decided(Decision::Cancelled),
+                    standing: Standing::Decided(decision),
                 };
                 self.ledger.insert(transaction, entry);
                 Event::Written

@@ -400,6 +400,16 @@ pub struct DescribeResponse {
     /// What an operator must mend in its security, such as a certificate that expires soon.
     #[prost(string, repeated, tag = "23")]
     pub security_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The shards that this node leads and that keep commits. The controller releases them.
+    #[prost(message, repeated, tag = "30")]
+    pub keeping_commits: ::prost::alloc::vec::Vec<ShardName>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardName {
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
 }
 /// The newest settings that a node has seen of a table.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -424,6 +424,9 @@ pub struct ListTablesResponse {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(uint32, tag = "5")]
     pub data_nodes: u32,
+    /// The cluster's id in the backup store. It differs once the cluster has met files of its copy.
+    #[prost(string, tag = "6")]
+    pub backup_cluster_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TableSummary {
@@ -602,6 +605,11 @@ pub struct StatusResponse {
     /// The servers of the ZooKeeper ensemble, as this router last saw them. Empty if there is only one.
     #[prost(message, repeated, tag = "18")]
     pub zookeeper_servers: ::prost::alloc::vec::Vec<ZookeeperServer>,
+    /// The ids of some transactions that wait for an operator. `notices` names them too.
+    #[prost(string, repeated, tag = "19")]
+    pub undecidable_transactions: ::prost::alloc::vec::Vec<
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ZookeeperServer {
@@ -822,6 +830,42 @@ pub struct RecoverShardResponse {
     /// The number of its items.
     #[prost(uint64, tag = "2")]
     pub items: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransactionRequest {
+    /// 32 hexadecimal digits.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// True commits the transaction, and false cancels it. Without it, nothing changes.
+    #[prost(bool, optional, tag = "2")]
+    pub commit: ::core::option::Option<bool>,
+}
+/// The transaction as it was before the request's decision.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransactionResponse {
+    /// `pending`, `committed`, `cancelled` or `missing`.
+    #[prost(string, tag = "1")]
+    pub ledger: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub shards: ::prost::alloc::vec::Vec<TransactionShard>,
+    /// The routers can't decide it.
+    #[prost(bool, tag = "3")]
+    pub needs_operator: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransactionShard {
+    /// The table's name, or its id if it is not listed.
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    /// `prepared`, `committed`, `cancelled`, `not committed`, `not prepared`, `forgotten`, `deleted`
+    /// or `no answer`.
+    #[prost(string, tag = "3")]
+    pub state: ::prost::alloc::string::String,
+    /// The transaction's keys in this shard, in DynamoDB's JSON.
+    #[prost(string, repeated, tag = "4")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListQuarantinedRequest {}
@@ -2822,6 +2866,32 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "RecoverShard"));
             self.inner.unary(req, path, codec).await
         }
+        /// Shows an unfinished transaction, and decides it if the request says so. Fails with
+        /// CONDITION_FAILED if it is finished, or if the decision contradicts a shard.
+        pub async fn transaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TransactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/Transaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "Transaction"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deprecated: Status reports these tables. Lists the tables whose replicas are in quarantine.
         #[deprecated]
         pub async fn list_quarantined(
@@ -2975,6 +3045,15 @@ pub mod cluster_server {
             request: tonic::Request<super::RecoverShardRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RecoverShardResponse>,
+            tonic::Status,
+        >;
+        /// Shows an unfinished transaction, and decides it if the request says so. Fails with
+        /// CONDITION_FAILED if it is finished, or if the decision contradicts a shard.
+        async fn transaction(
+            &self,
+            request: tonic::Request<super::TransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TransactionResponse>,
             tonic::Status,
         >;
         /// Deprecated: Status reports these tables. Lists the tables whose replicas are in quarantine.
@@ -3375,6 +3454,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecoverShardSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/Transaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct TransactionSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::TransactionRequest>
+                    for TransactionSvc<T> {
+                        type Response = super::TransactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::transaction(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TransactionSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -7,7 +7,7 @@
 //! | [`decide_transaction`] | set the entry, which has version 0 | pending | try again: one of the two writes fails |
 //! | | | a decision | it is final, whichever router wrote it |
 //! | | | no entry | [`Decided::Gone`] |
-//! | [`create_cancelled`] | create the entry and set it in one step, so that it has version 1 | a decision | it is final |
+//! | [`create_decided`] | create the entry and set it in one step, so that it has version 1 | a decision | it is final |
 //! | [`finish_transaction`] | delete the entry | no entry | the write was applied |
 //!
 //! An entry is created once per id, so version 0 always means pending and version 1 decided. A late
@@ -21,7 +21,7 @@ use model::{Decision, Timestamp, TransactionId};
 use super::Error;
 use super::attempts::Attempts;
 use super::reading::{Versioned, children, read, read_each};
-use crate::records::{EntryRecord, EntryState, Record as _};
+use crate::records::{EntryRecord, Record as _};
 use crate::tree::{Node, TRANSACTION_BUCKETS};
 use crate::{ANY_VERSION, Coordination, CreateMode, MultiOp, path};
 
@@ -113,15 +113,16 @@ pub async fn decide_transaction(
     }
 }
 
-/// Creates a cancelled entry, in one step, for a transaction that has none. If the entry exists and
+/// Creates a decided entry, in one step, for a transaction that has none. If the entry exists and
 /// is pending, it is decided.
-pub async fn create_cancelled(
+pub async fn create_decided(
     store: &dyn Coordination,
     id: TransactionId,
     entry: &EntryRecord,
+    decision: Decision,
 ) -> Result<Decided, Error> {
-    let cancelled = EntryRecord {
-        state: EntryState::Cancelled,
+    let decided = EntryRecord {
+        state: decision.into(),
         ..entry.clone()
     };
     let path = Node::Transaction(id).path();
@@ -129,7 +130,7 @@ pub async fn create_cancelled(
     loop {
         let operations = vec![
             MultiOp::create(path.clone(), "", CreateMode::Persistent),
-            MultiOp::set(path.clone(), cancelled.encode(), PENDING),
+            MultiOp::set(path.clone(), decided.encode(), PENDING),
         ];
         let Err(error) = store.multi(operations).await else {
             return Ok(Decided::Written);
@@ -139,10 +140,10 @@ pub async fn create_cancelled(
         let current = current.map_err(|error| attempts.honest_read(error))?;
         match current.map(|current| (current.value.state.decision(), current.value)) {
             None => {}
-            Some((Some(Decision::Cancelled), _)) => return Ok(Decided::Written),
+            Some((Some(found), _)) if found == decision => return Ok(Decided::Written),
             Some((Some(found), _)) => return Ok(Decided::Otherwise(found)),
             Some((None, found)) => {
-                return decide_transaction(store, id, &found, Decision::Cancelled, None).await;
+                return decide_transaction(store, id, &found, decision, None).await;
             }
         }
     }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use coordination::embedded::Embedded;
 use coordination::records::{EntryRecord, EntryState};
 use coordination::registry::{
-    Beginning, Decided, begin_transaction, create_cancelled, decide_transaction,
-    finish_transaction, initialise, list_transactions, read_transaction, read_transactions,
+    Beginning, Decided, begin_transaction, create_decided, decide_transaction, finish_transaction,
+    initialise, list_transactions, read_transaction, read_transactions,
 };
 use coordination::{
     Coordination, CreateMode, Error, Joined, MultiOp, MultiOpResult, SessionState,
@@ -93,7 +93,7 @@ async fn a_transaction_is_decided_once() {
 async fn a_missing_entry_is_made_cancelled_so_that_no_late_decision_finds_it_pending() {
     on_both(|store| async move {
         let store = &*store;
-        let made = create_cancelled(store, TransactionId(1), &entry()).await;
+        let made = create_decided(store, TransactionId(1), &entry(), Decision::Cancelled).await;
         assert_eq!(made, Ok(Decided::Written));
         let late = decide(store, 1, Decision::Committed).await;
         assert_eq!(late, Decided::Otherwise(Decision::Cancelled));
@@ -102,11 +102,11 @@ async fn a_missing_entry_is_made_cancelled_so_that_no_late_decision_finds_it_pen
         finish(store, 1).await;
         // An existing entry is decided, or was decided before.
         begin(store, 2).await;
-        let made = create_cancelled(store, TransactionId(2), &entry()).await;
+        let made = create_decided(store, TransactionId(2), &entry(), Decision::Cancelled).await;
         assert_eq!(made, Ok(Decided::Written));
         begin(store, 3).await;
         decide(store, 3, Decision::Committed).await;
-        let made = create_cancelled(store, TransactionId(3), &entry()).await;
+        let made = create_decided(store, TransactionId(3), &entry(), Decision::Cancelled).await;
         assert_eq!(made, Ok(Decided::Otherwise(Decision::Committed)));
         let both = [2, 3].map(TransactionId);
         let entries = read_transactions(store, both.into()).await.unwrap();

@@ -11,7 +11,7 @@ use coordination::embedded::Embedded;
 use coordination::records::{EntryRecord, EntryState, LiveNodeRecord, MemberRecord, RouterRecord};
 use coordination::registry::{
     self, Beginning, Creation, Decided, Restoration, Versioned, begin_transaction,
-    confirm_destroyed, create_cancelled, create_table, decide_transaction, find_table,
+    confirm_destroyed, create_decided, create_table, decide_transaction, find_table,
     finish_transaction, forget_node, initialise, list_transactions, read_cluster, read_live_nodes,
     read_members, read_routers, read_table, read_tombstones, read_transaction, register_live_node,
     register_member, register_router, remove_table, restore_table, set_table_state,
@@ -525,7 +525,7 @@ async fn a_finished_transaction_leaves_nothing() {
 async fn a_missing_entry_is_cancelled_once_and_never_pending() {
     for script in scripts() {
         let stage = stage(&script).await;
-        let made = create_cancelled(&stage.lossy, FIRST, &entry()).await;
+        let made = create_decided(&stage.lossy, FIRST, &entry(), Decision::Cancelled).await;
         assert_eq!(made, Ok(Decided::Written), "{script:?}");
         stage.lossy.land().await;
         let late = decide(&*stage.store, FIRST, Decision::Committed).await;
@@ -533,7 +533,7 @@ async fn a_missing_entry_is_cancelled_once_and_never_pending() {
     }
     // An entry that appears after the old one was deleted is decided too.
     let stage = stage(&[Fate::Late]).await;
-    create_cancelled(&stage.lossy, FIRST, &entry())
+    create_decided(&stage.lossy, FIRST, &entry(), Decision::Cancelled)
         .await
         .unwrap();
     finish(&*stage.store, FIRST).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::internal::{
-    DescribeRequest, DescribeResponse, QuarantinedReplica, ReplicaStatus as Wire,
+    DescribeRequest, DescribeResponse, QuarantinedReplica, ReplicaStatus as Wire, ShardName,
     UndecidedTransaction,
 };
 use api::v1::ReplicaState;
@@ -44,6 +44,13 @@ impl Service {
         let led: Vec<_> = replicas.iter().filter(leads).map(|r| r.shard).collect();
         let leader_count = led.len() as u32;
         let prepared_transactions = self.readers.undecided_count(&led) as u64;
+        let keeping = self.readers.keeping_commits(&led);
+        let keeping_commits = keeping
+            .map(|it| ShardName {
+                table: it.table.0,
+                shard: it.number,
+            })
+            .collect();
         let undecided = match request.undecided_after_millis {
             0 => Vec::new(),
             millis => self.describe_undecided(led, millis.into()).await,
@@ -53,6 +60,7 @@ impl Service {
             tls: protection.tls,
             security_warnings: protection.warnings,
             undecided,
+            keeping_commits,
             prepared_transactions,
             node: self.node.0,
             incarnation: self.incarnation,

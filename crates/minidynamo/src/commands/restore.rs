@@ -82,6 +82,12 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let choice = choice.map_err(Failure::usage)?;
     let mut restores = Vec::new();
     for &source in &choice.sources {
+        if args.at.is_none() && source.status == catalog::Status::Broken {
+            let table = &source.table;
+            output::remark(&format!(
+                "warning: the history of table {table} broke, so it lacks the last writes"
+            ));
+        }
         let mut restore = Restore::new(
             source,
             args.target(source, choice.sources.len())?,
@@ -126,7 +132,7 @@ async fn sources(
     context: &Context,
 ) -> Result<Vec<Backup>, Failure> {
     let mut backups = catalog::stored(context, None).await?;
-    let (own, _) = context.client.cluster().await?;
+    let own = context.client.backup_cluster().await?;
     if args.all || args.from_cluster.is_some() {
         let cluster = args.from_cluster.as_deref();
         choice::check_cluster(&backups, cluster, &own, args.all).map_err(Failure::usage)?;
@@ -189,12 +195,6 @@ fn plan(choice: &Choice<'_>) -> String {
             let time = output::units::time(source.time_millis.unwrap_or_default());
             format!("restoring {} from its backup of {time}", source.table)
         }));
-        if !choice
-            .sources
-            .is_sorted_by(|one, next| one.time_millis == next.time_millis)
-        {
-            lines.push("these times differ, so a transaction may be restored in part".to_owned());
-        }
     }
     let left_out = choice.left_out.iter();
     lines.extend(left_out.map(|(table, why)| format!("leaving out {table}: {why}")));

@@ -6,7 +6,7 @@ use crate::output;
 
 #[derive(Debug, Default, clap::Args)]
 pub struct Args {
-    /// Exit with 1 if a shard can't serve
+    /// Exit with 1 if a shard can't serve, or a transaction waits for an operator
     #[arg(long)]
     pub check: bool,
     /// The columns to print.
@@ -28,6 +28,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             "{many} of {} shards can't serve",
             status.shards
         ))),
+        _ if args.check && !status.undecidable_transactions.is_empty() => {
+            Err(Failure::new("a transaction waits for your decision"))
+        }
         _ => Ok(()),
     }
 }

@@ -46,6 +46,7 @@ mod tables;
 mod three_machines;
 mod transaction_edges;
 mod transactions;
+mod undecidable;
 mod upgrade;
 mod zookeeper_lost;
 mod zookeeper_security;

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Backups, Command, IndexWrite, InvalidOperation, Key, Level, Schema, ShardId, TableId,
-    Timestamp, limits,
+    Backups, Command, CommitId, IndexWrite, InvalidOperation, Key, Level, RoundId, Schema, ShardId,
+    TableId, Timestamp, limits,
 };
 
 /// See [`Command::Upkeep`]. The order of the variants is part of the encoding on disk.
@@ -93,6 +93,18 @@ pub enum Upkeep {
         /// The writes are complete up to this position.
         last: u64,
     },
+    /// [`Upkeep::Close`] for a round that the shard notes. The response also has its
+    /// [`Rounds`](crate::Rounds).
+    CloseRound {
+        /// See [`Archive::id`](crate::Archive::id).
+        archive: u64,
+        /// The new [`Bounds::closed`](crate::Bounds::closed).
+        time: Timestamp,
+        /// The round.
+        round: RoundId,
+    },
+    /// Drops kept commits, because no participant has them prepared.
+    Release(Vec<CommitId>),
 }
 
 impl Upkeep {
@@ -112,6 +124,7 @@ impl Upkeep {
             | Self::Settle { .. }
             | Self::Compared { .. }
             | Self::Expire { .. } => Level::FEATURES,
+            Self::CloseRound { .. } | Self::Release(_) => Level::LASTING_CLOSE,
             Self::ComparedAfter { .. } => Level::WIDER_LIMITS,
             Self::ConfigureWithBackups(..) | Self::Close { .. } | Self::Load { .. } => {
                 Level::BACKUPS
@@ -149,6 +162,8 @@ impl Upkeep {
             Self::Configure(_)
             | Self::ConfigureWithBackups(..)
             | Self::Close { .. }
+            | Self::CloseRound { .. }
+            | Self::Release(_)
             | Self::Settle { .. }
             | Self::Compared { .. }
             | Self::ComparedAfter { .. } => {}

@@ -30,6 +30,9 @@ pub(crate) async fn list_tables(
             .cluster()
             .map(ToString::to_string)
             .unwrap_or_default(),
+        backup_cluster_id: crate::backups::own_cluster(database.own_admin())
+            .map(|id| id.to_string())
+            .unwrap_or_default(),
         data_nodes: database.directory.snapshot().members.len() as u32,
     })
 }

@@ -8,6 +8,7 @@ use api::v1::{
 use model::TableState;
 
 use super::nodes::node_status;
+use crate::cluster::list_nodes::NodeReport;
 use crate::database::Database;
 use crate::database::call::Call;
 
@@ -16,7 +17,22 @@ pub(crate) async fn status(
     _request: StatusRequest,
     call: Call<'_>,
 ) -> Result<StatusResponse, Error> {
-    let status = database.status(call).await?;
+    let mut status = database.status(call).await?;
+    let holds_any = |node: &&NodeReport| {
+        node.answer
+            .as_ref()
+            .is_some_and(|it| it.prepared_transactions > 0)
+    };
+    let holders = status
+        .nodes
+        .iter()
+        .filter(holds_any)
+        .map(|it| it.member.id)
+        .collect();
+    let undecidable = Box::pin(database.transactions.undecidable(holders, call.deadline)).await;
+    status.notices.extend(undecidable.iter().map(|id| {
+        format!("transaction {id} locks its items until you decide it: see `minidynamo transaction {id}`")
+    }));
     let routers = status.routers.into_iter().map(|(id, router)| RouterStatus {
         id: id.to_string(),
         address: router.address,
@@ -70,6 +86,7 @@ pub(crate) async fn status(
         }),
         nodes,
         behind_replicas: status.shards.behind.len() as u32,
+        undecidable_transactions: undecidable.iter().map(ToString::to_string).collect(),
         notices: status.notices,
         outdated: status.outdated,
         backups: backups.collect(),

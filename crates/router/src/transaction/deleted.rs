@@ -7,7 +7,7 @@
 //!
 //! | found after a barrier | conclusion |
 //! |---|---|
-//! | a record in state `deleting` | deleted |
+//! | a record in state `deleting` | deleted, once its archive has the last writes |
 //! | another record | exists |
 //! | no record, but a note of the deletion | deleted |
 //! | no record, and no node has a replica | deleted, if too few nodes are silent to hold a majority of a shard |
@@ -88,6 +88,7 @@ impl Transactions {
 /// The standing of a table with this record.
 fn of_record(table: &Table) -> Standing {
     match table.state {
+        TableState::Deleting if table.stores_last_writes() => Standing::Unclear,
         TableState::Deleting => Standing::Deleted,
         TableState::Creating | TableState::Available => Standing::Listed,
     }

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use api::Error;
 use api::Reason;
 use model::{
-    Command, Decision, Operation, Participant, Response, TableId, TableState, Timestamp, Token,
-    TransactionId, TransactionState, Write,
+    Command, Decision, Operation, Participant, PreparedList, Read, Response, TableId, TableState,
+    Timestamp, Token, TransactionId, TransactionState, Write,
 };
 use tokio::time::Instant;
 
@@ -150,13 +150,33 @@ impl Transactions {
     ) -> Result<u64, Failure> {
         let timestamp = transaction.timestamp.unwrap_or_default();
         let command = Command::decide(transaction.id, timestamp, decision);
-        let deadline = Instant::now() + self.timing.transactions.decide_timeout;
-        match self.operate(group, command, deadline).await {
+        match self.operate_soon(group, command).await {
             Ok(Response::Applied { version }) => Ok(version),
             Ok(_) => Err(unexpected_response("decision")),
             Err(failure) if failure.deleted => Ok(0),
             Err(failure) => Err(failure),
         }
+    }
+
+    /// Asks a group for all transactions that it has prepared.
+    pub(super) async fn prepared_list(&self, group: &Group) -> Result<PreparedList, Failure> {
+        match self
+            .operate_soon(group, Operation::Read(Read::Prepared))
+            .await?
+        {
+            Response::PreparedList(list) => Ok(*list),
+            _ => Err(unexpected_response("read of prepared transactions")),
+        }
+    }
+
+    /// [`Self::operate`] for work that no client's deadline limits.
+    pub(super) async fn operate_soon(
+        &self,
+        group: &Group,
+        operation: impl Into<Operation>,
+    ) -> Result<Response, Failure> {
+        let deadline = Instant::now() + self.timing.transactions.decide_timeout;
+        self.operate(group, operation, deadline).await
     }
 
     /// Asks a group for its state of a transaction.
@@ -173,8 +193,7 @@ impl Transactions {
             timestamp: transaction.timestamp.unwrap_or_default(),
             keys: keys.map(|key| key.key.clone()).collect(),
         };
-        let deadline = Instant::now() + self.timing.transactions.decide_timeout;
-        match self.operate(group, command, deadline).await? {
+        match self.operate_soon(group, command).await? {
             Response::TransactionStatus(transactions) => Ok(transactions),
             _ => Err(unexpected_response("transaction status request")),
         }

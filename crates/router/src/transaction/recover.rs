@@ -4,18 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::Coordination;
-use coordination::records::{EntryRecord, EntryState, Record as _};
+use coordination::records::{EntryRecord, EntryState};
 use coordination::registry::{
-    self, Decided, create_cancelled, decide_transaction, finish_transaction, read_table,
+    self, Decided, create_decided, decide_transaction, finish_transaction, read_table,
     read_transaction,
 };
-use coordination::tree::Node;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use model::{
-    Decision, Participant, RouterId, Timestamp, TransactionId, TransactionState, Undecided,
-};
+use model::{Decision, Participant, Timestamp, TransactionId, TransactionState, Undecided};
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
@@ -33,9 +30,9 @@ use crate::session::Session;
 /// What is known about a transaction to recover.
 #[derive(Debug, Clone)]
 pub(crate) struct Case {
-    id: TransactionId,
-    timestamp: Option<Timestamp>,
-    participants: Vec<Participant>,
+    pub(super) id: TransactionId,
+    pub(super) timestamp: Option<Timestamp>,
+    pub(super) participants: Vec<Participant>,
 }
 
 impl Case {
@@ -85,15 +82,18 @@ impl Transactions {
         let Some(_room) = self.room_for_recovery(id).await else {
             return End::GivenUp;
         };
-        let end = self.drive_recovery(session, case).await;
+        let end = self.drive_recovery(session, case, None).await;
         match end {
             End::Finished(decision) => {
                 self.counters.recovered();
                 info!(transaction = %id, ?decision, "finished an abandoned transaction");
             }
             End::Nothing => debug!(transaction = %id, "another router finished a transaction"),
-            // `drive_recovery` has logged it, because it knows the participants.
-            End::Undecidable => {}
+            End::Undecidable => error!(
+                transaction = %id,
+                "a shard may have committed a transaction and forgotten it: its items stay locked \
+                 until an operator decides it, see `minidynamo transaction {id}`"
+            ),
             End::GivenUp => {
                 debug!(transaction = %id, "can't finish a transaction now, retrying later");
             }
@@ -116,30 +116,27 @@ impl Transactions {
         }
     }
 
-    async fn drive_recovery(self: &Arc<Self>, session: &Arc<Session>, case: Case) -> End {
-        let plan = match self.plan_of_participants(session, &case.participants).await {
-            Ok(plan) => plan,
+    /// `ordered` counts only if the routers can't decide the transaction.
+    pub(super) async fn drive_recovery(
+        self: &Arc<Self>,
+        session: &Arc<Session>,
+        case: Case,
+        ordered: Option<Decision>,
+    ) -> End {
+        let transaction = case.id;
+        let hands = match self.hands(session, case).await {
+            Ok(hands) => Arc::new(hands),
             Err(reason) => {
-                debug!(transaction = %case.id, %reason, "can't find the shards of a transaction");
+                debug!(%transaction, %reason, "can't find the shards of a transaction");
                 return End::GivenUp;
             }
         };
-        let mut recovery = Recovery::new(plan.groups.len());
-        let hands = Arc::new(Hands {
-            transactions: Arc::clone(self),
-            session: Arc::clone(session),
-            case,
-            plan,
-            entry: Mutex::new(None),
-        });
+        let mut recovery = Recovery::new(hands.plan.groups.len()).or_decide(ordered);
         let mut doing: FuturesUnordered<BoxFuture<'static, Event>> = FuturesUnordered::new();
         let mut event = Event::Begin;
         loop {
             for effect in recovery.step(event) {
                 if let Effect::End(end) = effect {
-                    if end == End::Undecidable {
-                        ask_an_operator(&hands.case, hands.named().timestamp);
-                    }
                     return end;
                 }
                 let hands = Arc::clone(&hands);
@@ -151,6 +148,22 @@ impl Transactions {
                 None => return End::GivenUp,
             }
         }
+    }
+
+    pub(super) async fn hands(
+        self: &Arc<Self>,
+        session: &Arc<Session>,
+        case: Case,
+    ) -> Result<Hands, String> {
+        Ok(Hands {
+            transactions: Arc::clone(self),
+            session: Arc::clone(session),
+            plan: self
+                .plan_of_participants(session, &case.participants)
+                .await?,
+            case,
+            entry: Mutex::new(None),
+        })
     }
 
     /// The shards of these participants, as far as their tables exist.
@@ -177,38 +190,18 @@ impl Transactions {
     }
 }
 
-/// Logs how an operator can decide the transaction. The router can't: a wrong cancel would lose a
-/// confirmed write, and a wrong commit would apply a cancelled one.
-fn ask_an_operator(case: &Case, timestamp: Option<Timestamp>) {
-    let entry = EntryRecord {
-        state: EntryState::Committed,
-        router: RouterId(0),
-        started_millis: 0,
-        timestamp,
-        participants: case.participants.clone(),
-    };
-    error!(
-        transaction = %case.id,
-        znode = Node::Transaction(case.id).path(),
-        content = %String::from_utf8_lossy(&entry.encode()),
-        "ZooKeeper has lost a transaction that is prepared on one shard and may have been \
-         committed long ago on another: its items stay locked until an operator creates or sets \
-         this znode, with `committed` or `cancelled`"
-    );
-}
-
 /// Executes the effects of one recovery.
-struct Hands {
+pub(super) struct Hands {
     transactions: Arc<Transactions>,
     session: Arc<Session>,
     case: Case,
-    plan: Plan,
+    pub(super) plan: Plan,
     /// The ledger entry as it was last read or written.
     entry: Mutex<Option<EntryRecord>>,
 }
 
 impl Hands {
-    async fn carry_out(&self, effect: Effect) -> Event {
+    pub(super) async fn carry_out(&self, effect: Effect) -> Event {
         match effect {
             Effect::Read => self.read().await,
             Effect::Inquire { group } => self.inquire(group).await,
@@ -220,15 +213,17 @@ impl Hands {
                     decide_transaction(ledger, self.case.id, &entry, decision, timestamp).await;
                 self.decided(decided)
             }
-            Effect::CreateCancelled => {
+            Effect::AskKeeping => Event::AllKeep(self.all_keep().await),
+            Effect::Create(decision) => {
                 let entry = EntryRecord {
-                    state: EntryState::Cancelled,
+                    state: decision.into(),
                     router: self.session.router,
                     started_millis: self.transactions.now_millis(),
                     timestamp: self.case.timestamp,
                     participants: self.case.participants.clone(),
                 };
-                let made = create_cancelled(&self.session.ledger, self.case.id, &entry).await;
+                let made =
+                    create_decided(&self.session.ledger, self.case.id, &entry, decision).await;
                 *self.entry.lock() = Some(entry);
                 self.decided(made)
             }
@@ -325,6 +320,22 @@ impl Hands {
                 Event::InquiryFailed { group: index }
             }
         }
+    }
+
+    /// A prepared group counts too. If it was recovered, it may have lost a commit that the others
+    /// have released.
+    async fn all_keep(&self) -> Option<bool> {
+        let timestamp = self.named().timestamp?;
+        for group in &self.plan.groups {
+            match self.transactions.prepared_list(group).await {
+                Ok(list) if list.keeps_after.is_some_and(|it| it < timestamp) => {}
+                Err(failure) if failure.deleted => {}
+                // An older data node does not know the read.
+                Err(failure) if failure.error.reason != api::Reason::InvalidRequest => return None,
+                _ => return Some(false),
+            }
+        }
+        Some(true)
     }
 
     async fn apply(&self, index: usize, decision: Decision) -> Event {

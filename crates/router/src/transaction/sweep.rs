@@ -26,6 +26,7 @@ pub(crate) async fn run(transactions: &Arc<Transactions>, session: &Arc<Session>
     tokio::join!(
         entries(transactions, session),
         intents(transactions, session),
+        Box::pin(super::release::run(transactions)),
     );
 }
 

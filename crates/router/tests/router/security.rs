@@ -144,7 +144,9 @@ fn sample(route: &str) -> (Right, Vec<u8>) {
             of!(DescribeTableRequest { name: table }).encode_to_vec(),
         ),
         "ListTables" => (Read, Vec::new()),
-        "Status" | "ListNodes" | "ListQuarantined" | "AdoptBackupStore" => (Operator, Vec::new()),
+        "Status" | "Transaction" | "ListNodes" | "ListQuarantined" | "AdoptBackupStore" => {
+            (Operator, Vec::new())
+        }
         "ForgetNode" | "DrainNode" | "DropQuarantined" | "KeepQuarantined" => {
             (Operator, node.to_owned().encode_to_vec())
         }

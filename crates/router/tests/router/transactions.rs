@@ -512,11 +512,31 @@ async fn a_router_that_is_paused_while_it_waits_for_a_token_does_not_call_the_re
     let items = || vec![item(0, "x"), item(1, "x")];
     let first = transact_with(&stage.client, items(), "token", millis(2000)).await;
     assert_eq!(reason(first), Reason::OutcomeUnknown);
+    let attempts = std::sync::Arc::new(parking_lot::Mutex::new(std::collections::BTreeSet::new()));
+    let seen = std::sync::Arc::clone(&attempts);
+    stage.cluster.relay.rule(move |_, operation| {
+        let Operation::Command(command) = operation else {
+            return Fate::Pass;
+        };
+        if let Command::Prepare { transaction, .. } = **command {
+            seen.lock().insert(transaction);
+        }
+        if decides(command) {
+            Fate::Hold
+        } else {
+            Fate::Pass
+        }
+    });
     let second = transact_with(&other, items(), "token", DEADLINE);
     let (second, ()) = tokio::join!(second, async {
-        tokio::time::sleep(millis(2000)).await;
-        // The router runs on this thread. Afterwards it is too late for another attempt.
-        std::thread::sleep(millis(1100));
+        eventually("it has met the token, and tries again", async || {
+            attempts.lock().len() > 1
+        })
+        .await;
+        // The router runs on this runtime. Afterwards it is too late for another attempt.
+        tokio::time::pause();
+        tokio::time::advance(millis(3100)).await;
+        tokio::time::resume();
     });
     assert_eq!(reason(second), Reason::OutcomeUnknown);
 }
@@ -776,4 +796,49 @@ async fn what_is_outside_of_the_limits_is_refused_before_anything_is_begun() {
     let twice = read(client, &[0, 0]).await;
     assert_eq!(reason(twice), Reason::InvalidRequest);
     assert_eq!((stage.prepared().await, stage.ledger().await), (0, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_is_kept_only_for_its_own_late_shard_and_no_operator_can_cancel_it() {
+    let stage = stage().await;
+    stage.hold(stage.table, 1, decides);
+    let late = transact_with(
+        &stage.client,
+        vec![item(0, "x"), item(1, "x")],
+        "",
+        millis(2000),
+    );
+    assert_eq!(reason(late.await), Reason::OutcomeUnknown);
+    let session = stage.cluster.store.session();
+    let ids = coordination::registry::list_transactions(&*session)
+        .await
+        .unwrap();
+    let id = ids.first().unwrap().to_string();
+    transact(&stage.client, vec![item(0, "y"), item(2, "y")])
+        .await
+        .unwrap();
+    let keeping = async || {
+        let nodes = stage.cluster.describe_nodes(None).await.into_iter();
+        nodes
+            .flat_map(|it| it.keeping_commits)
+            .map(|it| it.shard)
+            .collect::<Vec<_>>()
+    };
+    eventually("only the first commit is kept", async || {
+        keeping().await == [0]
+    })
+    .await;
+
+    let cancel = v1::TransactionRequest {
+        id,
+        commit: Some(false),
+    };
+    let refused = stage
+        .client
+        .operator()
+        .transaction(within(DEADLINE, cancel))
+        .await;
+    assert_eq!(reason(refused), Reason::ConditionFailed);
+    stage.cluster.relay.pass_all();
+    eventually("no commit is kept", async || keeping().await.is_empty()).await;
 }

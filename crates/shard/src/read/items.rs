@@ -6,8 +6,8 @@ use bytes::Bytes;
 use items::{EncodedItem, Projection};
 use model::features::expires_at;
 use model::{
-    Cause, Change, ChangePage, HashRange, Index, IndexSource, Item, Key, Page, Scan, Select,
-    ShardId, TableId, VersionedValue, limits,
+    Cause, Change, ChangePage, CommitId, HashRange, Index, IndexSource, Item, KeptCommit, Key,
+    Page, Response, Scan, Select, ShardId, TableId, VersionedValue, limits,
 };
 use storage::keys::{self, Derived, KeyRange, Ordered};
 use storage::meta::ContentHash;
@@ -20,6 +20,8 @@ use crate::upkeep::entry_item;
 /// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte
 /// of small items could take longer than routers wait.
 const MAX_LOCAL_ENTRIES: u32 = 1000;
+/// The most kept commits on a page. Each has up to 2 KB.
+const MAX_COMMITS: usize = 500;
 
 /// One state of a shard's items, for reading pages while the state machine continues. Drop it soon,
 /// see [`StateView`].
@@ -158,6 +160,26 @@ impl Items {
             changes.push((position, configured::decode(self.shard, &value)?));
         }
         Ok(changes)
+    }
+
+    /// Answers [`model::Read::Commits`].
+    pub fn commits(&self, after: Option<CommitId>) -> Result<Response, ReadError> {
+        let mut commits = Vec::new();
+        let range = keys::commits(self.shard, self.generation, after);
+        for entry in self.view.scan(&range).take(MAX_COMMITS) {
+            let (key, value) = entry?;
+            let Ok(keys::Key::Derived {
+                record: Derived::Commit(id),
+                ..
+            }) = keys::Key::decode(&key)
+            else {
+                return Err(out_of_place(self.shard).into());
+            };
+            let others = configured::decode(self.shard, &value)?;
+            commits.push(KeptCommit { id, others });
+        }
+        let is_last = commits.len() < MAX_COMMITS;
+        Ok(Response::Commits { commits, is_last })
     }
 
     /// Reads a page of a stream. If this replica does not have the stream or the position yet, the

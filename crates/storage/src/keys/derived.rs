@@ -1,7 +1,7 @@
-//! The keys of the data for indexes, streams and backups.
+//! The keys of the data for indexes, streams, backups and kept commits.
 
 use bytes::Bytes;
-use model::{ShardId, TableId};
+use model::{CommitId, ShardId, TableId, Timestamp, TransactionId};
 
 use super::{KeyDecodeError, Reader, in_generation, with_item_key};
 
@@ -13,7 +13,10 @@ pub(super) const LOCAL_ENTRY: u8 = 10;
 pub(super) const CHANGE: u8 = 11;
 const COMPARED_AFTER: u8 = 12;
 const BACKUPS: u8 = 13;
-pub(super) const ARCHIVING: u8 = 14;
+const ARCHIVING: u8 = 14;
+const ROUNDS: u8 = 15;
+const KEEPING: u8 = 16;
+pub(super) const COMMIT: u8 = 17;
 
 /// The end of a [`Key::Derived`](super::Key::Derived). All these records are part of the shard's
 /// content hash.
@@ -39,8 +42,14 @@ pub enum Derived {
     ComparedAfter(TableId),
     /// `0d`: the [`model::Backups`] of the shard's features, unless they are empty.
     Backups,
-    /// `0e`: the timestamps and the archives of a shard that has an archive.
+    /// `0e`: the timestamps and the archives of a shard that has or had an archive.
     Archiving,
+    /// `0f`: the [`model::Rounds`] of its archives.
+    Rounds,
+    /// `10`: since when the shard keeps commits, and their number.
+    Keeping,
+    /// `11, timestamp 8, transaction 16`: the [`model::KeptCommit::others`] of a commit.
+    Commit(CommitId),
 }
 
 impl Derived {
@@ -61,6 +70,12 @@ impl Derived {
             Self::ComparedAfter(table) => key(COMPARED_AFTER, &table.0.to_be_bytes()),
             Self::Backups => key(BACKUPS, &[]),
             Self::Archiving => key(ARCHIVING, &[]),
+            Self::Rounds => key(ROUNDS, &[]),
+            Self::Keeping => key(KEEPING, &[]),
+            Self::Commit((at, id)) => key(
+                COMMIT,
+                &[&at.0.to_be_bytes()[..], &id.0.to_be_bytes()].concat(),
+            ),
         })
     }
 
@@ -75,6 +90,12 @@ impl Derived {
             COMPARED_AFTER => Self::ComparedAfter(TableId(u64::from_be_bytes(rest.array()?))),
             BACKUPS => Self::Backups,
             ARCHIVING => Self::Archiving,
+            ROUNDS => Self::Rounds,
+            KEEPING => Self::Keeping,
+            COMMIT => Self::Commit((
+                Timestamp(u64::from_be_bytes(rest.array()?)),
+                TransactionId(u128::from_be_bytes(rest.array()?)),
+            )),
             tag => return Err(rest.unknown(tag)),
         };
         rest.end().map(|()| record)

@@ -8,7 +8,7 @@ use std::ops::{Bound, Range};
 use bytes::Bytes;
 use model::{HashRange, Key, Partition, ShardId};
 
-use super::derived::{ARCHIVING, CHANGE, Derived, LOCAL_ENTRY};
+use super::derived::{CHANGE, COMMIT, Derived, LOCAL_ENTRY};
 use super::{
     KIND_ITEM, KIND_PREPARED, KIND_REQUESTS, KIND_RESPONSES, KIND_TOKEN, NODE, NODE_REPLICA,
     NODE_SETTINGS, generation_prefix, in_generation, with_item_key,
@@ -59,7 +59,7 @@ pub(crate) fn generations_from(shard_id: ShardId, generation: u32) -> KeyRange {
 /// The keys of a generation that a snapshot contains before [`Key::Meta`](super::Key::Meta):
 /// all others.
 pub(crate) fn contents(shard: ShardId, generation: u32) -> KeyRange {
-    requests(shard, generation).start..kind(shard, generation, ARCHIVING).end
+    requests(shard, generation).start..kind(shard, generation, COMMIT).end
 }
 
 /// The items of a generation, ordered by hash.
@@ -91,6 +91,13 @@ pub fn tokens(shard: ShardId, generation: u32) -> KeyRange {
 pub fn changes(shard: ShardId, generation: u32, after: u64) -> KeyRange {
     let first = Derived::Change(after.saturating_add(1));
     first.encode(shard, generation).to_vec()..kind(shard, generation, CHANGE).end
+}
+
+/// The kept commits of a generation that follow one, or all of them, in order.
+pub fn commits(shard: ShardId, generation: u32, after: Option<model::CommitId>) -> KeyRange {
+    let all = kind(shard, generation, COMMIT);
+    let next = |id| [&Derived::Commit(id).encode(shard, generation)[..], &[0]].concat();
+    after.map_or(all.start, next)..all.end
 }
 
 /// Keys that end like those of items: the items of a generation, or the entries of a local index.

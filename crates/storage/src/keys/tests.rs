@@ -82,6 +82,10 @@ fn derived() -> impl Strategy<Value = Derived> {
         Just(Derived::Progress),
         Just(Derived::Backups),
         Just(Derived::Archiving),
+        Just(Derived::Rounds),
+        Just(Derived::Keeping),
+        any::<u64>()
+            .prop_map(|at| Derived::Commit((model::Timestamp(at), TransactionId((!at).into())))),
         any::<u32>().prop_map(Derived::Cursor),
         item_key().prop_map(|key| Derived::Collection(key.partition)),
         (0u8..5, item_key()).prop_map(|(number, key)| Derived::LocalEntry(number, key)),
@@ -184,6 +188,9 @@ fn rank(key: &Key) -> impl Ord + use<> {
                 Derived::ComparedAfter(table) => numbered(21, table.0),
                 Derived::Backups => numbered(22, 0),
                 Derived::Archiving => numbered(23, 0),
+                Derived::Rounds => numbered(24, 0),
+                Derived::Keeping => numbered(25, 0),
+                Derived::Commit((at, _)) => numbered(26, at.0),
             };
             (1, *shard, 1, *generation, rank)
         }

@@ -153,6 +153,7 @@ fn build(
         meta.last_lsn.0 = meta.last_lsn.0.saturating_add(membership.version);
         meta.configuration = membership.encode();
         let mut batch = Batch::new();
+        machine.doubt_commits(&mut meta, &mut batch);
         batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
         store.write(batch)?;
         return Ok((generation, meta));

@@ -18,7 +18,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let mut backups = catalog::stored(context, args.table.as_deref()).await?;
     let mut tables = pages::table_names(&context.client).await?;
     tables.retain(|name| args.table.as_ref().is_none_or(|wanted| wanted == name));
-    let (cluster, _) = context.client.cluster().await?;
+    let cluster = context.client.backup_cluster().await?;
     backups.extend(catalog::written(context, &cluster, &tables).await?);
     if context.json() {
         return output::print(&output::backups::json(&backups));

@@ -66,7 +66,11 @@ impl Direct {
     }
 
     /// Sends one operation on its own stream.
-    async fn operate(&self, shard: ShardId, operation: Operation) -> Result<Response, Error> {
+    pub(crate) async fn operate(
+        &self,
+        shard: ShardId,
+        operation: Operation,
+    ) -> Result<Response, Error> {
         let operation = internal::Operation {
             correlation: 7,
             table: shard.table.0,
