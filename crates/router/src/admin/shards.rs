@@ -1,6 +1,7 @@
 //! Sends operations to the shards of a table whose record the caller has.
 
 use api::{Error, Reason};
+use futures::future::select_ok;
 use model::{Consistency, Features, Operation, Progress, Read, Response, Table, TableState};
 use tokio::time::Instant;
 
@@ -8,6 +9,9 @@ use super::Admin;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::data_nodes::unexpected_response;
 use crate::directory::{being_deleted, not_found};
+
+/// How many shards are asked whether ZooKeeper has lost a version. One answer is enough.
+const ASKED_SHARDS: usize = 4;
 
 pub(crate) fn gone() -> Error {
     Error::new(
@@ -17,6 +21,28 @@ pub(crate) fn gone() -> Error {
 }
 
 impl Admin {
+    /// Whether the shards have newer features than this record. A new version must not replace
+    /// them: the controller gets them back. A replica may lag, so it answers only if no leader does.
+    pub(crate) async fn has_lost_features(
+        &self,
+        table: &Table,
+        deadline: Instant,
+    ) -> Result<bool, Error> {
+        let ask =
+            |consistency, deadline| {
+                let shards = table.shards.iter().take(ASKED_SHARDS);
+                select_ok(shards.map(|it| {
+                    Box::pin(self.read_progress(table, it.number, consistency, deadline))
+                }))
+            };
+        let sooner = deadline - deadline.saturating_duration_since(Instant::now()) / 4;
+        let ((known, _), _) = match ask(Consistency::Strong, sooner).await {
+            Ok(answer) => answer,
+            Err(_) => ask(Consistency::Eventual, deadline).await?,
+        };
+        Ok(known.version > table.features.version)
+    }
+
     pub(crate) async fn read_progress(
         &self,
         table: &Table,

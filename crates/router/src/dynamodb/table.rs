@@ -9,7 +9,7 @@ use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, respo
 use ::dynamodb::tags::{self, Resource, TagResource, Tags, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, Region};
 use api::Reason;
-use model::{Consistency, Features, Level, Table, TableName, TableState};
+use model::{Features, Level, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -244,21 +244,6 @@ impl Service {
         ))
     }
 
-    /// A new version of the features must not replace one that ZooKeeper has lost. The controller
-    /// gets that back from the shards.
-    async fn check_not_lost(&self, table: &Table, call: Call<'_>) -> Result<(), Failure> {
-        let shard = table.shards.first().map_or(0, |shard| shard.number);
-        let read = self
-            .database
-            .progress(call, table, shard, Consistency::Eventual);
-        let (known, _) = read.await?;
-        if known.version > table.features.version {
-            let message = "The table's indexes, stream or expiry are changing: try again";
-            return Err(Error::new(Exception::InternalServer, message).into());
-        }
-        Ok(())
-    }
-
     async fn change_tags(
         &self,
         resource: &Resource,
@@ -299,7 +284,10 @@ impl Service {
             let has_new_features = next.features != entry.value.features;
             if has_new_features {
                 admin.check_level(Level::FEATURES, call.deadline).await?;
-                self.check_not_lost(&entry.value, call).await?;
+                if admin.has_lost_features(&entry.value, call.deadline).await? {
+                    let message = "The table's indexes, stream or expiry are changing: try again";
+                    return Err(Error::new(Exception::InternalServer, message).into());
+                }
             }
             let changed = settings::change(admin, &entry, next, call.deadline);
             // `None`: another request has changed the table meanwhile.
