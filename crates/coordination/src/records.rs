@@ -210,6 +210,14 @@ pub struct DeletedRecord {
     pub forgotten: Vec<NodeId>,
 }
 
+/// At `/backup-ids`: the ids that the cluster has taken for its folder in the backup store, because a
+/// copy of it wrote to the previous one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupIdsRecord {
+    /// The last one is current.
+    pub ids: Vec<ClusterId>,
+}
+
 /// At `/backups`: what the controller knows about the archives that it writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupsRecord {
@@ -283,6 +291,7 @@ record_in_envelope! {
     MemberRecord: |record, node| *node == Node::Member(record.id),
     LiveNodeRecord: |record, node| *node == Node::Live(record.id),
     RouterRecord: |_, node| matches!(node, Node::Router(_)),
+    BackupIdsRecord: |_, node| *node == Node::BackupIds,
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
     BackupsRecord: |_, node| *node == Node::Backups,

@@ -11,6 +11,7 @@
 //! | `/deleted/<table>` | persistent | [`DeletedRecord`](crate::records::DeletedRecord); removed with its last child |
 //! | `/deleted/<table>/<node>` | persistent | a tombstone: the node has not yet confirmed that it destroyed its replicas |
 //! | `/controller/<router>-<number>` | ephemeral, sequential | a candidate for controller; the lowest number leads |
+//! | `/backup-ids` | persistent | [`BackupIdsRecord`](crate::records::BackupIdsRecord); created when the cluster finds files of its copy |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
 //! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first archive |
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
@@ -70,6 +71,8 @@ pub enum Node {
     Bucket(u8),
     /// A ledger entry, in the bucket of its id.
     Transaction(TransactionId),
+    /// The cluster's ids in the backup store.
+    BackupIds,
     /// The controller's report on archives.
     Backups,
     /// The mark of the cluster's backup store.
@@ -138,6 +141,7 @@ impl Node {
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::BackupIds => f.write_str("/backup-ids"),
             Self::Cluster => f.write_str("/cluster"),
             Self::Backups => f.write_str("/backups"),
             Self::BackupStore => f.write_str("/backup-store"),
@@ -189,6 +193,7 @@ impl FromStr for Node {
 
 fn parse_components(components: &[&str]) -> Option<Node> {
     Some(match *components {
+        ["backup-ids"] => Node::BackupIds,
         ["cluster"] => Node::Cluster,
         ["backups"] => Node::Backups,
         ["backup-store"] => Node::BackupStore,

@@ -10,8 +10,9 @@
 //! | [`continuous`] | turns point-in-time restore on and off | the same |
 //! | [`catalog`] | finds and lists what the store holds | the same |
 //! | [`restore`] | chooses a copy and a time, and creates the table | the same |
-//! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same |
+//! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the controller |
 //! | [`round`] | moves the shards' new changes to the store | any router |
+//! | [`fork`] | notices the files of a copy of the cluster, and leaves their folder | any router |
 //! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the controller |
 //! | [`load`] | fills a restored table | the controller |
 //! | [`report`] | tells all routers how far the archives reach | both |
@@ -24,6 +25,7 @@ pub(crate) mod catalog;
 pub(crate) mod continuous;
 pub(crate) mod copy;
 pub(crate) mod deletion;
+mod fork;
 pub(crate) mod load;
 pub(crate) mod mark;
 mod marked_store;
@@ -89,6 +91,7 @@ pub(crate) struct Shared {
     rounds: Semaphore,
     copies: Arc<Semaphore>,
     pub(crate) loads: Semaphore,
+    round_ids: shards::RoundIds,
 }
 
 impl Default for Shared {
@@ -100,6 +103,7 @@ impl Default for Shared {
             rounds: Semaphore::new(3),
             copies: Arc::new(Semaphore::new(3)),
             loads: Semaphore::new(2),
+            round_ids: shards::RoundIds::new(),
         }
     }
 }
@@ -112,19 +116,21 @@ pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
     Ok(Repository::new(store, options.environment.offload, timeout))
 }
 
+/// The cluster's id in the backup store. It differs from its own after a [`fork`].
 pub(crate) fn own_cluster(admin: &Admin) -> Result<ClusterId, Error> {
-    let cluster = admin.sessions.cluster().copied();
-    Ok(cluster.ok_or_else(|| unavailable("this router has had no ZooKeeper session yet"))?)
+    let id = fork::ids(admin).pop();
+    Ok(id.ok_or_else(|| unavailable("this router has not read ZooKeeper yet"))?)
 }
 
 /// The folder of one of this cluster's archives.
 fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Error> {
     let cluster = own_cluster(admin)?;
-    Ok(repository(admin)?.folder(ArchiveId {
+    let id = ArchiveId {
         number,
         table,
         cluster,
-    }))
+    };
+    Ok(repository(admin)?.folder(id).into_own())
 }
 
 /// The start of a recovery period of so many days, in milliseconds since the Unix epoch.

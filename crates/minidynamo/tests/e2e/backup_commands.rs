@@ -1,11 +1,12 @@
 //! What the commands `backup` and `restore` do beyond the drill in `docs/backups.md`.
 
 use std::fs;
+use std::time::Duration;
 
 use chrono::DateTime;
 use serde_json::{Value, json};
 
-use crate::support::{Cli, Directory, Http, Machine, Process};
+use crate::support::{Cli, Directory, Http, Machine, Output, Process, eventually};
 
 async fn start(directory: &Directory, name: &str, store: &str) -> (Process, Cli) {
     let flags = ["local", "-port", "0", "-inMemory", "--backup-store", store];
@@ -174,4 +175,61 @@ async fn a_share_that_is_not_mounted_takes_no_backup_until_it_is_adopted() {
     ok(&cli, "backup enable one").await;
     ok(&cli, "restore one --to two").await;
     assert_eq!(ok(&cli, "get two key --consistent").await, "value");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_was_rolled_back_begins_its_own_history_and_leaves_the_other_one_whole() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let [store, original, copy] =
+        ["store", "original", "copy"].map(|it| directory.path().join(it).display().to_string());
+    fs::create_dir(&store).unwrap();
+    fs::create_dir(&original).unwrap();
+    let url = format!("file://{store}");
+    let start = async |data: &str| {
+        let flags = [
+            "local",
+            "-port",
+            "0",
+            "-dbPath",
+            data,
+            "--backup-store",
+            &url,
+        ];
+        let mut local = Process::new(&directory, "local", flags);
+        local.start().await;
+        let cli = Cli::new(local.address());
+        (local, cli)
+    };
+    let (mut local, cli) = start(&original).await;
+    ok(&cli, "create-table one").await;
+    ok(&cli, "backup enable one").await;
+    let id = lines(&cli, "status").await[0]["cluster_id"].take();
+    local.terminate().await;
+    assert_eq!(Output::of("cp", &["-a", &original, &copy]).await.code, 0);
+    let (mut local, cli) = start(&original).await;
+    ok(&cli, "put one key original").await;
+    ok(&cli, "restore one --to stored").await;
+    local.terminate().await;
+
+    let (_local, cli) = start(&copy).await;
+    ok(&cli, "put one key copy").await;
+    let old = format!("restore --from-cluster {}", id.as_str().unwrap());
+    eventually(
+        "the status names the old folder",
+        Duration::from_secs(60),
+        || async {
+            let status = ok(&cli, "status").await;
+            status.contains(&old).then_some(()).ok_or(status)
+        },
+    )
+    .await;
+    ok(&cli, "backup enable one").await;
+    for (restore, expected) in [("restore", "copy"), (&old, "original")] {
+        ok(&cli, &format!("{restore} one --to {expected}")).await;
+        assert_eq!(
+            ok(&cli, &format!("get {expected} key --consistent")).await,
+            expected
+        );
+    }
 }

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::copy::{Copied, copy};
 use super::report::{Reporter, Topic};
 use super::round::{Complete, Writer};
-use super::{Backoff, Error, continuous, own_folder, record, shards};
+use super::{Backoff, Error, continuous, fork, own_folder, record, shards};
 use crate::admin::Admin;
 
 /// How many shards are asked at a time whether their changes are worth a round.
@@ -59,6 +59,18 @@ async fn attempt(
         }
         folder => folder?,
     };
+    let name = shards::current(admin, table)?.value.name.clone();
+    match fork::left_behind(admin, &folder).await? {
+        Some(left) if archive.is_continuous() => {
+            let gap = Gap {
+                after_millis: archive.id,
+                reason: fork::reason(left),
+            };
+            return continuous::replace(admin, &name, archive.id, gap).await;
+        }
+        Some(_) => return record::remove_archive(admin, table, archive.id).await,
+        None => {}
+    }
     let mut archiver = Archiver {
         admin,
         writer: Writer::new(admin, folder.clone()),
@@ -76,7 +88,6 @@ async fn attempt(
         Err(Error::Broken(reason)) => reason,
         Err(error) => return Err(error),
     };
-    let name = shards::current(admin, table)?.value.name.clone();
     warn!(table = %name, archive = %folder.id, reason, "an archive lacks changes, and ends");
     let end = End {
         millis: admin.now_millis(),
@@ -129,7 +140,7 @@ impl Archiver<'_> {
     /// A restore reads one copy and all changes since, so these should not outgrow the table.
     async fn is_copy_due(&mut self) -> Result<bool, Error> {
         let timing = &self.admin.options.timing.backups;
-        let copies = self.folder.copies().await?;
+        let copies = self.folder.copies_for(Timestamp::ZERO).await?;
         self.is_restorable = !copies.complete.is_empty();
         let Some((id, newest)) = copies
             .complete

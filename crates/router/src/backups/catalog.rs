@@ -209,7 +209,7 @@ async fn nameless(
 /// Whether a table in this router's directory has the archive.
 fn is_written(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
     let has_it = |entry: &std::sync::Arc<TableEntry>| {
-        entry.value.state != model::TableState::Deleting
+        record::has_shards(&entry.value)
             && entry.value.features.backups.archive(id.number).is_some()
     };
     Ok(id.cluster == own_cluster(admin)?

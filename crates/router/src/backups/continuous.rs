@@ -197,13 +197,14 @@ pub(super) async fn flush(
             }
             backoff.pause().await;
         };
-        "its first copy is not complete yet".clone_into(&mut waits_for);
+        "the backup store does not answer in time".clone_into(&mut waits_for);
         loop {
-            if let Some((_, first)) = folder.copies().await?.complete.first() {
+            if let Some((_, first)) = folder.copies_for(Timestamp::ZERO).await?.complete.first() {
                 // The controller resolves a copy's time before it writes the manifest.
                 resolved = resolved.max(Timestamp::end_of_millis(first.highest.millis()));
                 return Ok(resolved.ended_millis());
             }
+            "its first copy is not complete yet".clone_into(&mut waits_for);
             backoff.pause().await;
         }
     };

@@ -1,12 +1,18 @@
 //! What `DeleteTable` owes to backups. Otherwise "back up, then delete" would lose the table.
+//!
+//! A table with point-in-time restore takes writes until its shards are sealed. So it keeps its
+//! archive in the state `deleting`, and no replica is destroyed until the controller has
+//! [stored the last writes](store_last_writes).
 
 use ::dynamodb::Region;
 use api::Reason;
-use backup::Ending;
-use model::{ArchiveId, ClusterId, Table};
+use backup::{End, Ending};
+use model::{ArchiveId, ClusterId, Level, Table};
 use tokio::time::{Instant, timeout_at};
+use tracing::warn;
 
-use super::{Error, continuous, own_folder};
+use super::report::{Reporter, Topic};
+use super::{Backoff, Error, continuous, fork, own_cluster, own_folder, record, shards};
 use crate::admin::Admin;
 
 /// The key in the metadata of an error that says that backups keep a table from being deleted.
@@ -30,7 +36,7 @@ pub(crate) async fn prepare(
         // The controller removes a complete backup from the features a moment later.
         let is_complete = timeout_at(deadline, is_complete(admin, table, archive.id)).await;
         if !matches!(is_complete, Ok(Ok(true))) && !mutant!(TableDeletedDuringBackup) {
-            let cluster = admin.sessions.cluster().copied().unwrap_or(ClusterId(0));
+            let cluster = own_cluster(admin).unwrap_or(ClusterId(0));
             let id = ArchiveId {
                 number: archive.id,
                 table: table.id,
@@ -61,7 +67,76 @@ async fn is_complete(admin: &Admin, table: &Table, archive: u64) -> Result<bool,
         .is_empty())
 }
 
-/// Called once the deletion is certain.
+/// Called once the deletion is certain. An older controller would not end the archive.
 pub(crate) async fn conclude(admin: &Admin, table: &Table) {
-    continuous::note_end(admin, table, Ending::Deleted).await;
+    if table.features.backups.continuous().is_some() && has_older_process(admin, table).await {
+        continuous::note_end(admin, table, Ending::Deleted).await;
+    }
+}
+
+async fn has_older_process(admin: &Admin, table: &Table) -> bool {
+    if !table
+        .shards
+        .iter()
+        .all(|it| shards::notes_rounds(admin, it))
+    {
+        return true;
+    }
+    let checked = admin
+        .check_level(Level::LASTING_CLOSE, record::soon())
+        .await;
+    checked.is_err_and(|error| error.reason == Reason::InvalidRequest)
+}
+
+/// Ends the continuous archive of a table that is being deleted, and so lets the deletion go on.
+pub(crate) async fn store_last_writes(admin: &Admin, table: &Table, archive: u64) {
+    let reporter = Reporter::new(admin, table.id, Topic::LastWrites);
+    let (name, mut cause, mut backoff) = (&table.name, String::new(), Backoff::new());
+    loop {
+        reporter.trouble(Some(format!(
+            "its deletion waits until the backup store has its last writes, or `minidynamo backup disable {name}` gives them up{cause}"
+        )));
+        let ended = async {
+            end_archive(admin, table, archive).await?;
+            record::remove_archive(admin, table.id, archive).await
+        };
+        match ended.await {
+            Ok(()) => return,
+            Err(error) => cause = format!(": {error}"),
+        }
+        backoff.pause().await;
+    }
+}
+
+async fn end_archive(admin: &Admin, table: &Table, archive: u64) -> Result<(), Error> {
+    let folder = own_folder(admin, table.id, archive)?;
+    // After a recorded end, the replicas may be gone.
+    if folder
+        .end()
+        .await?
+        .is_some_and(|end| end.cause != Ending::TurnedOff)
+    {
+        return Ok(());
+    }
+    let lost = |reason: &str| warn!(table = %table.name, reason, "a deleted table's history lacks its last writes");
+    if let Some(left) = fork::left_behind(admin, &folder).await? {
+        lost(&fork::reason(left));
+        return Ok(());
+    }
+    let mut cause = Ending::Deleted;
+    // Older data nodes run no round once they are sealed.
+    if !has_older_process(admin, table).await && !mutant!(LastWritesLost) {
+        shards::seal(admin, table.id).await?;
+        let deadline = record::soon() + admin.options.timing.backups.store_timeout;
+        match continuous::flush(admin, table, archive, deadline).await {
+            Ok(_) => {}
+            Err(Error::Broken(reason)) => {
+                lost(&reason);
+                cause = Ending::Broken(reason);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    let millis = admin.now_millis();
+    Ok(folder.write_end(End { millis, cause }).await?)
 }

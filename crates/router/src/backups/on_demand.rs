@@ -168,12 +168,7 @@ async fn close(
     let closed = async {
         loop {
             let answers = shards::close(admin, table.id, archive, time).await?;
-            let is_refused = answers.bounds.values().any(|it| it.closed < time);
-            let refusal = || "a shard's clock is over a minute behind: set the clocks".to_owned();
-            match answers
-                .objection(admin.now_millis())
-                .or(is_refused.then(refusal))
-            {
+            match answers.objection(admin.now_millis()).or(answers.refusal()) {
                 Some(objection) => waits_for = objection,
                 None => return Ok(answers.highest()),
             }
@@ -218,11 +213,12 @@ pub(crate) async fn cancel(
 
 /// Removes a backup that is not running, or an archive that has ended.
 pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> {
-    let id = backup.id;
+    let (id, folder) = (backup.id, repository(admin)?.folder(backup.id));
+    let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
     if let State::Continuous(history) = &backup.state
         && id.cluster != own_cluster(admin)?
         && history.end.is_none()
-        && admin.now_millis().saturating_sub(*history.window.end()) < backup::IDLE_MILLIS
+        && (*history.window.end() > since || folder.is_written_since(None, since).await?)
     {
         let cluster = id.cluster;
         return Err(Error::BackupInUse(format!(
@@ -251,7 +247,6 @@ pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> 
             "the backup is being restored to table {target}"
         )));
     }
-    let folder = repository(admin)?.folder(id);
     folder.withdraw().await?;
     let purged = tokio::spawn(async move {
         if let Err(error) = folder.purge().await {

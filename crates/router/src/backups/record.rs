@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use futures::future::select_ok;
-use model::{Archive, Backups, Consistency, Table, TableId, TableName, TableState};
+use model::{Archive, Backups, Table, TableId, TableName, TableState};
 use tokio::time::Instant;
 
 use super::Error;
@@ -14,8 +13,10 @@ use crate::admin::Admin;
 use crate::directory::TableEntry;
 use crate::tables::settings;
 
-/// How many shards are asked whether ZooKeeper has lost a version. One answer is enough.
-const ASKED_SHARDS: usize = 4;
+/// Whether the table's shards still serve its archives.
+pub(super) fn has_shards(table: &Table) -> bool {
+    table.state != TableState::Deleting || table.stores_last_writes()
+}
 
 /// The latest record of a table that serves clients.
 pub(super) async fn available(
@@ -23,24 +24,32 @@ pub(super) async fn available(
     name: &TableName,
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
+    available_or(admin, name, |_| false, deadline).await
+}
+
+async fn available_or(
+    admin: &Admin,
+    name: &TableName,
+    also: fn(&Table) -> bool,
+    deadline: Instant,
+) -> Result<Arc<TableEntry>, Error> {
     let entry = admin.directory.look_up(name.clone(), deadline).await?;
     let entry = entry.filter(|entry| !entry.value.is_hidden());
     let entry = entry.ok_or_else(|| Error::TableNotFound(name.clone()))?;
-    match entry.value.state {
-        TableState::Available => Ok(entry),
-        TableState::Creating | TableState::Deleting => Err(Error::TableInUse(name.clone())),
+    if entry.value.state == TableState::Available || also(&entry.value) {
+        return Ok(entry);
     }
+    Err(Error::TableInUse(name.clone()))
 }
 
 /// The version for a change of the features. It must not replace one that ZooKeeper has lost: the
 /// controller gets that back from the shards.
 pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Error> {
-    let ask = |shard: &model::Shard| {
-        Box::pin(admin.read_progress(table, shard.number, Consistency::Eventual, soon()))
-    };
-    let asked: Vec<_> = table.shards.iter().take(ASKED_SHARDS).map(ask).collect();
-    let ((known, _), _) = select_ok(asked).await?;
-    if known.version > table.features.version {
+    // Sealed shards get no features.
+    if table.state == TableState::Deleting {
+        return Ok(table.features.version);
+    }
+    if admin.has_lost_features(table, soon()).await? {
         let name = &table.name;
         return Err(Error::Delayed(format!(
             "the features of table {name} are changing: try again"
@@ -99,8 +108,7 @@ pub(crate) async fn edit(
             .directory
             .look_up(known.value.name.clone(), soon())
             .await?;
-        let is_alive =
-            |it: &Arc<TableEntry>| it.value.id == id && it.value.state != TableState::Deleting;
+        let is_alive = |it: &Arc<TableEntry>| it.value.id == id && has_shards(&it.value);
         let Some(entry) = entry.filter(is_alive) else {
             return Ok(());
         };
@@ -144,7 +152,7 @@ pub(super) async fn cancel(
     deadline: Instant,
 ) -> Result<Option<Arc<TableEntry>>, Error> {
     loop {
-        let entry = available(admin, name, deadline).await?;
+        let entry = available_or(admin, name, Table::stores_last_writes, deadline).await?;
         let table = &entry.value;
         let Some(archive) = chooses(table) else {
             return Ok(None);

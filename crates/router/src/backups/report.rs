@@ -9,7 +9,7 @@ use std::time::Duration;
 use coordination::records::{BackupsRecord, Record as _, decode_at};
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Coordination, CreateMode};
-use model::{Table, TableId, TableName, TableState};
+use model::{Table, TableId, TableName};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -46,6 +46,7 @@ pub struct TableBackups {
 /// The kinds of work for a table. Each has at most one trouble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
+    LastWrites,
     Rounds(u64),
     Copy(u64),
     Load,
@@ -130,7 +131,7 @@ pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
 }
 
 fn has_work(table: &Table) -> bool {
-    table.state != TableState::Deleting && !table.features.backups.is_empty()
+    super::record::has_shards(table) && !table.features.backups.is_empty()
 }
 
 fn is_needed(admin: &Admin) -> bool {

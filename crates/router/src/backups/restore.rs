@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 
 use ::dynamodb::time::utc;
-use backup::{Definition, Folder, Timeline};
+use backup::{Definition, Ending, Folder, Timeline};
 use model::table::default_shape;
 use model::{
     ArchiveId, Backups, Features, GlobalIndex, Level, LoadFrom, Loading, Table, TableName,
@@ -13,7 +13,8 @@ use model::{
 use tokio::time::{Instant, timeout_at};
 
 use super::catalog::{self, Backup, State};
-use super::{Error, continuous, own_cluster, own_folder, period_start, repository};
+use super::round::Writer;
+use super::{Error, continuous, fork, own_cluster, own_folder, period_start, record, repository};
 use crate::admin::Admin;
 use crate::tables::create::{self, NewTable};
 use crate::tables::{A_MOMENT, Wait};
@@ -56,7 +57,7 @@ pub(crate) async fn of_backup(
             "the backup can't be restored: {reason}"
         ))),
         (State::Continuous(history), _) => {
-            let timeline = Timeline::read(&folder).await?;
+            let timeline = Timeline::read_for(&folder, at).await?;
             in_timeline(
                 &folder,
                 &timeline,
@@ -93,8 +94,20 @@ pub(crate) async fn at_time(
     at: Option<u64>,
     deadline: Instant,
 ) -> Result<Point, Error> {
-    let entry = admin.directory.look_up(name.clone(), deadline).await?;
-    let entry = entry.filter(|it| !it.value.is_hidden() && it.value.state != TableState::Deleting);
+    let mut entry = admin.directory.look_up(name.clone(), deadline).await?;
+    if let Some(id) = entry
+        .as_ref()
+        .filter(|it| it.value.stores_last_writes())
+        .map(|it| it.value.id)
+    {
+        // The shards are about to go, so a round could fail.
+        let mut changes = admin.directory.changes();
+        let now = || admin.directory.snapshot().by_id(id).cloned();
+        let stored = changes.wait_for(|_| now().is_none_or(|it| !it.value.stores_last_writes()));
+        drop(timeout_at(deadline.min(record::soon()), stored).await);
+        entry = now();
+    }
+    let entry = entry.filter(|it| !it.value.is_hidden() && record::has_shards(&it.value));
     let mut refusal = match &entry {
         None if admin.options.backup_store.is_none() => {
             return Err(Error::TableNotFound(name.clone()));
@@ -106,6 +119,14 @@ pub(crate) async fn at_time(
         },
     };
     for backup in catalog::histories(admin, name).await? {
+        if let (None, State::Continuous(history)) = (at, &backup.state)
+            && let Some(Ending::Broken(reason)) = history.end.as_ref().map(|it| &it.cause)
+        {
+            let latest = utc(*history.window.end());
+            return Err(Error::InvalidTime(format!(
+                "the history of table {name} lacks its last writes, because {reason}: restore to {latest} or earlier"
+            )));
+        }
         match of_backup(admin, &backup, at).await {
             Err(error @ Error::InvalidTime(_)) if matches!(refusal, Error::TableNotFound(_)) => {
                 refusal = error;
@@ -126,7 +147,7 @@ async fn of_table(
     let archive = table.features.backups.continuous();
     let archive = archive.ok_or_else(|| Error::TurnedOff(table.name.clone()))?;
     let folder = own_folder(admin, table.id, archive.id)?;
-    let mut timeline = Timeline::read(&folder).await?;
+    let mut timeline = Timeline::read_for(&folder, at).await?;
     let start = period_start(admin, archive.recovery_days.unwrap_or_default());
     let mut window = timeline.window(start);
     let is_later = |at: u64| window.as_ref().map_or(archive.id, |it| *it.end()) < at;
@@ -147,10 +168,12 @@ async fn of_table(
                 ))
             })?;
         at = at.or(Some(latest));
-        timeline = Timeline::read(&folder).await?;
+        timeline = Timeline::read_for(&folder, at).await?;
         window = timeline
             .window(start)
             .map(|it| *it.start()..=latest.max(*it.end()));
+    } else {
+        refuse_fork(admin, &folder, &timeline, deadline).await?;
     }
     let Some(window) = window else {
         let damage = timeline
@@ -165,6 +188,26 @@ async fn of_table(
         return Err(damage.map_or_else(incomplete, Error::from));
     };
     in_timeline(&folder, &timeline, &window, at, Definition::of(table))
+}
+
+/// The newest times may come from a copy of the cluster, until a round notices that. A table whose
+/// shards are lost must be restored all the same.
+async fn refuse_fork(
+    admin: &Admin,
+    folder: &Folder,
+    timeline: &Timeline,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let origin = timeline.newest.as_ref().and_then(|it| it.origin.as_ref());
+    if origin.is_some_and(|it| !admin.backups.round_ids.is_own(it.round)) {
+        let mut writer = Writer::new(admin, folder.clone());
+        let patience = deadline.saturating_duration_since(Instant::now()) / 4;
+        drop(tokio::time::timeout(patience, writer.round(Timestamp::ZERO)).await);
+    }
+    if own_cluster(admin)? == folder.id.cluster {
+        return Ok(());
+    }
+    Err(Error::InvalidTime(fork::reason(folder.id.cluster)))
 }
 
 fn in_timeline(

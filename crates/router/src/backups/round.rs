@@ -1,6 +1,6 @@
 //! A *round* moves the new changes of a table's shards to an archive.
 //!
-//! 1. It closes all shards at a time.
+//! 1. It closes all shards at a time, and checks that no [copy](super::fork) of the cluster writes.
 //! 2. It reads their changes, up to the positions in their answers.
 //! 3. It writes them as change files. The last one names the lowest resolved time of all shards.
 //! 4. Only then it lets the shards trim these changes.
@@ -15,6 +15,7 @@ use model::{
 };
 
 use super::Error;
+use super::fork::Guard;
 use super::shards::{self, AT_ONCE, Answers};
 use crate::admin::Admin;
 use crate::data_nodes::unexpected_response;
@@ -28,6 +29,7 @@ const LINE_BYTES: usize = 200;
 pub(super) struct Writer<'a> {
     admin: &'a Admin,
     folder: Folder,
+    guard: Guard,
     /// The store has the changes up to these positions.
     stored: Positions,
     /// The highest number of a change file that it knows. `None` until it has looked.
@@ -72,6 +74,7 @@ impl<'a> Writer<'a> {
         Self {
             admin,
             folder,
+            guard: Guard::default(),
             stored: Positions::new(),
             number: None,
             resolved: None,
@@ -95,7 +98,17 @@ impl<'a> Writer<'a> {
             return Err(Error::Broken(Breakage::Recovered.to_string()));
         }
         if self.number.is_none() || self.lacks_settled(&answers).is_some() {
+            self.guard.rests_until = None;
             self.find_stored(&answers).await?;
+        }
+        let newest = self.number.unwrap_or_default();
+        for (number, header) in self
+            .guard
+            .check(admin, &self.folder, newest, &answers)
+            .await?
+        {
+            self.number = self.number.max(Some(number));
+            self.learn(&header);
         }
         for (&source, bounds) in &answers.bounds {
             self.stored.entry(source).or_insert(bounds.start);
@@ -130,7 +143,8 @@ impl<'a> Writer<'a> {
                 if pending.bytes >= admin.options.timing.backups.file_bytes {
                     bytes += pending.bytes;
                     let sources: Vec<_> = pending.after.keys().copied().collect();
-                    self.store(std::mem::take(&mut pending), None).await?;
+                    self.store(std::mem::take(&mut pending), None, &answers)
+                        .await?;
                     // A long backlog must not keep other archives waiting.
                     drop(permit);
                     self.settle(sources).await;
@@ -142,7 +156,7 @@ impl<'a> Writer<'a> {
         let resolved = lowest.map(|it| it.resolved).filter(|_| objection.is_none());
         bytes += pending.bytes;
         if !pending.after.is_empty() || (resolved.is_some() && info.time.is_none()) {
-            self.store(pending, resolved).await?;
+            self.store(pending, resolved, &answers).await?;
         }
         drop(permit);
         let unsettled = answers
@@ -163,7 +177,9 @@ impl<'a> Writer<'a> {
                 stored: self.stored.clone(),
                 number: self.number.unwrap_or_default(),
             }),
-            trouble: objection.or_else(|| lowest.and_then(|it| stuck(it, time))),
+            trouble: objection
+                .or(answers.refusal())
+                .or_else(|| lowest.and_then(|it| stuck(it, time))),
             bytes,
         })
     }
@@ -235,7 +251,12 @@ impl<'a> Writer<'a> {
         }
     }
 
-    async fn store(&mut self, pending: Pending, resolved: Option<Timestamp>) -> Result<(), Error> {
+    async fn store(
+        &mut self,
+        pending: Pending,
+        resolved: Option<Timestamp>,
+        answers: &Answers,
+    ) -> Result<(), Error> {
         let id = self.folder.id;
         let entry = shards::current(self.admin, id.table)?;
         let mut after = self.stored.clone();
@@ -246,6 +267,7 @@ impl<'a> Writer<'a> {
             before: self.stored.clone(),
             after: after.clone(),
             resolved,
+            origin: answers.origin(),
         };
         if mutant!(SettleBeforeUpload) {
             self.stored = after.clone();
@@ -253,9 +275,11 @@ impl<'a> Writer<'a> {
         }
         // A write that fails may still store its file, so the next round must look again.
         let number = self.number.take().unwrap_or_default() + 1;
-        self.folder
+        let name = self
+            .folder
             .write_changes(number, header, pending.lines)
             .await?;
+        self.guard.known.insert(name);
         (self.stored, self.number, self.resolved) = (after, Some(number), resolved);
         Ok(())
     }

@@ -11,13 +11,14 @@ use tracing::warn;
 
 use crate::admin::Admin;
 use crate::backups::report::{Reporter, Topic};
-use crate::backups::{self, Error, archiver, load};
+use crate::backups::{self, Error, archiver, deletion, load};
 use crate::jobs::import;
 
 /// Work for a table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Duty {
     Archive(u64),
+    LastWrites(u64),
     Load,
 }
 
@@ -26,8 +27,11 @@ pub(super) async fn run(admin: &Admin) {
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<(TableId, Duty), AbortHandle> = BTreeMap::new();
     let mut changes = admin.directory.changes();
+    let mut cluster = None;
     loop {
         changes.borrow_and_update();
+        let now = backups::own_cluster(admin).ok();
+        let is_same_folder = std::mem::replace(&mut cluster, now) == now;
         let mut wanted = BTreeMap::new();
         for entry in admin.directory.snapshot().tables() {
             wanted.extend(
@@ -36,7 +40,7 @@ pub(super) async fn run(admin: &Admin) {
             );
         }
         running.retain(|key, task| {
-            let stays = wanted.contains_key(key) && !task.is_finished();
+            let stays = is_same_folder && wanted.contains_key(key) && !task.is_finished();
             if !stays {
                 task.abort();
             }
@@ -73,8 +77,10 @@ fn duties(table: &Table) -> impl Iterator<Item = Duty> {
         .loading
         .iter()
         .filter(move |it| can_load && it.failure.is_none());
+    let ending = backups.continuous().filter(|_| table.stores_last_writes());
     archives
         .map(|it| Duty::Archive(it.id))
+        .chain(ending.map(|it| Duty::LastWrites(it.id)))
         .chain(loading.map(|_| Duty::Load))
 }
 
@@ -86,6 +92,7 @@ async fn work(admin: &Admin, table: &Table, duty: Duty) {
                 archiver::run(admin, table.id, archive).await;
             }
         }
+        Duty::LastWrites(id) => deletion::store_last_writes(admin, table, id).await,
         Duty::Load => match backups.loading.as_ref().map(|it| &it.from) {
             Some(&LoadFrom::Archive {
                 archive,
@@ -106,6 +113,7 @@ pub(super) async fn collect(admin: &Admin) {
     let timing = &admin.options.timing.backups;
     // The first pause is short, because controllers may change more often than they collect.
     sleep(timing.round_every).await;
+    let mut reporters = Vec::new();
     loop {
         let failures = collect_all(admin).await.unwrap_or_else(|error| {
             warn!(%error, "can't collect the garbage in the backup store now");
@@ -114,15 +122,14 @@ pub(super) async fn collect(admin: &Admin) {
         let report = |(id, error): (ArchiveId, backup::Error)| {
             warn!(archive = %id, %error, "can't collect the garbage of an archive");
             let reporter = Reporter::new(admin, id.table, Topic::Collection);
-            reporter.trouble(
-                error
-                    .is_damage()
-                    .then(|| format!("its old files stay: {error}")),
-            );
+            reporter.trouble(Some(format!("its old files stay: {error}")));
             reporter
         };
-        let _reporters: Vec<_> = failures.into_iter().map(report).collect();
-        sleep(timing.collect_every).await;
+        // A passing failure of the store should not be reported for long.
+        let may_pass = failures.iter().any(|(_, error)| !error.is_damage());
+        reporters.clear();
+        reporters.extend(failures.into_iter().map(report));
+        sleep(timing.collect_every / if may_pass { 6 } else { 1 }).await;
     }
 }
 

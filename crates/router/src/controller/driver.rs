@@ -119,9 +119,9 @@ async fn lead(database: &Arc<Database>, session: &Arc<Session>) {
 /// read.
 fn known(database: &Database) -> Option<Event> {
     let snapshot = database.directory.snapshot();
-    let on_their_way = snapshot
-        .tables()
-        .filter(|entry| entry.value.state != TableState::Available);
+    let on_their_way = snapshot.tables().filter(|entry| {
+        entry.value.state != TableState::Available && !entry.value.stores_last_writes()
+    });
     snapshot.complete.then(|| Event::Known {
         tables: on_their_way.cloned().collect(),
         nodes: Known {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use coordination::Coordination;
+use coordination::records::{BackupIdsRecord, decode_at};
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -72,6 +73,20 @@ pub(crate) async fn tables(
         tables.extend(table.map(|entry| (id, Arc::new(entry))));
     }
     Ok(tables)
+}
+
+/// The cluster's further ids in the backup store, with the version of their znode.
+pub(crate) async fn backup_ids(
+    store: &dyn Coordination,
+) -> Result<(BackupIdsRecord, Option<i32>), Error> {
+    let Some(znode) = store.get(&Node::BackupIds.path()).await? else {
+        return Ok((BackupIdsRecord::default(), None));
+    };
+    let record = decode_at(&Node::BackupIds, &znode.data).map_err(Error::from);
+    Ok((
+        usable(record.map(Some))?.unwrap_or_default(),
+        Some(znode.stat.version),
+    ))
 }
 
 /// Logs an invalid record and treats it as absent, so that it does not hide the others.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use coordination::records::MemberRecord;
 use coordination::registry::Versioned;
-use model::{NodeId, Shard, Table, TableId};
+use model::{ClusterId, NodeId, Shard, Table, TableId};
 
 /// A table with the version of its znode, for compare-and-set writes.
 pub(crate) type TableEntry = Versioned<Table>;
@@ -22,6 +22,8 @@ pub(crate) struct Snapshot {
     names: HashMap<String, TableId>,
     pub(crate) members: BTreeMap<NodeId, MemberRecord>,
     pub(crate) live: BTreeSet<NodeId>,
+    /// See [`BackupIdsRecord`](coordination::records::BackupIdsRecord).
+    pub(crate) backup_ids: Vec<ClusterId>,
     /// Whether everything has been read at least once.
     pub(crate) complete: bool,
 }

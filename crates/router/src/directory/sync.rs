@@ -37,6 +37,7 @@ struct Dirty {
     all_tables: bool,
     tables: BTreeSet<TableId>,
     /// The members and the live nodes are few and small, so the task reads each set as a whole.
+    /// It reads the ids for backups with the members.
     members: bool,
     live: bool,
 }
@@ -58,7 +59,7 @@ impl Dirty {
     /// Records a change below `parent`.
     fn note(&mut self, parent: &Node, change: Change) {
         match (parent, change) {
-            (Node::Members, _) => self.members = true,
+            (Node::Members | Node::BackupIds, _) => self.members = true,
             (Node::Nodes, _) => self.live = true,
             (_, Change::Everything) => self.all_tables |= !mutant!(ReconnectUnread),
             (_, Change::Paths(paths)) => {
@@ -92,8 +93,9 @@ impl DirectorySync<'_> {
             watch(store, &Node::Tables),
             watch(store, &Node::Members),
             watch(store, &Node::Nodes),
+            watch(store, &Node::BackupIds),
         );
-        let (mut tables, mut members, mut live) = match watches {
+        let (mut tables, mut members, mut live, mut backup_ids) = match watches {
             Ok(watches) => watches,
             Err(error) => return error.into(),
         };
@@ -122,6 +124,7 @@ impl DirectorySync<'_> {
             let waits = !dirty.is_empty();
             let (parent, change) = tokio::select! {
                 biased;
+                change = backup_ids.changed() => (Node::BackupIds, change),
                 change = tables.changed() => (Node::Tables, change),
                 change = members.changed() => (Node::Members, change),
                 change = live.changed() => (Node::Nodes, change),
@@ -152,6 +155,7 @@ impl DirectorySync<'_> {
             }
         }
         if dirty.members {
+            snapshot.backup_ids = read::backup_ids(store).await?.0.ids;
             let listing = registry::read_members(store).await?;
             // If a node's record is damaged, keep its last known address.
             snapshot

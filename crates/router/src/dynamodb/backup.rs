@@ -241,7 +241,7 @@ impl Service {
 }
 
 fn is_own(admin: &Admin, id: ArchiveId) -> bool {
-    admin.sessions.cluster() == Some(&id.cluster)
+    backups::own_cluster(admin).is_ok_and(|own| own == id.cluster)
 }
 
 fn recovery(recovery: Option<continuous::Recovery>) -> String {

@@ -189,6 +189,9 @@ async fn obstacle(admin: &Admin, id: TableId, end: Instant) -> String {
         return String::new();
     };
     let table = &entry.value;
+    if table.stores_last_writes() {
+        return ": it waits until the backup store has its last writes, see status".to_owned();
+    }
     let nodes = nodes_of(table);
     let lost = describe::lost(admin, nodes.clone()).await;
     let patience = end.saturating_duration_since(Instant::now()) * 3 / 4;

@@ -38,6 +38,7 @@ impl Things {
         (timing.round_every, timing.busy_round_every) =
             (Duration::from_millis(200), Duration::from_millis(20));
         timing.file_bytes = 300;
+        timing.check_every = Duration::from_millis(300);
         time(timing);
         let things = Self {
             router: Client::start(options).await,
@@ -540,4 +541,22 @@ fn mistakes_that_cost_a_history_are_noticed() {
         Mutant::GcOfAllClusters,
         a_cluster_collects_only_its_own_garbage
     ));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_waits_for_the_store_until_its_last_writes_are_given_up() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    store.refuse(Some("end.json"));
+    things.call("DeleteTable", json!({})).await;
+    eventually("the status names the way out", async || {
+        format!("{:?}", things.router.status().await).contains("backup disable things")
+    })
+    .await;
+    assert_eq!(things.describe().await["TableStatus"], "DELETING");
+    things.set_recovery(false).await;
+    eventually("the table is gone", async || {
+        things.attempt("DescribeTable", json!({})).await.is_err()
+    })
+    .await;
 }
