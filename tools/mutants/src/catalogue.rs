@@ -1010,6 +1010,18 @@ catalogue! {
         needs: "a coordination store that is restored while transactions are applied",
         caught_by: Soak("restored-entries"),
     }
+    KeptCommitsUnused "kept-commits-unused" {
+        mistake: "A recovery waits for an operator whenever a shard has forgotten a prepared transaction.",
+        violates: "no outage needs an operator's decision",
+        needs: "a coordinator that dies during a long outage of ZooKeeper",
+        caught_by: Ci("long-outage", "serves-again"),
+    }
+    CommitReleasedEarly "commit-released-early" {
+        mistake: "A shard drops a commit that another participant still has prepared.",
+        violates: "a transaction is applied completely or not at all",
+        needs: "a participant that gets its commit seconds late",
+        caught_by: Ci("backup-races", "decided-once"),
+    }
     ForgottenTakenForCancelled "forgotten-taken-for-cancelled" {
         mistake: "A transaction without a decision in the ledger is cancelled, although a participant has forgotten it.",
         violates: "all or nothing; a decision never changes",
@@ -1276,6 +1288,24 @@ catalogue! {
         violates: "every offered time and backup can be restored",
         needs: "a backup store that fails",
         caught_by: Ci("backup-races", "offered-is-restorable"),
+    }
+    ForkUnnoticed "fork-unnoticed" {
+        mistake: "A round does not check the files that others have added to its archive.",
+        violates: "an archive has the history of one cluster",
+        needs: "a copy of the cluster with the same backup store",
+        caught_by: Ci("forks", "one-history"),
+    }
+    ForkRestored "fork-restored" {
+        mistake: "A restore reads on although two copies of a cluster have written the archive.",
+        violates: "an archive has the history of one cluster",
+        needs: "two copies of a cluster that write at the same moment",
+        caught_by: Test("backup"),
+    }
+    LastWritesLost "last-writes-lost" {
+        mistake: "A deletion ends the table's archive without a round after the seal.",
+        violates: "a deleted table comes back with every confirmed write",
+        needs: "writes during DeleteTable",
+        caught_by: Ci("last-writes", "deletion-keeps-writes"),
     }
     GcByFileNumber "gc-by-file-number" {
         mistake: "Garbage collection deletes the change files whose numbers precede the kept copy.",

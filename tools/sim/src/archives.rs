@@ -6,6 +6,8 @@
 //! | `resolved-is-final` | no write has a timestamp at or below a time that its shard had resolved, also after the archive has ended |
 //! | `backup-brackets-call` | a backup has the writes that shards had got before the call, and none that they got after the answer |
 //! | `offered-is-restorable` | every offered time and backup can be restored, and stays so for as long as promised. An archive breaks only if a shard says so |
+//! | `deletion-keeps-writes` | the archive of a deleted table has all its writes |
+//! | `one-history` | a cluster soon leaves the folder to which a copy of it has written, and changes nothing there afterwards |
 //!
 //! | part | does |
 //! |---|---|
@@ -13,14 +15,17 @@
 //! | `journal` | keeps these writes |
 //! | `cut` | says what a restore must have |
 //! | `audit` | restores from the store's files, and compares |
+//! | `twin` | writes to an archive as a copy of the cluster does |
 
 mod audit;
 mod cut;
 mod journal;
 mod shadow;
+mod twin;
 
 pub use self::audit::{Auditor, Calls, Promise};
 pub use self::journal::SharedJournal;
+pub use self::twin::Twin;
 
 /// The recovery period of all tables.
 pub const RECOVERY_DAYS: u64 = 2;
@@ -32,3 +37,5 @@ const CUT: &str = "restore-is-a-cut";
 const FINAL: &str = "resolved-is-final";
 const BRACKETS: &str = "backup-brackets-call";
 const RESTORABLE: &str = "offered-is-restorable";
+const KEEPS_WRITES: &str = "deletion-keeps-writes";
+const ONE_HISTORY: &str = "one-history";

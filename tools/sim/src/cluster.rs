@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordination::records::{EntryRecord, EntryState, decode_at};
 use coordination::simulated::{Ensemble, EnsembleOptions};
 use coordination::{Connect, tree};
 use datanode::Tuning;
@@ -27,7 +26,6 @@ use storage::disk::SimDisk;
 use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
 use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address};
-use crate::advice::Advice;
 use crate::archives::{Auditor, SharedJournal};
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
@@ -420,40 +418,14 @@ impl Cluster {
             return false;
         };
         self.invariants.restored();
-        self.start_operator(move |store, exit| work(store, table, exit));
-        true
-    }
-
-    fn start_operator<F: Future<Output = ()> + Send + 'static>(
-        &mut self,
-        work: impl FnOnce(Arc<dyn Connect>, Exit) -> F + Send + 'static,
-    ) {
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
         if let Some(host) = self.hosts.get_mut(&OPERATOR) {
-            host.start(&self.network, move |_, exit| work(coordination, exit));
-        }
-    }
-
-    /// Decides a transaction as a router has asked, unless an operator is at work. It is committed
-    /// if a shard has committed it. Advice that can't be read is not followed, so the run fails.
-    pub fn follow(&mut self, Advice { znode, content }: Advice) {
-        let Ok(node @ tree::Node::Transaction(id)) = tree::Node::parse(&znode) else {
-            return;
-        };
-        let Ok(mut entry) = decode_at::<EntryRecord>(&node, content.as_bytes()) else {
-            return;
-        };
-        if self.invariants.commits().of(id).is_empty() {
-            entry.state = EntryState::Cancelled;
-        }
-        if !self.is_up(OPERATOR) {
-            self.say(|| format!("an operator decides transaction {id}: {:?}", entry.state));
-            self.start_operator(|store, exit| async move {
-                operator::decide(store, znode, entry).await;
-                exit.with("the transaction is decided");
+            host.start(&self.network, move |_, exit| {
+                work(coordination, table, exit)
             });
         }
+        true
     }
 
     fn first_table(&self) -> Option<Table> {

@@ -178,6 +178,9 @@ kinds! {
     /// ZooKeeper has no majority for a minute. Meanwhile the state store of each node fails, one
     /// after the other.
     FailedStoresInOutage = "stores fail without coordination",
+    /// ZooKeeper is down for longer than shards remember requests. All routers but one restart
+    /// meanwhile.
+    LongOutage = "long outage of coordination",
     /// A server's wall clock is set up to two seconds off, and stays so.
     ClockSkew = "clock skew",
     /// All wall clocks are a year ahead for some seconds. At most once per run.

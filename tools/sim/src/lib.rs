@@ -50,7 +50,6 @@
 //! * One process does one run, because some libraries keep counters in statics ([`system`]).
 
 mod addresses;
-pub mod advice;
 pub mod archives;
 pub mod backup_store;
 pub mod cluster;

@@ -8,7 +8,6 @@ use sim::system::EPOCH_SECONDS;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
-use tracing_subscriber::prelude::*;
 
 /// Returns an error if the filter is invalid.
 pub(crate) fn valid(filter: &str) -> Result<(), String> {
@@ -18,18 +17,15 @@ pub(crate) fn valid(filter: &str) -> Result<(), String> {
         .map_err(|error| format!("the filter `{filter}`: {error}"))
 }
 
-/// Collects the routers' advice, and prints the log messages that pass the filter, if there is one.
-pub(crate) fn start(filter: Option<&str>) {
-    let printer = filter.map(|filter| {
-        tracing_subscriber::fmt::layer()
-            .with_timer(Simulated)
-            .with_ansi(false)
-            .with_writer(stderr)
-            .with_filter(EnvFilter::new(filter))
-    });
-    let subscriber = tracing_subscriber::registry().with(sim::advice::layer());
+/// Prints the log messages that pass the filter.
+pub(crate) fn print(filter: &str) {
+    let subscriber = tracing_subscriber::fmt()
+        .with_env_filter(EnvFilter::new(filter))
+        .with_timer(Simulated)
+        .with_ansi(false)
+        .with_writer(stderr);
     // This fails only if another subscriber was set before, and no other code here sets one.
-    let _ = subscriber.with(printer).try_init();
+    let _ = subscriber.try_init();
 }
 
 /// The simulated time, in the format of the trace.

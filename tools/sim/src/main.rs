@@ -12,6 +12,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Simulates whole clusters under faults, one run per seed, and checks their invariants.
 ///
 /// Without --scenario, the seed selects the scenario. Exit codes: 1 if a property was violated, 2
@@ -20,8 +23,8 @@ use clap::Parser;
 #[allow(clippy::struct_excessive_bools)] // Flags.
 #[command(name = "sim", version)]
 pub(crate) struct Arguments {
-    /// How many seeds to run.
-    #[arg(long, default_value_t = 20)]
+    /// How many seeds to run. By default, one for each short scenario.
+    #[arg(long, default_value_t = sim::scenario::short().len() as u64)]
     seeds: u64,
     /// The first seed. The others follow it.
     #[arg(long, default_value_t = 1)]

@@ -14,7 +14,9 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     let trace = arguments.trace;
     // The logger is set up on this thread, so that it takes no random numbers on the thread of the
     // run.
-    crate::log::start(arguments.log.as_deref());
+    if let Some(filter) = &arguments.log {
+        crate::log::print(filter);
+    }
     // A new thread, which has not taken any random numbers yet.
     let thread = std::thread::Builder::new()
         .stack_size(16 << 20)

@@ -11,7 +11,6 @@ use history::{FinalState, History};
 use serde::{Deserialize, Serialize};
 
 use crate::STEP_MICROS;
-use crate::advice;
 use crate::cluster::Cluster;
 use crate::nemesis::Nemesis;
 use crate::panics;
@@ -191,14 +190,6 @@ impl<'a> Run<'a> {
         }
         self.cluster.step();
         self.restart_what_ended();
-        // A clock that is minutes ahead can make a shard forget a pending transaction. With right
-        // clocks, routers must finish every transaction by themselves.
-        if let Some(advice) = advice::take()
-            && self.phase() >= HEALED
-            && self.scenario.clocks_refuse_millis() > 0
-        {
-            self.cluster.follow(advice);
-        }
         let now = self.cluster.now_micros();
         if now % LOOK_AT_TABLES < STEP_MICROS {
             self.cluster.look_at_tables();

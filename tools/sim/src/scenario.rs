@@ -95,6 +95,7 @@ pub fn all() -> Vec<Scenario> {
         tables::operators(),
         transactions::transactions(),
         transactions::bank(),
+        transactions::long_outage(),
         transactions::impatient(),
         transactions::lost_entries(),
         transactions::restored_entries(),
@@ -125,6 +126,8 @@ pub fn all() -> Vec<Scenario> {
         backups::backups(),
         backups::backup_races(),
         backups::backup_clocks(),
+        backups::last_writes(),
+        backups::forks(),
         backups::old_archives(),
         backups::recovered_archives(),
     ]
@@ -216,6 +219,7 @@ fn everything() -> Scenario {
         | Kind::IndexOutage
         | Kind::NearlyFullDisks
         | Kind::FailedStoresInOutage
+        | Kind::LongOutage
         | Kind::WrongTime
         // Only for backups.
         | Kind::ClockSkew
@@ -277,64 +281,13 @@ fn calm() -> Scenario {
     base("calm", "nothing goes wrong")
 }
 
-/// The scenario that a seed selects. `everything` is more frequent than the others.
+/// All scenarios but those that simulate ten minutes or more. These run only by name.
+pub fn short() -> Vec<Scenario> {
+    all().into_iter().filter(|it| it.seconds < 600).collect()
+}
+
+/// The scenario that a seed selects: the short ones take turns.
 pub fn of_seed(seed: u64) -> Scenario {
-    const ORDER: [&str; 32] = [
-        "everything",
-        "elections",
-        "compaction",
-        "tables",
-        "everything",
-        "restarts",
-        "cuts",
-        "churn",
-        "disks",
-        "old-caches",
-        "everything",
-        "figure-8",
-        "stale-leaders",
-        "compaction",
-        "lost-log",
-        "tables",
-        "everything",
-        "figure-8",
-        "stale-leaders",
-        "old-backup",
-        "transactions",
-        "bank",
-        "operators",
-        "transactions",
-        "impatient",
-        "lost-entries",
-        "snapshots",
-        "absences",
-        "idle",
-        "apart",
-        "dropped",
-        "clocks",
-    ];
-    let (round, place) = (seed / ORDER.len() as u64, seed % ORDER.len() as u64);
-    let mut name = ORDER[place as usize];
-    // These scenarios were added later. The other seeds must keep their scenarios.
-    name = match (name, place, round % 4) {
-        ("stale-leaders", _, 3) => "leases",
-        ("everything", 0, 1) => "one-node",
-        ("everything", 0, 2) => "all-nodes",
-        ("everything", 0, 3) => "large-values",
-        ("everything", 4, 3) => "no-zookeeper",
-        ("everything", 16, 1 | 3) => "lost-snapshots",
-        ("everything", 10, 1 | 3) => "items",
-        ("old-caches", _, 1 | 3) => "moves",
-        ("figure-8", 17, 0 | 2) => "busy-moves",
-        ("tables", 15, 2) => "calm-moves",
-        ("compaction", 13, 1..) => "indexes",
-        ("compaction", 13, 0) => "expiry",
-        ("transactions", 23, 1 | 3) => "backups",
-        ("transactions", 23, 2) => "backup-races",
-        ("old-backup", _, 2) => "old-archives",
-        ("operators", _, 2) => "recovered-archives",
-        ("clocks", _, 3) => "backup-clocks",
-        _ => name,
-    };
-    named(name).unwrap_or_else(everything)
+    let mut short = short();
+    short.swap_remove((seed % short.len() as u64) as usize)
 }

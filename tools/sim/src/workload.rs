@@ -31,7 +31,7 @@ use history::durable::FinalState;
 use history::{Call, Condition, History, Outcome, Recorder, Refusal, Response, Token};
 use parking_lot::Mutex;
 
-pub use self::backups::{BANK, Backups, SHARDS as BACKUP_SHARDS, Users as BackupUsers};
+pub use self::backups::{BANK, Backups, Focus, SHARDS as BACKUP_SHARDS, Users as BackupUsers};
 pub use self::bank::account;
 pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;

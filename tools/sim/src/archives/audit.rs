@@ -12,8 +12,8 @@ use environment::Offload;
 use model::{ArchiveId, IndexWrite, LoadFrom, Timestamp};
 use parking_lot::Mutex;
 
-use super::journal::{Items, Place, SharedJournal};
-use super::{CUT, RECOVERY_DAYS, RESTORABLE, Violation};
+use super::journal::{Items, Place, SharedJournal, name};
+use super::{CUT, KEEPS_WRITES, RECOVERY_DAYS, RESTORABLE, Twin, Violation};
 use crate::backup_store::SimulatedStore;
 use crate::rng::Rng;
 use crate::true_time::TrueTime;
@@ -28,6 +28,8 @@ pub struct Calls {
     pub backups: Vec<(Vec<ArchiveId>, Range<u64>)>,
     /// The archives for which `DeleteBackup` was called.
     pub deleted: BTreeSet<ArchiveId>,
+    /// The archive to which a copy of the cluster has written. Its later times are the copy's.
+    pub forked: Option<ArchiveId>,
     /// By the names of restored tables.
     pub restores: BTreeMap<String, Promise>,
 }
@@ -42,6 +44,7 @@ pub enum Promise {
 }
 
 pub struct Auditor {
+    files: Arc<dyn backup::Store>,
     repository: Repository,
     journal: SharedJournal,
     calls: Arc<Mutex<Calls>>,
@@ -104,6 +107,7 @@ impl Auditor {
         rng: Rng,
     ) -> Self {
         Self {
+            files: store.files(),
             repository: Repository::new(store.files(), Offload::Inline, Duration::from_secs(1)),
             journal,
             calls: Arc::default(),
@@ -123,6 +127,16 @@ impl Auditor {
         Arc::clone(&self.calls)
     }
 
+    pub fn twin(&self) -> Twin {
+        Twin {
+            files: Arc::clone(&self.files),
+            repository: self.repository.clone(),
+            journal: self.journal.clone(),
+            calls: self.calls(),
+            time: self.time.clone(),
+        }
+    }
+
     /// Checks what the store offers now, and what has happened since the last audit.
     pub async fn audit(&mut self) -> Result<(), Violation> {
         let listed = self.repository.archives(|_, _| true).await;
@@ -130,6 +144,9 @@ impl Auditor {
         ids.extend(self.offered.keys());
         ids.retain(|id| !self.calls.lock().deleted.contains(id) && !self.complete.contains_key(id));
         for id in ids {
+            if self.calls.lock().forked == Some(id) {
+                continue;
+            }
             let folder = self.repository.folder(id);
             self.has_cause_to_end(&folder).await?;
             match folder.info().await.map_err(unreadable)?.map(|it| it.time) {
@@ -192,7 +209,7 @@ impl Auditor {
         let (id, end) = (folder.id, folder.end().await.map_err(unreadable)?);
         let info = folder.info().await.map_err(unreadable)?;
         let mut journal = self.journal.lock();
-        if info.is_some_and(|info| journal.has_other_shard(id.table, &info.sources)) {
+        if info.is_some_and(|info| journal.has_newer_shard(id.table, &info.sources)) {
             journal.broken.insert((id.table, id.number));
         }
         let is_broken = journal.broken.contains(&(id.table, id.number));
@@ -213,10 +230,19 @@ impl Auditor {
     }
 
     async fn continuous(&mut self, folder: &Folder) -> Result<(), Violation> {
-        let timeline = Timeline::read(folder).await.map_err(unreadable)?;
+        let timeline = Timeline::read_all(folder).await.map_err(unreadable)?;
         let window = timeline.window(0);
         let is_news = self.offered.get(&folder.id).map(|it| &it.window) != window.as_ref();
         self.still_offers(folder.id, window.clone())?;
+        if let Some(window) = &window
+            && folder
+                .end()
+                .await
+                .map_err(unreadable)?
+                .is_some_and(|it| it.cause == Ending::Deleted)
+        {
+            self.has_all_writes(folder.id, Timestamp::end_of_millis(*window.end()))?;
+        }
         let Some(window) = window.filter(|_| is_news || self.rng.chance(0.2)) else {
             return Ok(());
         };
@@ -236,6 +262,20 @@ impl Auditor {
         let ids: Vec<_> = others.map(|(id, _)| *id).chain([folder.id]).collect();
         let journal = self.journal.lock();
         journal.are_whole(&ids, time, &[Place::Before, Place::AfterReset])
+    }
+
+    fn has_all_writes(&self, id: ArchiveId, time: Timestamp) -> Result<(), Violation> {
+        let journal = self.journal.lock();
+        let lost = journal
+            .writes(id)
+            .find(|(it, place)| !it.is_restored(*place, time));
+        lost.map_or(Ok(()), |(write, _)| {
+            let (key, timestamp) = (name(&write.key), write.timestamp);
+            Err((
+                KEEPS_WRITES,
+                format!("{id} ends at {time}, but {key} got {timestamp}"),
+            ))
+        })
     }
 
     /// A time at which a restore is likely to go wrong: that of a copy or a write, or the latest.
@@ -368,6 +408,7 @@ impl Auditor {
         let failed = self.journal.lock().failed.clone();
         for (table, loading) in failed {
             if let LoadFrom::Archive { archive, copy, .. } = loading.from
+                && self.calls.lock().forked != Some(archive)
                 && self.failures_seen.insert(table)
                 && self.repository.folder(archive).manifest(copy).await.is_ok()
             {

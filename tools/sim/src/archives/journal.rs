@@ -148,10 +148,10 @@ impl Invariant for SharedJournal {
 }
 
 impl Journal {
-    /// Whether a table has a shard besides these, which only a recovery makes.
-    pub(super) fn has_other_shard(&self, table: TableId, numbers: &[u32]) -> bool {
+    /// Whether a table has a shard that is newer than these, which only a recovery makes.
+    pub(super) fn has_newer_shard(&self, table: TableId, numbers: &[u32]) -> bool {
         let mut shards = self.shards.keys();
-        shards.any(|shard| shard.table == table && !numbers.contains(&shard.number))
+        shards.any(|shard| shard.table == table && numbers.iter().all(|it| *it < shard.number))
     }
 
     /// The writes of an archive's table. Those of each key are in their order.
@@ -224,7 +224,10 @@ impl Journal {
                 continue;
             };
             match (*upkeep, response) {
-                (Upkeep::Close { archive, .. }, Some(Response::Closed(closed))) => match *closed {
+                (
+                    Upkeep::Close { archive, .. } | Upkeep::CloseRound { archive, .. },
+                    Some(Response::Closed(closed) | Response::RoundClosed(closed, _)),
+                ) => match *closed {
                     Closed::Logging(bounds) => shard.closed(archive, bounds.resolved)?,
                     Closed::Broken(_) => self.broken.extend([(id.table, archive)]),
                     Closed::NotYet => {}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordination::records::{EntryRecord, Record as _};
+use coordination::records::Record as _;
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Connect, CreateMode, Error, MultiOp};
 use model::Table;
@@ -57,20 +57,6 @@ pub(super) async fn restore(coordination: Arc<dyn Connect>, table: Table, exit: 
     .await;
     tokio::time::sleep(LATE).await;
     exit.with("the old record is restored");
-}
-
-/// Writes the decision of a transaction whose entry is pending or missing.
-pub(super) async fn decide(coordination: Arc<dyn Connect>, path: String, entry: EntryRecord) {
-    let (store, content) = (
-        until_it_works(|| coordination.connect()).await,
-        entry.encode(),
-    );
-    // A decided entry refuses both writes. After any other failure, the routers ask again.
-    if store.set(&path, content.clone(), 0).await.is_err() {
-        let create = MultiOp::create(&path, content, CreateMode::Persistent);
-        let _ = store.multi(vec![create]).await;
-    }
-    store.close().await;
 }
 
 /// Removes a table's records. An attempt whose answer was lost may remove them once more a little

@@ -1,11 +1,11 @@
 //! A transaction is decided once (Idziorek et al., ATC 2023, section 4): all replicas of all shards
-//! apply the same decision.
+//! apply the same decision. A shard keeps a commit until all other participants have applied it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datanode::worker::ApplyJob;
-use model::{Command, ShardId, TransactionId};
+use model::{Command, ShardId, TransactionId, Upkeep};
 use parking_lot::Mutex;
 use raft::EntryKind;
 use shard::CommandBatch;
@@ -52,6 +52,10 @@ impl Commits {
 pub(super) struct DecidedOnce {
     decisions: BTreeMap<TransactionId, (bool, ShardId)>,
     commits: Commits,
+    /// The shards that got a prepare of each transaction.
+    prepares: BTreeMap<TransactionId, BTreeSet<ShardId>>,
+    released: BTreeSet<TransactionId>,
+    sealed: BTreeSet<ShardId>,
     was_restored: bool,
 }
 
@@ -75,6 +79,7 @@ impl Invariant for DecidedOnce {
                     continue;
                 };
                 for command in batch.commands {
+                    self.note(*shard, &command);
                     self.decided(*shard, &command)?;
                 }
             }
@@ -89,8 +94,36 @@ impl DecidedOnce {
         Self {
             decisions: BTreeMap::new(),
             commits,
+            prepares: BTreeMap::new(),
+            released: BTreeSet::new(),
+            sealed: BTreeSet::new(),
             was_restored: false,
         }
+    }
+
+    fn note(&mut self, shard: ShardId, command: &Command) {
+        match command {
+            Command::Prepare { transaction, .. } => self
+                .prepares
+                .entry(*transaction)
+                .or_default()
+                .extend([shard]),
+            Command::Seal => self.sealed.extend([shard]),
+            Command::Upkeep(upkeep) => {
+                if let Upkeep::Release(commits) = &**upkeep {
+                    self.released.extend(commits.iter().map(|it| it.1));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether the shard got a prepare of the transaction, and no commit yet.
+    fn awaits(&self, shard: ShardId, transaction: TransactionId) -> bool {
+        self.prepares
+            .get(&transaction)
+            .is_some_and(|it| it.contains(&shard))
+            && !self.commits.of(transaction).contains(&shard)
     }
 
     fn decided(&mut self, shard: ShardId, command: &Command) -> Result<(), String> {
@@ -98,8 +131,12 @@ impl DecidedOnce {
             Command::CommitTransaction { transaction, .. } => (transaction, true),
             // A restored entry is cancelled without a timestamp if no shard is prepared any more.
             // That changes no item.
-            Command::CancelTransaction { timestamp, .. }
-                if self.was_restored && timestamp == model::Timestamp::ZERO =>
+            Command::CancelTransaction {
+                transaction,
+                timestamp,
+            } if self.was_restored
+                && timestamp == model::Timestamp::ZERO
+                && !self.awaits(shard, transaction) =>
             {
                 return Ok(());
             }
@@ -107,6 +144,14 @@ impl DecidedOnce {
             _ => return Ok(()),
         };
         if commit {
+            if self.released.contains(&transaction)
+                && self.awaits(shard, transaction)
+                && !self.sealed.contains(&shard)
+            {
+                return Err(format!(
+                    "the commit of {transaction} was released while shard {shard} had it prepared"
+                ));
+            }
             self.commits.add(transaction, shard);
         }
         let (first, elsewhere) = *self.decisions.entry(transaction).or_insert((commit, shard));

@@ -1,4 +1,4 @@
-//! No intent and no undecided transaction remains once the cluster has settled. Every
+//! No intent, undecided transaction or kept commit remains once the cluster has settled. Every
 //! transaction is finished, even if its coordinator has died, and its entry is removed from the
 //! ledger.
 
@@ -56,6 +56,13 @@ pub(crate) fn intents(store: &MemoryStore) -> Result<Option<String>, String> {
                 let transaction = intent.transaction;
                 return Ok(Some(format!("an intent of {transaction} in shard {shard}")));
             }
+        }
+        if view
+            .scan(&keys::commits(shard, generation, None))
+            .next()
+            .is_some()
+        {
+            return Ok(Some(format!("a kept commit in shard {shard}")));
         }
         let prepared = keys::prepared(shard, generation);
         if view.scan(&prepared).next().is_some() {

@@ -182,9 +182,22 @@ impl Nemesis {
                 self.until(cluster, 60_000, 60_000, Undo::Servers);
                 changes(cluster, "outage", |cluster| cluster.ensemble.outage(true))
             }
+            Kind::LongOutage => self.is_due_once(cluster, kind, 5) && self.long_outage(cluster),
             Kind::FlakyCoordination => self.flaky_coordination(cluster),
             Kind::LateWrites => self.late_writes(cluster),
         }
+    }
+
+    /// Waits for a moment with several transactions in the ledger.
+    fn long_outage(&mut self, cluster: &mut Cluster) -> bool {
+        if super::ledger::entries(&cluster.ensemble.tree()).len() < 3 {
+            return false;
+        }
+        for router in cluster.routers().into_iter().skip(1) {
+            self.until(cluster, 200, 2_000, Undo::Kill(router));
+        }
+        self.until(cluster, 130_000, 135_000, Undo::Servers);
+        changes(cluster, "outage", |cluster| cluster.ensemble.outage(true))
     }
 
     /// Whether a fault that happens once may begin. The archives need some history first.

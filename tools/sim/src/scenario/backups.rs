@@ -2,7 +2,7 @@
 
 use super::{Scenario, base, everything, table};
 use crate::fault::Kind;
-use crate::workload::{Backups, Workload};
+use crate::workload::{Backups, Focus, Workload};
 
 const OF_THE_STORE: [(Kind, u64); 4] = [
     (Kind::SlowBackupStore, 6),
@@ -29,7 +29,10 @@ pub(super) fn backups() -> Scenario {
             tables: vec![table("work", 1)],
             clients: 0,
             keys: 2,
-            backups: Some(Backups { pause_millis: 100 }),
+            backups: Some(Backups {
+                pause_millis: 100,
+                focus: Focus::All,
+            }),
             ..base.workload
         },
         faults: [&everything().faults[..], &OF_THE_STORE, &more].concat(),
@@ -69,13 +72,50 @@ pub(super) fn backup_clocks() -> Scenario {
         name: "backup-clocks",
         about: "backups while all clocks are a year ahead, and afterwards",
         workload: Workload {
-            backups: Some(Backups { pause_millis: 600 }),
+            backups: Some(Backups {
+                pause_millis: 600,
+                focus: Focus::All,
+            }),
             ..base.workload
         },
         faults: vec![(Kind::BriefWrongTime, 1)],
         fault_millis: 3_000,
         seconds: 220,
         ..base
+    }
+}
+
+pub(super) fn last_writes() -> Scenario {
+    Scenario {
+        name: "last-writes",
+        about: "tables with point-in-time restore are deleted during transactions, under every fault",
+        ..with_focus(Focus::Deletions)
+    }
+}
+
+/// No fault keeps the controller from its rounds, so it must notice the copy in time.
+pub(super) fn forks() -> Scenario {
+    Scenario {
+        name: "forks",
+        about: "a copy of the cluster writes to one of its archives",
+        faults: vec![
+            (Kind::ClockSkew, 3),
+            (Kind::DoubleRequests, 2),
+            (Kind::DelayPhases, 2),
+        ],
+        ..with_focus(Focus::Fork)
+    }
+}
+
+fn with_focus(focus: Focus) -> Scenario {
+    let mut scenario = backups();
+    scenario.workload.backups = Some(Backups {
+        pause_millis: 100,
+        focus,
+    });
+    Scenario {
+        seconds: 30,
+        ..scenario
     }
 }
 

@@ -48,6 +48,24 @@ pub(super) fn bank() -> Scenario {
     }
 }
 
+/// Transactions that one shard has prepared and another has refused lose their coordinators. Plain
+/// writes go on, so the second shard forgets them.
+pub(super) fn long_outage() -> Scenario {
+    let transactions = transactions();
+    Scenario {
+        name: "long-outage",
+        about: "ZooKeeper is down for over two minutes, and routers restart meanwhile",
+        workload: Workload {
+            keys: 12,
+            ..transactions.workload
+        },
+        faults: vec![(Kind::LongOutage, 1)],
+        fault_millis: 50,
+        seconds: 145,
+        ..transactions
+    }
+}
+
 /// Faults for scenarios with transactions. Most of them hit coordinators.
 fn coordinators_die() -> Vec<(Kind, u64)> {
     vec![

@@ -25,7 +25,7 @@ use tokio::time::sleep;
 pub use self::bank::BANK;
 use self::bank::QUIET;
 use super::Worker;
-use crate::archives::{Auditor, Calls, RECOVERY_DAYS};
+use crate::archives::{Auditor, Calls, RECOVERY_DAYS, Twin};
 
 /// The most shards that the tables of these clients have at a time.
 pub const SHARDS: u64 = 30;
@@ -37,6 +37,17 @@ pub struct Backups {
     /// The average pause between two writes of a teller, in milliseconds. The other clients wait
     /// for multiples of it.
     pub pause_millis: u64,
+    pub focus: Focus,
+}
+
+/// Which of these clients work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Focus {
+    All,
+    /// Only tenants, who delete tables with point-in-time restore while they write to them.
+    Deletions,
+    /// The tellers, the restorer, and a copy of the cluster.
+    Fork,
 }
 
 /// One of these clients.
@@ -50,6 +61,7 @@ struct User {
 
 /// All of these clients.
 pub struct Users {
+    focus: Focus,
     others: [User; 4],
     tellers: Vec<User>,
 }
@@ -71,6 +83,7 @@ impl Users {
             })
         };
         Some(Self {
+            focus: backups.focus,
             others: [user(0)?, user(1)?, user(2)?, user(3)?],
             tellers: (4..4 + TELLERS).map(user).collect::<Option<_>>()?,
         })
@@ -85,6 +98,7 @@ impl Users {
         let [owner, keeper, restorer, tenant] = self.others;
         let record = owner.worker.record.clone();
         let pause = Duration::from_millis(5 * owner.pause_millis);
+        let twin = auditor.twin();
         let audit = async {
             while !record.stopped() {
                 sleep(pause).await;
@@ -93,14 +107,25 @@ impl Users {
                 }
             }
         };
-        futures::join!(
-            join_all(self.tellers.into_iter().map(User::tell)),
-            owner.own(),
-            keeper.keep(),
-            restorer.restore(),
-            tenant.rent(),
-            audit
-        );
+        let tellers = join_all(self.tellers.into_iter().map(User::tell));
+        match self.focus {
+            Focus::All => {
+                futures::join!(
+                    tellers,
+                    owner.own(),
+                    keeper.keep(),
+                    restorer.restore(),
+                    tenant.rent(40, 0.3),
+                    audit
+                );
+            }
+            Focus::Deletions => {
+                futures::join!(owner.rent(5, 1.0), tenant.rent(5, 1.0), audit);
+            }
+            Focus::Fork => {
+                futures::join!(tellers, restorer.restore(), owner.start_copy(twin), audit);
+            }
+        }
     }
 }
 
@@ -160,6 +185,13 @@ impl User {
         self.calls.lock().backups.push((ids, began..self.micros()));
         self.kept.lock().extend(made);
         Some(())
+    }
+
+    async fn start_copy(mut self, twin: Twin) {
+        sleep(Duration::from_millis(self.worker.rng.between(3_000, 6_000))).await;
+        if let Err((property, what)) = twin.run(self.worker.rng.between(0, 1)).await {
+            self.worker.complain(property, what);
+        }
     }
 
     async fn keep(mut self) {

@@ -113,13 +113,14 @@ impl User {
         false
     }
 
-    pub(super) async fn rent(mut self) {
-        while self.rest(40).await {
+    /// `recovery` is the share of the tables with point-in-time restore.
+    pub(super) async fn rent(mut self, pauses: u64, recovery: f64) {
+        while self.rest(pauses).await {
             let table = self.new_name("rented");
             while !self.create(&table, 2).await {
                 sleep(PAUSE).await;
             }
-            if self.worker.rng.chance(0.3) && self.set_recovery(&table, true).await {
+            if self.worker.rng.chance(recovery) && self.set_recovery(&table, true).await {
                 self.lose_and_restore(&table).await;
             } else {
                 for _ in 0..4 {
@@ -148,8 +149,20 @@ impl User {
             let note = self.note(table);
             let _ = self.call("PutItem", &note).await;
         }
+        let mut transaction = || {
+            let puts = [table, BANK[0]].map(|table| json!({"Put": self.note(table)}));
+            json!({"TransactItems": puts})
+        };
+        let requests = [(); 12].map(|()| transaction());
+        let write = async {
+            for request in &requests {
+                if self.call("TransactWriteItems", request).await.is_err() {
+                    return;
+                }
+            }
+        };
         let promise = Promise::Since(self.micros());
-        if self.delete_table(table, ATTEMPTS).await {
+        if futures::join!(self.delete_table(table, ATTEMPTS), write).0 {
             self.restore_point(table, promise).await;
         }
     }
