@@ -5,13 +5,13 @@ WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
-    cargo build --release --locked && install -D target/release/minidynamo /tree/usr/bin/minidynamo
+    cargo build --profile dist --locked && install -D target/dist/minidynamo /tree/usr/bin/minidynamo
 # A new volume gets the owner of the folder at which it is mounted.
 WORKDIR /folders
 RUN mkdir -p certs/cluster var/lib/minidynamo var/log/minidynamo var/backups/minidynamo
 
 # It has the C library and the public CAs, which S3 needs, but no shell.
-FROM gcr.io/distroless/cc-debian12
+FROM gcr.io/distroless/cc-debian13
 # For health checks.
 COPY --from=busybox:1.37-musl /bin/busybox /usr/bin/wget
 COPY --from=build /tree/usr/bin/minidynamo /usr/bin/minidynamo
