@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, ClusterOptions, Workload, WorkloadOptions, eventually};
+use crate::support::{Cluster, ClusterOptions, Scale, Workload, WorkloadOptions, eventually};
 
 const SHARDS: u32 = 12;
 /// The share of each of three nodes.
@@ -44,7 +44,7 @@ async fn until_led(cluster: &Cluster, what: &str, wanted: impl Fn(&[u32]) -> boo
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_leads_its_share_after_a_creation_and_again_after_it_was_away() {
-    let mut cluster = ClusterOptions::new(3, 2).alone().start().await;
+    let mut cluster = ClusterOptions::new(3, 2).start().await;
     let tables = cluster.tables(0);
     tables.create("people", SHARDS, 3).await.unwrap();
     let mut workload = Workload::start(load(), cluster.router_addresses());
@@ -54,7 +54,10 @@ async fn every_node_leads_its_share_after_a_creation_and_again_after_it_was_away
     eprintln!("the slowest put meanwhile took {slowest:?}");
     // A transfer of leadership takes milliseconds. With an election timeout it would certainly take
     // longer than this.
-    assert!(slowest < Duration::from_secs(1), "{slowest:?}");
+    assert!(
+        slowest < Scale::from_environment().limit(Duration::from_secs(1)),
+        "{slowest:?}"
+    );
 
     cluster.nodes[0].kill();
     let all = |led: &[u32]| led.iter().sum::<u32>() == SHARDS;
@@ -69,7 +72,10 @@ async fn every_node_leads_its_share_after_a_creation_and_again_after_it_was_away
     assert_eq!(history.unconfirmed(), [].into());
     let slowest = history.slowest_since(back);
     eprintln!("the slowest put after its return took {slowest:?}");
-    assert!(slowest < Duration::from_secs(1), "{slowest:?}");
+    assert!(
+        slowest < Scale::from_environment().limit(Duration::from_secs(1)),
+        "{slowest:?}"
+    );
     history.assert_kept(&cluster.kv(0)).await;
     cluster.assert_verified("people").await;
 }

@@ -15,7 +15,7 @@ async fn a_node_without_room_to_start_waits_for_it() {
     let wrapper = ["unshare", "--mount", "sh", "-c", FULL, &dir];
     let trial = [&wrapper[..], &["true"]].concat();
     if Output::of_words(&trial).await.code != 0 {
-        return eprintln!("skipped: no mount namespaces here");
+        return crate::support::skip("it needs mount namespaces");
     }
     let mut node = cluster.nodes.remove(0).under(&wrapper);
     node.spawn();

@@ -33,7 +33,7 @@ fn options(confirmed: usize) -> WorkloadOptions {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_costs_no_confirmed_write_and_three_seconds_at_most() {
     let puts = Scale::from_environment().count(10_000, 1_000_000);
-    let mut cluster = ClusterOptions::new(3, 2).alone().start().await;
+    let mut cluster = ClusterOptions::new(3, 2).start().await;
     let tables = create_tables(&cluster).await;
     let minutes = Duration::from_secs(60 + puts as u64 / 200);
     let mut workload = Workload::start(
@@ -59,7 +59,8 @@ async fn a_killed_leader_costs_no_confirmed_write_and_three_seconds_at_most() {
     eprintln!("first confirmed write after the kill: {first:?}");
     assert_eq!(first.len(), 8);
     for (shard, took) in first {
-        let in_time = took.is_some_and(|took| took < Duration::from_secs(3));
+        let in_time =
+            took.is_some_and(|took| took < Scale::from_environment().limit(Duration::from_secs(3)));
         assert!(in_time, "shard {shard}: {took:?}");
     }
     history.assert_kept(&cluster.kv(0)).await;

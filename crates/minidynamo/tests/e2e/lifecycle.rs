@@ -283,7 +283,7 @@ async fn led(cluster: &Cluster) -> u32 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_stopped_under_load_has_handed_over_and_no_put_fails() {
-    let options = ClusterOptions::new(3, 2).alone();
+    let options = ClusterOptions::new(3, 2);
     let mut cluster = cluster_with_data(options).await;
     let people: TableDescription = cluster.tables(0).describe("people", false).await.unwrap();
     let shards = u32::try_from(people.shards.len()).unwrap();
@@ -300,14 +300,22 @@ async fn a_node_that_is_stopped_under_load_has_handed_over_and_no_put_fails() {
             let led = led(&cluster).await;
             (led == shards).then_some(()).ok_or(led)
         };
-        eventually("others lead", Duration::from_millis(300), others_lead).await;
+        eventually(
+            "others lead",
+            Scale::from_environment().limit(Duration::from_millis(300)),
+            others_lead,
+        )
+        .await;
         let now = workload.confirmed();
         workload.reach(now + 300, Duration::from_secs(30)).await;
         let history = workload.stop().await;
         assert_eq!(history.unconfirmed(), [].into(), "round {round}");
         let slowest = history.slowest();
         eprintln!("it led {leads} of {shards} shards; the slowest put took {slowest:?}");
-        assert!(slowest < Duration::from_secs(1), "{slowest:?}");
+        assert!(
+            slowest < Scale::from_environment().limit(Duration::from_secs(1)),
+            "{slowest:?}"
+        );
         cluster.nodes[node].start().await;
         history.assert_kept(&cluster.kv(0)).await;
     }

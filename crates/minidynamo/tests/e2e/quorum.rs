@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use api::Reason;
 
-use crate::support::{Cluster, ClusterOptions, Failure, Kv, eventually};
+use crate::support::{Cluster, ClusterOptions, Failure, Kv, Scale, eventually};
 
 /// How soon all new requests must be refused, whether the lost nodes' connections are closed or
 /// only silent.
@@ -19,7 +19,12 @@ fn refused_at_once<T: std::fmt::Debug>(
 ) -> Result<(), String> {
     let took = asked.elapsed();
     match answer {
-        Err(failure) if failure.reason() == Some(Reason::NoQuorum) && took < AT_ONCE => Ok(()),
+        Err(failure)
+            if failure.reason() == Some(Reason::NoQuorum)
+                && took < Scale::from_environment().limit(AT_ONCE) =>
+        {
+            Ok(())
+        }
         _ => Err(format!("after {took:?}: {answer:?}")),
     }
 }
@@ -72,6 +77,7 @@ async fn without_a_majority(
     take(cluster);
     for key in &keys {
         let rest = DETECTED.saturating_sub(taken.elapsed()).max(2 * AT_ONCE);
+        let rest = Scale::from_environment().limit(rest);
         eventually("NO_QUORUM", rest, || put_and_get_are_soon_refused(&kv, key)).await;
     }
     for key in &keys {
@@ -101,7 +107,7 @@ async fn without_a_majority(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_two_of_three_nodes_killed_only_eventual_reads_are_answered() {
-    let mut cluster = ClusterOptions::new(3, 1).alone().start().await;
+    let mut cluster = ClusterOptions::new(3, 1).start().await;
     let take = |cluster: &mut Cluster| {
         cluster.nodes[1].kill();
         cluster.nodes[2].kill();
@@ -114,7 +120,7 @@ async fn with_two_of_three_nodes_killed_only_eventual_reads_are_answered() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_two_of_three_nodes_paused_only_eventual_reads_are_answered() {
-    let mut cluster = ClusterOptions::new(3, 1).alone().start().await;
+    let mut cluster = ClusterOptions::new(3, 1).start().await;
     let take = |cluster: &mut Cluster| {
         cluster.nodes[1].pause();
         cluster.nodes[2].pause();

@@ -18,6 +18,19 @@ async fn cluster() -> Cluster {
     cluster
 }
 
+/// These cases need no cluster of their own.
+#[tokio::test(flavor = "multi_thread")]
+async fn bad_requests_are_refused() {
+    let cluster = cluster().await;
+    a_table_on_more_nodes_than_there_are_is_refused_and_leaves_nothing(&cluster).await;
+    a_missing_table_is_said_to_be_missing_by_every_command(&cluster).await;
+    an_http_1_request_to_a_grpc_port_is_told_what_is_there(&cluster).await;
+    a_write_issued_in_the_future_is_refused(&cluster).await;
+    a_write_older_than_a_shards_memory_is_not_applied_and_said_at_once(&cluster).await;
+    messages_over_the_limit_are_refused_and_the_connection_lives_on(&cluster).await;
+    table_names_and_counts_outside_the_limits_are_refused(&cluster).await;
+}
+
 fn invalid<T: std::fmt::Debug>(what: &str, field: &str, answer: Result<T, Failure>) {
     let Err(Failure::Said(error)) = answer else {
         panic!("{what}: {answer:?}");
@@ -111,9 +124,7 @@ async fn put_from_stdin(cluster: &Cluster, value: &[u8]) -> Output {
     Output::from(output.unwrap().unwrap())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn table_names_and_counts_outside_the_limits_are_refused() {
-    let cluster = cluster().await;
+async fn table_names_and_counts_outside_the_limits_are_refused(cluster: &Cluster) {
     let tables = cluster.tables(0);
     for name in ["", "ab", "with space", "sl/ash", "ümlaut", &"n".repeat(256)] {
         invalid(name, "name", tables.create(name, 1, 3).await);
@@ -147,9 +158,7 @@ async fn table_names_and_counts_outside_the_limits_are_refused() {
     cluster.kv(0).put(&longest, "k", "v").await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_table_on_more_nodes_than_there_are_is_refused_and_leaves_nothing() {
-    let cluster = cluster().await;
+async fn a_table_on_more_nodes_than_there_are_is_refused_and_leaves_nothing(cluster: &Cluster) {
     let create = cluster.tables(0).create("others", 1, 5).await.unwrap_err();
     assert_eq!(create.reason(), Some(Reason::TooFewNodes), "{create}");
     let create = cluster
@@ -160,9 +169,7 @@ async fn a_table_on_more_nodes_than_there_are_is_refused_and_leaves_nothing() {
     assert_eq!(cluster.tables(0).list().await.unwrap(), ["people"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_missing_table_is_said_to_be_missing_by_every_command() {
-    let cluster = cluster().await;
+async fn a_missing_table_is_said_to_be_missing_by_every_command(cluster: &Cluster) {
     let cli = cluster.cli();
     let commands: [&[&str]; 6] = [
         &["get", "nobody", "k"],
@@ -253,9 +260,7 @@ async fn a_table_that_is_being_deleted_does_not_exist_for_data() {
     assert_eq!(kv.get_eventual("people", "k").await.unwrap(), None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_http_1_request_to_a_grpc_port_is_told_what_is_there() {
-    let cluster = cluster().await;
+async fn an_http_1_request_to_a_grpc_port_is_told_what_is_there(cluster: &Cluster) {
     for (process, what) in [
         (&cluster.routers[0], "a router of Mini-DynamoDB"),
         (&cluster.nodes[0], "a data node of Mini-DynamoDB"),
@@ -273,9 +278,7 @@ async fn an_http_1_request_to_a_grpc_port_is_told_what_is_there() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn messages_over_the_limit_are_refused_and_the_connection_lives_on() {
-    let cluster = cluster().await;
+async fn messages_over_the_limit_are_refused_and_the_connection_lives_on(cluster: &Cluster) {
     let mut raw = cluster.kv(0).raw();
     let put = PutRequest {
         table: "people".to_owned(),
@@ -343,9 +346,7 @@ fn now_millis() -> u64 {
     now.unwrap().as_millis() as u64
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_write_issued_in_the_future_is_refused() {
-    let cluster = cluster().await;
+async fn a_write_issued_in_the_future_is_refused(cluster: &Cluster) {
     let mut raw = cluster.kv(0).raw();
     for issued_at_millis in [now_millis() + 600_000, u64::MAX] {
         let status = raw.put(put_issued_at(issued_at_millis)).await.unwrap_err();
@@ -355,9 +356,7 @@ async fn a_write_issued_in_the_future_is_refused() {
     assert_eq!(cluster.kv(0).get("people", "k").await.unwrap(), None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_write_older_than_a_shards_memory_is_not_applied_and_said_at_once() {
-    let cluster = cluster().await;
+async fn a_write_older_than_a_shards_memory_is_not_applied_and_said_at_once(cluster: &Cluster) {
     let mut raw = cluster.kv(0).raw();
     for issued_at_millis in [0, now_millis() - 600_000] {
         let asked = Instant::now();

@@ -106,12 +106,13 @@ async fn without_zookeeper_existing_tables_are_read_and_written() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_router_without_requests_sees_a_new_table_within_a_second() {
-    let mut cluster = ClusterOptions::new(3, 2).alone().start().await;
+    let mut cluster = ClusterOptions::new(3, 2).start().await;
     cluster.tables(0).create("people", 2, 3).await.unwrap();
     let created = Instant::now();
     // A request for an unknown table would make the router read ZooKeeper. So send the first one
     // when the router must have seen the table already.
-    tokio::time::sleep_until(created + Duration::from_secs(1)).await;
+    tokio::time::sleep_until(created + Scale::from_environment().limit(Duration::from_secs(1)))
+        .await;
     cluster.zookeeper.pause();
     let written = cluster.kv(1).put("people", "key", "value").await;
     cluster.zookeeper.resume();
@@ -125,10 +126,13 @@ async fn a_steady_load_reads_nothing_from_zookeeper() {
     let mut workload = Workload::start(load(usize::MAX), cluster.router_addresses());
     workload.reach(500, Duration::from_secs(30)).await;
 
-    let length = Scale::from_environment().seconds(10, 60);
+    let length = Scale::from_environment().seconds(5, 60);
     let before = cluster.zookeeper.counters().await;
     let already = workload.confirmed();
+    let began = Instant::now();
     works_for(&mut workload, length).await;
+    workload.reach(already + 501, Duration::from_secs(30)).await;
+    let length = began.elapsed();
     let after = cluster.zookeeper.counters().await;
     let confirmed = workload.confirmed() - already;
     workload.stop().await;
@@ -143,7 +147,6 @@ async fn a_steady_load_reads_nothing_from_zookeeper() {
         packets <= pings,
         "{packets} packets, {pings} pings at the most, {confirmed} writes"
     );
-    assert!(confirmed > 500, "only {confirmed} writes: not a load");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@
 //! | a condition that becomes true | [`eventually`], with a deadline |
 //! | that no confirmed write is lost | [`Workload`], which records the answer to each write |
 //! | that nothing superfluous is left | [`assert_nothing_left`]: ZooKeeper and the disks contain exactly the existing tables |
-//! | time | [`ClusterOptions::alone`]: no other test runs at the same time |
+//! | time | [`Scale::limit`]: only the long form checks a promised time closely |
 //!
 //! When a test ends, it kills its processes and searches their stderr for panics. If it fails, it
 //! prints the end of each stderr. With `MINIDYNAMO_KEEP_LOGS=DIR` all logs are kept in that
@@ -49,3 +49,16 @@ pub(crate) use workload::{Expected, Workload, WorkloadOptions, WriteResult};
 pub(crate) use zookeeper::ZooKeeper;
 
 pub(crate) use ::zookeeper::testing::free_port;
+
+/// Says why the running test can't do its work here. `scripts/test` lists these lines at its end.
+pub(crate) fn skip(reason: &str) {
+    use std::io::Write as _;
+    let thread = std::thread::current();
+    let line = format!(
+        "\nSKIPPED: {}: {}\n",
+        thread.name().unwrap_or_default(),
+        reason.trim()
+    );
+    // The test runner would hide the output of `eprintln!`.
+    let _ = std::io::stderr().write_all(line.as_bytes());
+}

@@ -2,7 +2,6 @@
 //!
 //! The test itself is `three_machines/check.py`, because its client is boto3.
 
-use std::io::{self, Write as _};
 use std::path::Path;
 
 use crate::support::{BINARY, Machine, Output, Scale};
@@ -21,9 +20,7 @@ async fn the_page_leads_to_a_cluster_that_survives_a_dead_machine_and_admits_no_
     // The program has its own time limit, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {
-        // The test runner would hide the output of `eprintln!`.
-        let _ = write!(io::stderr(), "SKIPPED: {}", output.stdout);
-        return;
+        return crate::support::skip(&output.stdout);
     }
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }

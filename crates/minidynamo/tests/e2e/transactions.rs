@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use api::Reason;
@@ -81,10 +81,10 @@ struct Told {
 }
 
 /// Executes transfers and audits until the end.
-async fn tell(client: Client, mut random: StdRng, end: Instant) -> Told {
+async fn tell(client: Client, mut random: StdRng, end: Arc<AtomicBool>) -> Told {
     let mut told = Told::default();
     let mut ticks = now_and_then();
-    while Instant::now() < end {
+    while !end.load(Ordering::Relaxed) {
         let number = random.random_range(0..GROUPS);
         let accounts = group(number);
         if random.random_range(0..5) == 0 {
@@ -124,9 +124,8 @@ async fn tell(client: Client, mut random: StdRng, end: Instant) -> Told {
 
 /// Kills or pauses one process after the other: a router, a data node, ZooKeeper's leader. In the
 /// end all of them run.
-async fn kill_in_turn(cluster: &mut Cluster, mut random: StdRng, end: Instant) {
-    let mut turn = 0;
-    while Instant::now() < end {
+async fn kill_in_turn(cluster: &mut Cluster, mut random: StdRng, kills: usize) {
+    for turn in 0..kills {
         sleep(Duration::from_millis(random.random_range(300..1500))).await;
         match turn % 3 {
             0 => kill_one(&mut cluster.routers, &mut random).await,
@@ -137,7 +136,6 @@ async fn kill_in_turn(cluster: &mut Cluster, mut random: StdRng, end: Instant) {
                 cluster.zookeeper.start_again().await;
             }
         }
-        turn += 1;
     }
 }
 
@@ -191,12 +189,13 @@ async fn money_is_never_lost_while_everything_dies_in_turn() {
     let routers = cluster.router_addresses();
     open_accounts(&client_of(&routers, 0)).await;
 
-    let end = Instant::now() + Scale::from_environment().seconds(60, 300);
+    let end = Arc::new(AtomicBool::new(false));
     let mut tellers = JoinSet::new();
     for number in 0..CLIENTS {
-        tellers.spawn(tell(client_of(&routers, number), fork(), end));
+        tellers.spawn(tell(client_of(&routers, number), fork(), Arc::clone(&end)));
     }
-    kill_in_turn(&mut cluster, fork(), end).await;
+    kill_in_turn(&mut cluster, fork(), Scale::from_environment().count(9, 90)).await;
+    end.store(true, Ordering::Relaxed);
     let mut transferred = 0;
     for told in tellers.join_all().await {
         println!("{told:?}");
@@ -279,47 +278,50 @@ async fn transactions_of_a_dead_coordinator_are_finished_by_others() {
 /// because of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn under_contention_everybody_commits_and_plain_reads_never_fail() {
-    let cluster = ClusterOptions::new(3, 1).alone().start().await;
+    let cluster = ClusterOptions::new(3, 1).start().await;
     cluster.tables(0).create("hot", 4, 3).await.unwrap();
     let routers = cluster.router_addresses();
-    let stretch = Duration::from_secs(20);
-    let stretches = Scale::from_environment().count(1, 6);
-    let begin = Instant::now();
-    let end = begin + stretch * stretches as u32;
+    let scale = Scale::from_environment();
+    let (turns, patience) = (scale.count(2, 50), scale.limit(Duration::from_secs(20)));
+    // All clients go on until the last one has had its turns.
+    let unfinished = Arc::new(AtomicUsize::new(32));
     let mut clients = JoinSet::new();
     for number in 0..32 {
-        let client = client_of(&routers, 0);
+        let (client, unfinished) = (client_of(&routers, 0), Arc::clone(&unfinished));
         clients.spawn(async move {
             let mut random = StdRng::seed_from_u64(number);
-            let (mut commits, mut cancelled) = (vec![0_usize; stretches + 1], 0_usize);
-            let mut pause = 1;
-            while Instant::now() < end {
+            let (mut commits, mut pause, mut last_turn) = (0, 1, Instant::now());
+            while unfinished.load(Ordering::Relaxed) > 0 {
+                assert!(
+                    last_turn.elapsed() < patience,
+                    "client {number} gets no turn"
+                );
                 let first = random.random_range(0..10);
                 let second = (first + random.random_range(1..10)) % 10;
-                let value = format!("{number}-{}", commits.iter().sum::<usize>());
+                let value = format!("{number}-{commits}");
                 let items = [first, second]
                     .map(|key| TransactItem::new("hot", format!("key-{key}"), value.clone()));
                 match client.transact_put(items, None).await {
                     Ok(_) => {
-                        let place = begin.elapsed().as_secs() / stretch.as_secs();
-                        commits[place as usize] += 1;
-                        pause = 1;
+                        (commits, pause, last_turn) = (commits + 1, 1, Instant::now());
+                        unfinished.fetch_sub(usize::from(commits == turns), Ordering::Relaxed);
                     }
                     Err(error) => {
                         assert!(error.certainly_not_applied(), "{error}");
-                        cancelled += 1;
                         pause = (pause * 2).min(64);
                         let millis = random.random_range(0..=pause);
                         sleep(Duration::from_millis(millis)).await;
                     }
                 }
             }
-            (number, commits, cancelled)
         });
     }
     let reader = client_of(&routers, 0);
     let mut reads = 0;
-    while Instant::now() < end {
+    while !clients.is_empty() {
+        while let Some(ended) = clients.try_join_next() {
+            ended.unwrap();
+        }
         for key in 0..10 {
             let consistency = [Consistency::Strong, Consistency::Eventual][reads % 2];
             let read = reader.get("hot", format!("key-{key}"), consistency).await;
@@ -327,18 +329,6 @@ async fn under_contention_everybody_commits_and_plain_reads_never_fail() {
             reads += 1;
         }
     }
-    let (mut all_commits, mut all_cancelled) = (0, 0);
-    for (number, commits, cancelled) in clients.join_all().await {
-        for (place, count) in commits.iter().enumerate().take(stretches) {
-            assert!(
-                *count > 0,
-                "client {number} got no turn in stretch {place}: {commits:?}"
-            );
-        }
-        all_commits += commits.iter().sum::<usize>();
-        all_cancelled += cancelled;
-    }
-    println!("{all_commits} commits, {all_cancelled} cancelled, {reads} reads, none failed");
 }
 
 mod requests {

@@ -1,7 +1,6 @@
 //! Garage, a real S3 server, on loopback. `scripts/prerequisites` installs it.
 
 use std::fs;
-use std::io::{self, Write as _};
 use std::path::Path;
 
 use super::{Place, WITHIN, contract};
@@ -25,9 +24,7 @@ impl Garage {
     pub(super) fn is_installed() -> bool {
         let exists = Path::new(PROGRAM).exists();
         if !exists {
-            // The test runner would hide the output of `eprintln!`.
-            let note = "SKIPPED: the test with S3 needs garage, which scripts/test installs with micromamba";
-            let _ = writeln!(io::stderr(), "{note}");
+            crate::support::skip("it needs garage, which scripts/test installs with micromamba");
         }
         exists
     }

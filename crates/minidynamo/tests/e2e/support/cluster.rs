@@ -61,7 +61,7 @@ impl ClusterOptions {
         self
     }
 
-    /// Run no other test at the same time. For tests that measure time.
+    /// Run no other test at the same time. For tests that need all processors.
     #[must_use]
     pub(crate) fn alone(mut self) -> Self {
         self.alone = true;

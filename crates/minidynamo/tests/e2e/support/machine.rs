@@ -6,7 +6,7 @@ static MACHINE: RwLock<()> = RwLock::const_new(());
 
 /// A lock on the machine, held by each running test.
 ///
-/// A few tests run in parallel. But a test that measures time must run alone.
+/// A few tests run in parallel. But a test that needs all processors must run alone.
 pub(crate) enum Machine {
     /// Other tests may run at the same time.
     Shared {

@@ -19,6 +19,11 @@ impl Scale {
         if self.long { long } else { short }
     }
 
+    /// A promised time. Only the long form checks it closely, because its tests run one at a time.
+    pub(crate) fn limit(self, promised: Duration) -> Duration {
+        if self.long { promised } else { 4 * promised }
+    }
+
     pub(crate) fn seconds(self, short: u64, long: u64) -> Duration {
         Duration::from_secs(if self.long { long } else { short })
     }
