@@ -117,6 +117,10 @@ fn decide(id: u128, timestamp: Timestamp, commit: bool) -> Command {
     Command::decide(transaction, timestamp, decision)
 }
 
+fn release(id: u128, timestamp: Timestamp) -> Command {
+    model::Upkeep::Release(vec![(timestamp, TransactionId(id))]).into()
+}
+
 fn inquire(id: u128, timestamp: Timestamp) -> Command {
     inquire_of(id, timestamp, &[])
 }

@@ -169,6 +169,7 @@ fn prepared(value: Option<&'static [u8]>) -> Item {
 pub(super) fn a_key_with_an_intent_is_neither_written_nor_deleted() {
     for value in [None, Some(&b"old"[..])] {
         let mut replica = Replica::new();
+        replica.step(Vec::new());
         replica.plant("a", &prepared(value));
         let before = replica.machine.meta().clone();
         assert_eq!(replica.one(put("a", "1", request(NOW, 1))), conflict(1));

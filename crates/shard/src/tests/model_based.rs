@@ -29,6 +29,8 @@ struct Model {
     items: BTreeMap<Key, (Bytes, u64, Timestamp)>,
     max_delete: Timestamp,
     prepared: BTreeMap<TransactionId, (Timestamp, Vec<Write>)>,
+    /// These logs release no commit.
+    kept: Vec<model::CommitId>,
     changes: u64,
     sealed: bool,
     floor: u64,
@@ -287,6 +289,8 @@ impl Model {
             0
         };
         let timestamp = prepared.as_ref().map_or(timestamp, |prepared| prepared.0);
+        self.kept
+            .extend((commit && prepared.is_some()).then_some((timestamp, id)));
         let items = prepared.into_iter().flat_map(|(_, items)| items);
         for (change, item) in (first..).zip(items) {
             if commit {
@@ -309,6 +313,9 @@ impl Model {
     fn inquire(&self, id: TransactionId, timestamp: Timestamp, keys: &[Key]) -> Response {
         if self.prepared.contains_key(&id) {
             return state(TransactionState::Prepared);
+        }
+        if self.kept.contains(&(timestamp, id)) {
+            return state(TransactionState::Committed);
         }
         let committed = |committed| {
             state(if committed {

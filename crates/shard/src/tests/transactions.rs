@@ -575,6 +575,7 @@ fn an_inquiry_is_told_what_the_shard_knows_and_for_how_long() {
     );
     replica.now_millis = NOW;
     replica.one(decide(1, TS, true));
+    replica.one(release(1, TS));
     replica.one(decide(2, TS, false));
     replica.restart();
     assert_eq!(replica.one(inquire(1, TS)), state(Committed));
@@ -595,6 +596,7 @@ fn where_the_shard_has_forgotten_an_older_item_shows_that_nothing_was_committed(
     replica.now_millis = NOW;
     replica.one(prepare(1, TS, puts(&[("a", "x"), ("b", "x")])));
     replica.one(decide(1, TS, true));
+    replica.one(release(1, TS));
     replica.now_millis = NOW + 11 + WINDOW;
     for (keys, expected) in [
         (&["a", "b"][..], Forgotten),
@@ -800,6 +802,7 @@ pub(super) fn a_decision_that_comes_late_is_not_denied_by_a_slower_clock() {
     replica.now_millis = 1_121_000;
     assert_eq!(replica.one(decide(1, timestamp, true)), written(1));
     replica.now_millis = 1_100_000;
+    replica.one(release(1, timestamp));
     let asked = replica.one(inquire_of(1, timestamp, &["a"]));
     assert_eq!(asked, state(TransactionState::Forgotten));
 }
