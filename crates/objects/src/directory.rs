@@ -128,7 +128,11 @@ impl Directory {
     pub(crate) fn find(&self, prefix: &str, caller: &Caller) -> io::Result<Page> {
         let mut files = Vec::new();
         self.walk(prefix, caller, |path, entry| {
-            if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
+            // Release 1df121f6 names the unfinished files of an export like this.
+            let is_old = path
+                .rsplit_once(".json.gz#")
+                .is_some_and(|(_, end)| end.parse::<u32>().is_ok());
+            if is_old || entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
                 return Ok(());
             }
             match existing(fs::metadata(entry.path()))? {

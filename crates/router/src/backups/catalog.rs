@@ -291,18 +291,19 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
     else {
         return Ok(None);
     };
+    let end = match folder.end().await {
+        Err(error) if error.is_damage() => None,
+        end => end?,
+    };
+    // If the history went on, it was a copy of its cluster that turned it off.
+    let went_on = |end: &End| end.millis.saturating_add(backup::IDLE_MILLIS) < *window.end();
+    let end = end.filter(|it| it.cause != Ending::TurnedOff || !went_on(it));
     Ok(Some(State::Continuous(Box::new(History {
         expiry_millis: window.end().saturating_add(period_millis(admin, days)),
         window,
         table: newest.table.clone(),
         items: copy.items,
         bytes: copy.bytes,
-        end: folder.end().await.or_else(|error| {
-            if error.is_damage() {
-                Ok(None)
-            } else {
-                Err(error)
-            }
-        })?,
+        end,
     }))))
 }

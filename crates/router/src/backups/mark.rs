@@ -140,6 +140,6 @@ pub(super) async fn check(admin: &Admin, store: &dyn Store) -> Result<(), StoreE
     }
     Err(StoreError(format!(
         "it lacks this cluster's file {mark}: mount its share, or correct --backup-store. To move to a \
-         new store on purpose, run `minidynamo backup adopt-store`"
+         new store on purpose, as a copy of a cluster should, run `minidynamo backup adopt-store`"
     )))
 }

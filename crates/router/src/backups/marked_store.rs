@@ -35,8 +35,8 @@ impl MarkedStore {
 
     /// Returns what a read or a list has found at a path.
     async fn checked<T: Default + PartialEq>(&self, path: &str, found: T) -> Result<T, StoreError> {
-        let cluster = self.admin.sessions.cluster();
-        let is_own = cluster.is_some_and(|it| path.starts_with(&it.to_string()));
+        let ids = super::fork::ids(&self.admin);
+        let is_own = ids.iter().any(|it| path.starts_with(&it.to_string()));
         if found == T::default() && (is_own || path.is_empty()) {
             self.check().await?;
         }

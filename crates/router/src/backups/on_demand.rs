@@ -215,8 +215,8 @@ pub(crate) async fn cancel(
 pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> {
     let (id, folder) = (backup.id, repository(admin)?.folder(backup.id));
     let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
+    // A history under this cluster's id may be that of a copy.
     if let State::Continuous(history) = &backup.state
-        && id.cluster != own_cluster(admin)?
         && history.end.is_none()
         && (*history.window.end() > since || folder.is_written_since(None, since).await?)
     {

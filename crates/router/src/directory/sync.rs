@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordination::records::Record as _;
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use coordination::{Change, Coordination, SessionState};
@@ -155,7 +156,20 @@ impl DirectorySync<'_> {
             }
         }
         if dirty.members {
-            snapshot.backup_ids = read::backup_ids(store).await?.0.ids;
+            match read::backup_ids(store).await? {
+                // ZooKeeper has lost them.
+                (mut record, None) if !snapshot.backup_ids.is_empty() => {
+                    record.ids.clone_from(&snapshot.backup_ids);
+                    store
+                        .create(
+                            &Node::BackupIds.path(),
+                            record.encode(),
+                            coordination::CreateMode::Persistent,
+                        )
+                        .await?;
+                }
+                (record, _) => snapshot.backup_ids = record.ids,
+            }
             let listing = registry::read_members(store).await?;
             // If a node's record is damaged, keep its last known address.
             snapshot
