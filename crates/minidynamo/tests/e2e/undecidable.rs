@@ -28,7 +28,7 @@ async fn the_status_fails_until_an_operator_decides_what_the_shards_cannot() {
             "people",
             shard,
             "--from",
-            cluster.nodes[0].address(),
+            cluster.nodes[0].address().trim_start_matches("http://"),
         ];
         eventually("the shard is recovered", PATIENCE, || async {
             let output = cli.run(&words).await;

@@ -490,7 +490,7 @@ fn closing_time(operation: &Operation) -> Option<u64> {
     };
     match &**command {
         model::Command::Upkeep(upkeep) => match **upkeep {
-            model::Upkeep::Close { time, .. } => Some(time.millis()),
+            model::Upkeep::CloseRound { time, .. } => Some(time.millis()),
             _ => None,
         },
         _ => None,
