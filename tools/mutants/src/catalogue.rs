@@ -514,7 +514,7 @@ catalogue! {
         mistake: "A shard does not remember how a transaction was decided, so that a prepare that comes after the cancellation is accepted.",
         violates: "at rest, no intents; a decision never changes",
         needs: "prepares that arrive after their transaction was cancelled, or a ledger that loses what is half applied",
-        caught_by: Ci("lost-entries", "decided-once"),
+        caught_by: Test("shard"),
     }
     LateDecisionForgotten "late-decision-forgotten" {
         mistake: "A decision that is too old by the clock of its entry leaves no trace, and by a slower clock the shard denies the transaction.",
