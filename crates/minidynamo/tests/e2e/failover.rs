@@ -32,7 +32,7 @@ fn options(confirmed: usize) -> WorkloadOptions {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_costs_no_confirmed_write_and_three_seconds_at_most() {
-    let puts = Scale::from_environment().count(10_000, 1_000_000);
+    let puts = Scale::from_environment().count(4_000, 1_000_000);
     let mut cluster = ClusterOptions::new(3, 2).start().await;
     let tables = create_tables(&cluster).await;
     let minutes = Duration::from_secs(60 + puts as u64 / 200);

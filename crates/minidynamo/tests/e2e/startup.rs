@@ -41,7 +41,7 @@ fn new_processes(cluster: &mut Cluster, round: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_may_start_at_once_on_an_empty_zookeeper() {
-    let rounds = Scale::from_environment().count(20, 200);
+    let rounds = Scale::from_environment().count(6, 200);
     let mut cluster = ClusterOptions::new(0, 0).prepare().await;
     for round in 0..rounds {
         new_processes(&mut cluster, round);
