@@ -9,7 +9,7 @@ const MAX_ATTEMPTS: u32 = 5;
 pub(super) struct Attempts {
     made: u32,
     /// The outcome of an earlier attempt is unknown.
-    unsettled: bool,
+    pub(super) unsettled: bool,
 }
 
 impl Attempts {

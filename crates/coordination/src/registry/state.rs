@@ -76,6 +76,13 @@ async fn replace(
     value: Table,
 ) -> Result<Versioned<Table>, Error> {
     let path = Node::Table(value.id).path();
+    // Two callers may choose the same id for their backups. Only the one that wrote it may use it.
+    let before = &table.value.features.backups;
+    let begins_backup = value
+        .features
+        .backups
+        .on_demand()
+        .any(|it| before.archive(it.id).is_none());
     let mut attempts = Attempts::new();
     loop {
         let version = if mutant!(VersionUnchecked) {
@@ -91,7 +98,9 @@ async fn replace(
         attempts.look(store, error).await?;
         let current = read_table(store, value.id).await;
         match current.map_err(|error| attempts.honest_read(error))? {
-            Some(current) if current.value == value => return Ok(current),
+            Some(current) if current.value == value && (attempts.unsettled || !begins_backup) => {
+                return Ok(current);
+            }
             Some(current) if current.version == table.version => {}
             _ => return Err(Error::Changed { table: value.id }),
         }

@@ -12,7 +12,7 @@ use coordination::registry::{
     Creation, Election, Error, Leadership, Restoration, Versioned, confirm_destroyed, create_table,
     forget_node, initialise, read_cluster, read_live_nodes, read_members, read_table, read_tables,
     read_tombstones, register_live_node, register_member, remove_table, restore_table,
-    set_table_state, sweep_tombstones, tombstones_of,
+    set_table_settings, set_table_state, sweep_tombstones, tombstones_of,
 };
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, SessionState, SharedCoordination};
@@ -161,6 +161,26 @@ async fn of_several_creates_of_one_name_one_succeeds_and_the_others_know_by_whom
         let tables = read_tables(&*sessions[0]).await.unwrap();
         assert_eq!(tables.entries.len(), 5);
         assert_eq!(tables.unreadable, []);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_one_of_two_callers_begins_a_backup_with_the_same_id() {
+    on_both(|stores| async move {
+        let store = &*stores.ready(0).await;
+        let read = created(store, &table(7, "people")).await;
+        let mut next = read.value.clone();
+        next.features.version = 1;
+        next.features.backups.archives = vec![model::Archive {
+            id: 1,
+            recovery_days: None,
+        }];
+        set_table_settings(store, &read, next.clone())
+            .await
+            .unwrap();
+        let second = set_table_settings(store, &read, next).await;
+        assert!(matches!(second, Err(Error::Changed { .. })), "{second:?}");
     })
     .await;
 }
