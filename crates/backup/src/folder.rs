@@ -15,6 +15,8 @@ use crate::{
     checksum, lines,
 };
 
+/// The problem of a file that is not there.
+pub(crate) const MISSING: &str = "is missing";
 const INFO: &str = "archive.json";
 const END: &str = "end.json";
 const CHANGES: &str = "changes";
@@ -372,5 +374,5 @@ impl Folder {
 }
 
 fn missing(path: String) -> Error {
-    Error::damaged(path, "is missing")
+    Error::damaged(path, MISSING)
 }

@@ -17,6 +17,7 @@ use futures::future::join;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
 
+use crate::folder::MISSING;
 use crate::lineage::Lineage;
 use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions, StoreError};
 
@@ -152,7 +153,11 @@ async fn redo_from<T: Target>(
     let mut names = listed.iter().map(|(name, _)| name);
     let mut lineage = Lineage::default();
     while let Some((name, file)) = names.next().zip(files.next().await) {
-        let (header, changes) = file?;
+        let (header, changes) = match file {
+            // Garbage collection has removed it since the list. A file that is needed leaves a gap.
+            Err(Error::Damaged { problem, .. }) if problem == MISSING => continue,
+            file => file?,
+        };
         lineage.check(folder, name, &header)?;
         if header.leaves_gap(had) {
             return Ok(Some(folder.gap_before(name)));

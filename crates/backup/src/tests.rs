@@ -442,3 +442,18 @@ fn garbage_collection_by_file_number_is_noticed() {
         garbage_collection_keeps_later_changes_under_an_earlier_number
     ));
 }
+
+#[tokio::test]
+async fn a_file_that_goes_during_a_restore_counts_only_if_it_has_changes() {
+    for (number, expected) in [(4, Some("a=60")), (5, None)] {
+        let archive = Archive::counting().await;
+        archive.changes(4, 4, &[], 55).await;
+        archive.changes(5, 4, &[(60, "a=60")], 58).await;
+        archive.changes(6, 5, &[], 65).await;
+        let (_, file) = archive.folder.change_files(number).await.unwrap().remove(0);
+        // The restore first waits when it has listed the files.
+        let remove = async { archive.store.delete(&[file.path]).await.unwrap() };
+        let (restored, ()) = futures::join!(archive.restore(60), remove);
+        assert_eq!(restored.ok().as_deref(), expected);
+    }
+}
