@@ -18,6 +18,7 @@
 mod mutant;
 
 mod clock;
+mod duties;
 mod http1;
 mod memory;
 mod network;
@@ -28,6 +29,7 @@ mod vital;
 use std::sync::Arc;
 
 pub use clock::{Clock, Now, SystemClock};
+pub use duties::Duties;
 pub use http1::{AnswerHttp1, Http2Only};
 pub use memory::{CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
 pub use network::{
