@@ -172,6 +172,8 @@ pub struct Error {
 
 /// What errors call the deadline of a request.
 const DEADLINE: &str = "deadline";
+/// The detail with the hash at which a shard was split.
+const MOVED_AT: &str = "moved_at";
 
 impl Error {
     /// Creates an error without details.
@@ -211,6 +213,18 @@ impl Error {
                 "{message}; the write may have been applied or may yet be: read before you retry"
             ),
         )
+    }
+
+    /// Creates the answer of a shard that was split. `at` is the first hash of its upper child. This
+    /// attempt had no effect. An older router knows only the reason, and fails safely.
+    pub fn moved(at: u64) -> Self {
+        Self::new(Reason::ShardNotHosted, "the shard was split; retry").with(MOVED_AT, at)
+    }
+
+    /// The hash of a [`moved`](Self::moved).
+    pub fn moved_at(&self) -> Option<u64> {
+        let at = self.metadata.get(MOVED_AT)?.parse().ok();
+        at.filter(|_| self.reason == Reason::ShardNotHosted)
     }
 
     /// Adds a detail.

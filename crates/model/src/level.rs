@@ -28,8 +28,10 @@ impl Level {
     /// A shard keeps its closed time after its last archive has ended, and its commits until all
     /// participants have them. It notes the rounds of its archives, also once it is sealed.
     pub const LASTING_CLOSE: Self = Self(7);
+    /// Shards split. Features can have sections.
+    pub const SPLITS: Self = Self(8);
     /// The level of this version.
-    pub const CURRENT: Self = Self::LASTING_CLOSE;
+    pub const CURRENT: Self = Self::SPLITS;
 }
 
 impl Default for Level {

@@ -3,7 +3,7 @@
 //! * names and [ids]
 //! * [keys](key), and the [hash ranges](shard_map) that contain them
 //! * stored [items](item) and [timestamps](timestamp)
-//! * [tables](table) with their placement, and [addresses](address)
+//! * [tables](table) with their placement, their [splits](split), and [addresses](address)
 //! * a table's [features], its [indexes](index), and the [changes](change) of its items
 //! * the [archives](archive) of its backups
 //! * [operations](operation) on a shard and their [responses](response)
@@ -31,6 +31,7 @@ pub mod operation;
 pub mod request;
 pub mod response;
 pub mod shard_map;
+pub mod split;
 pub mod table;
 pub mod timestamp;
 pub mod transaction;
@@ -57,6 +58,7 @@ pub use response::{
     Content, ItemState, Page, Refusal, Rejected, Response, VersionedValue, Written,
 };
 pub use shard_map::HashRange;
+pub use split::{Cut, Fate};
 pub use table::{Shard, Table, TableName, TableSettings, TableState};
 pub use timestamp::Timestamp;
 pub use transaction::{

@@ -107,6 +107,26 @@ pub enum Read {
         /// Starts after this one.
         after: Option<CommitId>,
     },
+    /// [`Read::Changes`] for the part of the change log that an ancestor has written.
+    ChangesOf {
+        /// The number of this shard, or of an ancestor with the same source.
+        shard: u32,
+        /// See [`Stream::id`](crate::Stream::id).
+        stream: u64,
+        /// Starts after this position, or with the oldest change.
+        after: Option<u64>,
+        /// The maximum number of changes.
+        limit: u32,
+        /// How recent the result must be.
+        consistency: Consistency,
+    },
+    /// [`Read::Progress`] with the ranges of the streams in an ancestor.
+    ProgressOf {
+        /// The number of this shard, or of an ancestor with the same source.
+        shard: u32,
+        /// How recent the result must be.
+        consistency: Consistency,
+    },
 }
 
 /// Where the entries of an index are.
@@ -521,6 +541,8 @@ impl Read {
             Self::Scan { scan, .. } => scan.check(Key::check)?,
             Self::IndexScan { scan, .. } => scan.check(Key::check_entry)?,
             Self::Changes { .. }
+            | Self::ChangesOf { .. }
+            | Self::ProgressOf { .. }
             | Self::Progress { .. }
             | Self::ChangeLog { .. }
             | Self::Prepared
@@ -536,6 +558,8 @@ impl Read {
             | Self::Scan { consistency, .. }
             | Self::IndexScan { consistency, .. }
             | Self::Changes { consistency, .. }
+| Self::ChangesOf { consistency, .. }
+| Self::ProgressOf { consistency, .. }
             | Self::Collection { consistency, .. }
             | Self::Progress { consistency } => *consistency,
             Self::TransactGet { .. }
@@ -557,6 +581,8 @@ impl Read {
         | Self::Scan { consistency, .. }
         | Self::IndexScan { consistency, .. }
         | Self::Changes { consistency, .. }
+| Self::ChangesOf { consistency, .. }
+| Self::ProgressOf { consistency, .. }
         | Self::Collection { consistency, .. }
         | Self::Progress { consistency } = self
             && *consistency == Consistency::Eventual
@@ -571,11 +597,13 @@ impl Read {
             Self::Get { .. }
             | Self::TransactGet { .. }
             | Self::Progress { .. }
+            | Self::ProgressOf { .. }
             | Self::Collection { .. }
             | Self::Prepared => 0,
             Self::Scan { .. }
             | Self::IndexScan { .. }
             | Self::Changes { .. }
+            | Self::ChangesOf { .. }
             | Self::ChangeLog { .. }
             | Self::Commits { .. } => limits::MAX_PAGE_BYTES + limits::MAX_ITEM_BYTES,
         }

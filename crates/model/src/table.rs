@@ -8,6 +8,7 @@ use items::KeySchema;
 use serde::{Deserialize, Serialize};
 
 use crate::job::JobId;
+use crate::split::{self, BLOCK, RECOVERED};
 use crate::{Features, HashRange, KeyHash, NodeId, ShardId, TableId, limits};
 
 /// A table's name: 3 to 255 characters of `A-Z a-z 0-9 _ . -` (DynamoDB's rule).
@@ -89,8 +90,7 @@ impl fmt::Display for TableState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
     /// Names the shard within its table, and never changes. When a table is created, the numbers
-    /// are the positions of the shards. Don't rely on that: a split will put a new number between
-    /// two others.
+    /// are the positions of the shards. [Splits](split) and recoveries bring others.
     pub number: u32,
     /// The key hashes of this shard.
     pub range: HashRange,
@@ -107,9 +107,6 @@ pub struct Shard {
     /// this shard was recovered from one of their replicas.
     pub given_up: Vec<u32>,
 }
-
-/// The lowest number of a recovered shard.
-const RECOVERED: u32 = 1 << 31;
 
 impl Shard {
     /// A shard whose replicas were never replaced.
@@ -134,8 +131,7 @@ impl Shard {
     /// is on `seed`, and `random` chooses its number.
     #[must_use]
     pub fn recovered(&self, seed: NodeId, random: u32) -> Self {
-        // The first of 2,048 numbers, so that there are numbers for later splits.
-        let number = (RECOVERED | random) & !2047;
+        let number = (RECOVERED | random) & !(BLOCK - 1);
         Self {
             // Above all versions of the old group, also those that no survivor knows.
             version: self.version + (1 << 32),
@@ -144,8 +140,8 @@ impl Shard {
         }
     }
 
-    /// Whether the shard began with one replica of an earlier shard. Only such a shard can have
-    /// fewer nodes than its table has replicas.
+    /// Whether the shard, or its first ancestor, began with one replica of an earlier shard. Only
+    /// such a shard can have fewer nodes than its table has replicas.
     pub fn is_recovered(&self) -> bool {
         self.number >= RECOVERED
     }
@@ -236,7 +232,7 @@ pub enum InvalidTable {
 }
 
 /// The default numbers of shards and replicas of a table. The shards are for `sharing` data nodes,
-/// and the cluster has `all`. Count nodes that are down in both: a table keeps its shards for good.
+/// and the cluster has `all`. Count nodes that are down in both: shards split only as they grow.
 pub fn default_shape(sharing: usize, all: usize) -> (u32, u32) {
     const SHARDS_PER_NODE: usize = 4;
     const MOST_SHARDS: usize = 64;
@@ -326,10 +322,14 @@ impl Table {
 
     /// The shard with this number.
     pub fn shard(&self, number: u32) -> Option<&Shard> {
-        self.shards.iter().find(|shard| shard.number == number)
+        let rank = split::rank(number);
+        let position = self.shards.partition_point(|it| split::rank(it.number) < rank);
+        // Recovered shards disturb the order.
+        let mut candidates = self.shards.get(position).into_iter().chain(&self.shards);
+        candidates.find(|shard| shard.number == number)
     }
 
-    /// The shard with this number, or the one that has taken its place.
+    /// The shard with this number, or the first one that has its hashes since it was given up.
     pub fn successor(&self, number: u32) -> Option<(ShardId, &Shard)> {
         self.shard_ids()
             .find(|(_, shard)| shard.number == number || shard.given_up.contains(&number))
