@@ -54,9 +54,7 @@ pub use ledger::{
     Beginning, Decided, begin_transaction, create_decided, decide_transaction, finish_transaction,
     list_transactions, read_transaction, read_transactions,
 };
-pub use nodes::{
-    change_member, drain_node, node_at_address, read_member, register_live_node, register_member,
-};
+pub use nodes::{change_member, drain_node, node_at_address, read_member, register_live_node};
 pub use reading::{
     Found, Listing, Versioned, find_table, is_removed, read_cluster, read_each_table,
     read_live_nodes, read_members, read_routers, read_table, read_tables, read_tombstones,

@@ -12,14 +12,6 @@ use crate::records::{LiveNodeRecord, MemberRecord, Record as _, decode_at};
 use crate::tree::Node;
 use crate::{Coordination, CreateMode, MultiOp, Znode};
 
-/// Writes a data node and its address to the members. The record outlives the node's sessions.
-pub async fn register_member(store: &dyn Coordination, record: &MemberRecord) -> Result<(), Error> {
-    change_member(store, record.id, |current| {
-        (current != Some(record)).then(|| record.clone())
-    })
-    .await
-}
-
 /// Updates a member's record with `decide`, which gets the current record, and returns when
 /// `decide` requests no further change. `decide` is called again if the record has changed
 /// meanwhile or an answer was lost. So no change is overwritten that `decide` has not seen.

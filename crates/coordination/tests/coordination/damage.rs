@@ -11,8 +11,8 @@ use coordination::records::{LiveNodeRecord, MemberRecord, NameRecord, Record as 
 use coordination::registry::{
     Creation, Election, Error, Versioned, confirm_destroyed, create_table, find_table, initialise,
     read_cluster, read_live_nodes, read_members, read_routers, read_table, read_tables,
-    read_tombstones, register_live_node, register_member, register_router, remove_table,
-    set_table_state, sweep_tombstones,
+    read_tombstones, register_live_node, register_router, remove_table, set_table_state,
+    sweep_tombstones,
 };
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Coordination, CreateMode, SharedCoordination};
@@ -20,6 +20,8 @@ use model::{NodeId, RouterId, Table, TableId, TableState};
 use tokio::time::timeout;
 use zookeeper::testing::ZooKeeperServer;
 use zookeeper::{ConnectOptions, ZooKeeper};
+
+use crate::support::register_member;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Text that is not JSON, JSON of the wrong shape, a newer format, no data, and a long non-text

@@ -11,8 +11,8 @@ use coordination::records::{LiveNodeRecord, MemberRecord, RecordFault};
 use coordination::registry::{
     Creation, Election, Error, Leadership, Restoration, Versioned, confirm_destroyed, create_table,
     forget_node, initialise, read_cluster, read_live_nodes, read_members, read_table, read_tables,
-    read_tombstones, register_live_node, register_member, remove_table, restore_table,
-    set_table_settings, set_table_state, sweep_tombstones, tombstones_of,
+    read_tombstones, register_live_node, remove_table, restore_table, set_table_settings,
+    set_table_state, sweep_tombstones, tombstones_of,
 };
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, SessionState, SharedCoordination};
@@ -22,6 +22,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use zookeeper::testing::{Proxy, ZooKeeperServer, eventually};
 use zookeeper::{ConnectOptions, ZooKeeper};
+
+use crate::support::register_member;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 

@@ -14,14 +14,14 @@ use coordination::registry::{
     confirm_destroyed, create_decided, create_table, decide_transaction, find_table,
     finish_transaction, forget_node, initialise, list_transactions, read_cluster, read_live_nodes,
     read_members, read_routers, read_table, read_tombstones, read_transaction, register_live_node,
-    register_member, register_router, remove_table, restore_table, set_table_state,
+    register_router, remove_table, restore_table, set_table_state,
 };
 use coordination::{Coordination, Joined, SharedCoordination};
 use model::{
     Decision, Key, NodeId, Participant, RouterId, Table, TableId, TableState, TransactionId,
 };
 
-use crate::support::{Fate, Lossy};
+use crate::support::{Fate, Lossy, register_member};
 
 /// Up to three consecutive faulty writes, in every combination.
 fn scripts() -> Vec<Vec<Fate>> {

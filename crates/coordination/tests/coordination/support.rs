@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use coordination::records::MemberRecord;
+use coordination::registry;
 use coordination::{
     Coordination, Error, MultiOp, MultiOpResult, SessionState, SharedCoordination, Watch, Znode,
 };
@@ -109,4 +111,14 @@ impl Coordination for Lossy {
     async fn close(&self) {
         self.inner.close().await;
     }
+}
+
+pub(crate) async fn register_member(
+    store: &dyn Coordination,
+    record: &MemberRecord,
+) -> Result<(), registry::Error> {
+    registry::change_member(store, record.id, |now| {
+        (now != Some(record)).then(|| record.clone())
+    })
+    .await
 }

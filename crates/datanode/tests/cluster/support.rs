@@ -129,7 +129,11 @@ impl Cluster {
             .unwrap()
             .unwrap();
         "127.0.0.1:1".clone_into(&mut member.address);
-        registry::register_member(&*session, &member).await.unwrap();
+        registry::change_member(&*session, member.id, |now| {
+            (now != Some(&member)).then(|| member.clone())
+        })
+        .await
+        .unwrap();
     }
 
     /// Opens a stream of Raft messages to a node, as the process of another node with this

@@ -1,5 +1,7 @@
 //! Formats numbers for people.
 
+use chrono::{DateTime, Utc};
+
 /// Bytes with a binary unit: `512 B`, `1.5 KiB`.
 pub(super) fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
@@ -53,26 +55,9 @@ pub(super) fn minute(millis: u64) -> String {
 }
 
 /// Milliseconds since the Unix epoch as date and time (UTC).
-///
-/// The calendar is that of Howard Hinnant's `civil_from_days`.
 pub(crate) fn time(millis: u64) -> String {
-    let seconds = millis / 1000;
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    let days = seconds / 86_400 + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 {
-        shifted_month + 3
-    } else {
-        shifted_month - 9
-    };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
+    let time = DateTime::from_timestamp((millis / 1000).cast_signed(), 0);
+    time.unwrap_or(DateTime::<Utc>::MAX_UTC).to_string()
 }
 
 #[cfg(test)]

@@ -73,7 +73,11 @@ async fn furnish(session: SharedCoordination) -> Election {
         draining: false,
         level: model::Level::CURRENT,
     };
-    registry::register_member(&*session, &member).await.unwrap();
+    registry::change_member(&*session, member.id, |now| {
+        (now != Some(&member)).then(|| member.clone())
+    })
+    .await
+    .unwrap();
     let router = RouterRecord {
         backup_store: None,
         backup_store_trouble: None,
