@@ -218,13 +218,16 @@ pub struct BackupIdsRecord {
     pub ids: Vec<ClusterId>,
 }
 
-/// At `/backups`: what the controller knows about the archives that it writes.
+/// At `/backups`: what the controller knows about its archives and its other work.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupsRecord {
     /// The newest moment to which each table can be restored, in milliseconds since the Unix epoch.
     pub restorable: BTreeMap<TableId, u64>,
     /// What keeps the archives of some tables from growing.
     pub troubles: BTreeMap<TableId, String>,
+    /// Why other work waits, by its description.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub waits: BTreeMap<String, String>,
 }
 
 /// At `/backup-store`: how routers recognise the cluster's backup store.

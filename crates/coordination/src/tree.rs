@@ -13,7 +13,7 @@
 //! | `/controller/<router>-<number>` | ephemeral, sequential | a candidate for controller; the lowest number leads |
 //! | `/backup-ids` | persistent | [`BackupIdsRecord`](crate::records::BackupIdsRecord); created when the cluster finds files of its copy |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
-//! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first archive |
+//! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first report |
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
 //! | `/jobs/<job>` | persistent | [`Job`](model::job::Job): an export or an import; the first one creates `/jobs`, and each one writes it |
 //!

@@ -3,19 +3,18 @@
 //! [`cluster`](crate::cluster) and [`backups`](crate::backups).
 
 pub(crate) mod shards;
+pub(crate) mod shared;
 
 use std::sync::Arc;
 
-use api::Error;
-use model::{Level, Table};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
+use self::shared::Shared;
+use crate::background::reporter::Reports;
 use crate::data_nodes::DataNodes;
-use crate::directory::{Directory, unavailable};
+use crate::directory::Directory;
 use crate::options::Options;
 use crate::session::Sessions;
-use crate::tables::describe::{self, TableReport};
-use crate::tables::{settings, verify};
 
 #[derive(Clone)]
 pub(crate) struct Admin {
@@ -23,7 +22,8 @@ pub(crate) struct Admin {
     pub(crate) directory: Arc<Directory>,
     pub(crate) data_nodes: Arc<DataNodes>,
     pub(crate) sessions: Arc<Sessions>,
-    pub(crate) backups: Arc<crate::backups::Shared>,
+    pub(crate) reports: Arc<Reports>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl Admin {
@@ -39,26 +39,5 @@ impl Admin {
         } else {
             deadline
         }
-    }
-
-    /// The state of the table's replicas. With `compare`, also compares their content.
-    pub(crate) async fn describe_table(
-        &self,
-        table: &Table,
-        compare: bool,
-        deadline: Instant,
-    ) -> TableReport {
-        let mut report = describe::describe(self, table).await;
-        if compare {
-            verify::verify(self, table, &mut report, deadline).await;
-        }
-        report
-    }
-
-    /// Fails unless all live processes know this level.
-    pub(crate) async fn check_level(&self, needed: Level, deadline: Instant) -> Result<(), Error> {
-        let checked = timeout_at(deadline, settings::check_level(self, needed));
-        let late = |_| Err(unavailable("it did not answer in time"));
-        checked.await.unwrap_or_else(late)
     }
 }

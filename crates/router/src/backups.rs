@@ -15,39 +15,34 @@
 //! | [`fork`] | notices the files of a copy of the cluster, and leaves their folder | any router |
 //! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the controller |
 //! | [`load`] | fills a restored table | the controller |
-//! | [`report`] | tells all routers how far the archives reach | both |
 //! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
 //! | [`store_check`] | reports a router that can't use that store | every router |
-//! | [`record`], [`shards`] | change a table's archives, and talk to its shards | both |
+//! | [`record`], [`close`] | change a table's archives, and close its shards | both |
 
 pub(crate) mod archiver;
 pub(crate) mod catalog;
+mod close;
 pub(crate) mod continuous;
-pub(crate) mod copy;
+mod copy;
 pub(crate) mod deletion;
 mod fork;
 pub(crate) mod load;
 pub(crate) mod mark;
 mod marked_store;
 pub(crate) mod on_demand;
-pub(crate) mod record;
-pub(crate) mod report;
+mod record;
 pub(crate) mod restore;
 mod round;
-mod shards;
 pub(crate) mod store_check;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use backup::{Folder, Repository};
 use model::{ArchiveId, ClusterId, TableId, TableName};
-use parking_lot::Mutex;
-use tokio::sync::Semaphore;
-use tokio::time::sleep;
 
 use self::marked_store::MarkedStore;
 use crate::admin::Admin;
+use crate::background;
 use crate::directory::unavailable;
 
 /// Why an operation on backups has failed.
@@ -81,29 +76,11 @@ pub(crate) enum Error {
     Delayed(String),
 }
 
-/// What all work on backups in one router shares. The permits bound its memory: each one stands
-/// for a few files.
-pub(crate) struct Shared {
-    pub(crate) reports: report::Reports,
-    mark: mark::Known,
-    /// What [`store_check`] has found.
-    pub(crate) store_trouble: Mutex<Option<String>>,
-    rounds: Semaphore,
-    copies: Arc<Semaphore>,
-    pub(crate) loads: Semaphore,
-    round_ids: shards::RoundIds,
-}
-
-impl Default for Shared {
-    fn default() -> Self {
-        Self {
-            reports: report::Reports::default(),
-            mark: mark::Known::default(),
-            store_trouble: Mutex::default(),
-            rounds: Semaphore::new(3),
-            copies: Arc::new(Semaphore::new(3)),
-            loads: Semaphore::new(2),
-            round_ids: shards::RoundIds::new(),
+impl From<background::Error> for Error {
+    fn from(error: background::Error) -> Self {
+        match error {
+            background::Error::Database(error) => Self::Database(error),
+            background::Error::Delayed(reason) => Self::Delayed(reason),
         }
     }
 }
@@ -148,21 +125,4 @@ fn period_millis(admin: &Admin, days: u32) -> u64 {
         .day
         .saturating_mul(days)
         .as_millis() as u64
-}
-
-/// Pauses that grow, between attempts.
-pub(crate) struct Backoff(Duration);
-
-impl Backoff {
-    const FIRST: Duration = Duration::from_millis(10);
-    const LONGEST: Duration = Duration::from_secs(2);
-
-    pub(crate) fn new() -> Self {
-        Self(Self::FIRST)
-    }
-
-    pub(crate) async fn pause(&mut self) {
-        sleep(self.0).await;
-        self.0 = (self.0 * 2).min(Self::LONGEST);
-    }
 }

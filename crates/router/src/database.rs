@@ -3,6 +3,7 @@
 //!
 //! | part | does |
 //! |---|---|
+//! | [`admission`] | admits connections, and counts refusals |
 //! | [`call`] | says who asks, and waits for a leader if the caller wants that |
 //! | [`gate`] | checks the caller's rights, and opens tables |
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
@@ -15,6 +16,7 @@
 //!
 //! All of its state is in memory and can be rebuilt.
 
+mod admission;
 pub(crate) mod call;
 pub(crate) mod gate;
 mod items;
@@ -36,7 +38,7 @@ use self::call::Call;
 use self::items::RequestIds;
 use crate::access::insecure::Insecure;
 use crate::admin::Admin;
-use crate::backups::report;
+use crate::background::report;
 use crate::cluster::status::{self, Status};
 use crate::data_nodes::DataNodes;
 use crate::directory::Directory;
@@ -93,7 +95,8 @@ impl Database {
                 directory: Arc::clone(&directory),
                 data_nodes: Arc::clone(&data_nodes),
                 sessions: Arc::clone(&sessions),
-                backups: Arc::default(),
+                reports: Arc::default(),
+                shared: Arc::default(),
             },
             own_writes,
             directory,
@@ -161,7 +164,7 @@ impl Database {
 
     /// Why this router can't use the cluster's backup store.
     pub(crate) fn backup_store_trouble(&self) -> Option<String> {
-        self.admin.backups.store_trouble.lock().clone()
+        self.admin.shared.store_trouble.lock().clone()
     }
 
     /// What this router does not do, and why.

@@ -20,7 +20,6 @@ mod page;
 mod partiql;
 mod retries;
 pub(crate) mod server;
-pub(crate) mod sources;
 mod stream;
 mod table;
 mod transaction;

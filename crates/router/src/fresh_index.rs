@@ -16,6 +16,8 @@ use futures::{StreamExt as _, stream};
 use model::{Features, Page, Progress, Table, TableId};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::background::backoff::Backoff;
+
 /// After this time the caller reads the index as it is.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// The first and the longest pause between two questions to a shard.
@@ -39,7 +41,7 @@ where
     let deadline = deadline.min(Instant::now() + LONGEST_WAIT);
     let progress = &progress;
     let until_fed = |shard| async move {
-        let (mut target, mut pause) = (None, PAUSES.0);
+        let (mut target, mut backoff) = (None, Backoff::between(PAUSES));
         loop {
             if let Ok((_, progress)) = progress(shard, deadline).await {
                 let target = *target.get_or_insert(progress.last);
@@ -48,8 +50,7 @@ where
                     return;
                 }
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSES.1);
+            backoff.pause().await;
         }
     };
     let fresh = async {

@@ -227,6 +227,14 @@ impl v1::cluster_server::Cluster for Services {
         accepted.respond(shards::move_replica(&self.database, message, accepted.call()).await)
     }
 
+    async fn split_shard(
+        &self,
+        request: Request<v1::SplitShardRequest>,
+    ) -> Result<Response<v1::SplitShardResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(shards::split_shard(&self.database, message, accepted.call()).await)
+    }
+
     async fn recover_shard(
         &self,
         request: Request<v1::RecoverShardRequest>,

@@ -21,12 +21,13 @@ use std::sync::Arc;
 use api::Reason;
 use model::job::{End, Job, JobId, Outcome};
 use model::{LoadFrom, Table, TableId, TableState};
-use tokio::sync::Semaphore;
-use tracing::{debug, info};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tracing::info;
 
 use crate::admin::Admin;
-use crate::backups::record::soon;
-use crate::backups::{self, Backoff, restore};
+use crate::background::reporter::Reporter;
+use crate::background::shards::soon;
+use crate::backups::{self, restore};
 use crate::directory::TableEntry;
 use crate::tables::create::NewTable;
 
@@ -51,35 +52,58 @@ impl<E: Into<backups::Error>> From<E> for Stop {
     }
 }
 
+/// What the attempts of a job share.
+struct Work<'a> {
+    turns: &'a Semaphore,
+    /// Has the error of the last attempt, until the next one gets further.
+    reporter: Reporter<'a>,
+}
+
+impl Work<'_> {
+    async fn turn(&self, admin: &Admin, job: &Job) -> Option<SemaphorePermit<'_>> {
+        let reporter = reporter(admin, job);
+        reporter.trouble(Some("other exports or imports come first".to_owned()));
+        self.turns.acquire().await.ok()
+    }
+}
+
+fn reporter<'a>(admin: &'a Admin, job: &Job) -> Reporter<'a> {
+    let kind = job.export.as_ref().map_or("Import", |_| "Export");
+    admin
+        .reports
+        .on(format!("{kind} {} of table {}", job.id, job.table))
+}
+
 /// Works on a job until it has ended. A job needs one of the `turns` while it moves items.
 pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
-    let mut backoff = Backoff::new();
-    let outcome = loop {
-        match attempt(admin, id, turns).await {
-            Ok(()) => break Outcome::Completed,
-            Err(Stop::Ends(outcome)) => break outcome,
-            Err(Stop::Retry(reason)) => debug!(job = %id, reason, "an export or an import waits"),
-        }
-        backoff.pause().await;
+    let unread = admin.reports.on(format!("Export or import {id}"));
+    let Some(job) = unread.retry(|| record::find(admin, id)).await else {
+        return;
     };
+    let reporter = reporter(admin, &job);
+    let work = Work { turns, reporter };
+    let attempt = || async {
+        match attempt(admin, id, &work).await {
+            Ok(()) => Ok(Outcome::Completed),
+            Err(Stop::Ends(outcome)) => Ok(outcome),
+            Err(Stop::Retry(reason)) => Err(reason),
+        }
+    };
+    let outcome = work.reporter.retry(attempt).await;
     let end = End {
         millis: admin.now_millis(),
         outcome,
     };
-    while record::change(admin, id, |job| job.end = Some(end.clone()))
-        .await
-        .is_err()
-    {
-        backoff.pause().await;
-    }
+    let record_end = || record::change(admin, id, |job| job.end = Some(end.clone()));
+    work.reporter.retry(record_end).await;
     info!(job = %id, outcome = ?end.outcome, "an export or an import has ended");
 }
 
-async fn attempt(admin: &Admin, id: JobId, turns: &Semaphore) -> Result<(), Stop> {
+async fn attempt(admin: &Admin, id: JobId, work: &Work<'_>) -> Result<(), Stop> {
     let job = advance(admin, id, |_| {}).await?;
     match &job.export {
-        Some(export) => export::attempt(admin, &job, export, turns).await,
-        None => import::attempt(admin, job, turns).await,
+        Some(export) => export::attempt(admin, &job, export, work).await,
+        None => import::attempt(admin, job, work).await,
     }
 }
 

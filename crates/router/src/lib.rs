@@ -18,6 +18,7 @@
 //! | [`transaction`] | coordinates transactions, and recovers those of failed routers |
 //! | [`tables`] | creates, deletes, lists and describes tables |
 //! | [`cluster`] | reports the status, and lists, drains and forgets data nodes |
+//! | [`background`] | has the tools for work that outlasts a request |
 //! | [`backups`] | writes archives to the backup store, and restores tables from them |
 //! | [`jobs`] | exports tables to buckets, and imports them |
 //! | [`admin`] | holds the handles that `tables`, `cluster` and `backups` need |
@@ -48,6 +49,7 @@ mod mutant;
 
 mod access;
 mod admin;
+mod background;
 mod backups;
 #[doc(hidden)]
 pub mod bench_support;
@@ -75,14 +77,14 @@ mod transaction;
 pub use ::dynamodb::access::AccessKeys;
 pub use access::audit::AuditLog;
 pub use access::keyring::Keyring;
+pub use access::sources::{Sources, WebPage};
 pub use access::{Access, Demands};
-pub use backups::report::TableBackups;
-pub use dynamodb::sources::{Sources, WebPage};
+pub use background::report::TableBackups;
 pub use grpc::in_process::{Channel, InProcess};
 pub use health::Health;
 pub use metrics::{Metrics, RequestMetrics};
 pub use options::{
-    BackupTiming, DEFAULT_REQUEST_MEMORY, DynamoDb, LEAST_REQUEST_MEMORY, Options, StartError,
-    Timing, TransactionTiming,
+    BackupTiming, DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, DynamoDb, LEAST_REQUEST_MEMORY,
+    Options, StartError, Timing, TransactionTiming,
 };
 pub use router::{RouterService, Stopped, start};

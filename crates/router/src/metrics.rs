@@ -9,7 +9,7 @@ use api::{Error, Reason};
 use model::{Action, Response, Scan};
 use tokio::time::Instant;
 
-use crate::backups::report::TableBackups;
+use crate::background::report::TableBackups;
 
 /// What a router reports for monitoring.
 #[derive(Debug, Clone)]

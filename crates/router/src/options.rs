@@ -7,7 +7,7 @@ use ::dynamodb::access::AccessKeys;
 use environment::Environment;
 
 use crate::access::Access;
-use crate::dynamodb::sources::Sources;
+use crate::access::sources::Sources;
 use crate::own_writes;
 
 /// Keeps requests below 512 MiB: a request that is being forwarded is in memory twice for a moment.
@@ -15,6 +15,9 @@ pub const DEFAULT_REQUEST_MEMORY: usize = 256 * 1024 * 1024;
 
 /// With less memory, one connection's share would be smaller than the largest message.
 pub const LEAST_REQUEST_MEMORY: usize = 64 * 1024 * 1024;
+
+/// A replica of this size moves to another node within minutes.
+pub const DEFAULT_SPLIT_BYTES: u64 = 2 << 30;
 
 /// How a router speaks DynamoDB's protocol.
 #[derive(Debug, Clone)]
@@ -82,6 +85,8 @@ pub struct Options {
     pub recent_writes: usize,
     /// Limit in bytes for all requests and responses together. Requests beyond it get `OVERLOADED`.
     pub request_memory: usize,
+    /// The controller splits a shard when its items have this many bytes. 0: never.
+    pub split_bytes: u64,
     /// Holds the backups. All routers of a cluster need the same. `None`: there are no backups.
     pub backup_store: Option<Arc<dyn backup::Store>>,
     /// The URL of that store. Until the first backup, routers compare their stores by it.
@@ -112,6 +117,7 @@ impl Options {
             fresh_index_reads: false,
             recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
+            split_bytes: DEFAULT_SPLIT_BYTES,
             backup_store: None,
             backup_store_url: None,
             export_buckets: BTreeMap::new(),

@@ -29,7 +29,9 @@ use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::backups::{report as backups, store_check};
+use crate::background::backoff::Backoff;
+use crate::background::report::follow;
+use crate::backups::store_check;
 use crate::controller;
 use crate::database::Database;
 use crate::directory::sync::DirectorySync;
@@ -75,9 +77,8 @@ async fn begin(
     record: &RouterRecord,
     cluster: &mut Option<ClusterId>,
 ) -> Session {
-    let (first, most) = database.options.timing.coordination_backoff;
-    let mut backoff = first;
-    let mut told_format = false;
+    let mut backoff = Backoff::between(database.options.timing.coordination_backoff);
+    let (mut told, mut told_format) = (false, false);
     loop {
         match try_begin(database, record, cluster).await {
             Ok(session) => return session,
@@ -87,7 +88,7 @@ async fn begin(
                         told_format = true;
                         warn!("{reason}");
                     }
-                    _ if backoff > first => {}
+                    _ if told => {}
                     NoSession::NoCluster => info!("{reason}"),
                     NoSession::Format1 | NoSession::Failed(_) => {
                         warn!(%reason, "no ZooKeeper session, retrying");
@@ -96,8 +97,8 @@ async fn begin(
                 report(database, &reason.to_string());
             }
         }
-        tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..=1.0))).await;
-        backoff = (backoff * 2).min(most);
+        told = true;
+        backoff.random_pause().await;
     }
 }
 
@@ -197,7 +198,7 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &Router
         () = watch_session(database, session) => "the session has expired".to_owned(),
         end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
         () = Box::pin(controller::driver::run(database, session)) => "the controller has ended".to_owned(),
-        () = Box::pin(backups::follow(database.own_admin(), &*session.store)) =>
+        () = Box::pin(follow(database.own_admin(), &*session.store)) =>
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>
             "the watch on other routers has ended".to_owned(),

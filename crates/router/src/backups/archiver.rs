@@ -12,10 +12,12 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::copy::{Copied, copy};
-use super::report::{Reporter, Topic};
 use super::round::{Complete, Writer};
-use super::{Backoff, Error, continuous, fork, own_folder, record, shards};
+use super::{Error, continuous, fork, own_folder, record};
 use crate::admin::Admin;
+use crate::background::backoff::Backoff;
+use crate::background::reporter::{Reporter, Topic};
+use crate::background::shards::{self, soon};
 
 /// How many shards are asked at a time whether their changes are worth a round.
 const SAMPLED_SHARDS: usize = 16;
@@ -33,15 +35,11 @@ struct Archiver<'a> {
 
 /// Writes an archive until it is complete or broken, and removes it from its table then.
 pub(crate) async fn run(admin: &Admin, table: TableId, archive: Archive) {
-    let reporter = Reporter::new(admin, table, Topic::Rounds(archive.id));
-    let (began, mut backoff) = (Instant::now(), Backoff::new());
-    loop {
-        let Err(error) = attempt(admin, table, archive, &reporter, began).await else {
-            return;
-        };
-        reporter.trouble(Some(error.to_string()));
-        backoff.pause().await;
-    }
+    let reporter = admin.reports.on_backups(table, Topic::Rounds(archive.id));
+    let began = Instant::now();
+    reporter
+        .retry(|| attempt(admin, table, archive, &reporter, began))
+        .await;
 }
 
 async fn attempt(
@@ -118,7 +116,10 @@ impl Archiver<'_> {
         let timing = &self.admin.options.timing.backups;
         let info = self.folder.info().await.map_err(as_broken)?;
         let gap = info.and_then(|info| info.gap);
-        let notice = Reporter::new(self.admin, self.folder.id.table, Topic::Gap);
+        let notice = self
+            .admin
+            .reports
+            .on_backups(self.folder.id.table, Topic::Gap);
         loop {
             let age = Duration::from_millis(
                 self.admin
@@ -177,7 +178,9 @@ impl Archiver<'_> {
         let (id, manifest) = manifest(copied, highest, before);
         self.complete(id, &manifest).await?;
         self.is_restorable = true;
-        self.reporter.restorable(last.resolved.ended_millis());
+        self.admin
+            .reports
+            .set_restorable(self.folder.id.table, last.resolved.ended_millis());
         Ok(())
     }
 
@@ -228,14 +231,13 @@ impl Archiver<'_> {
 
     /// Writes the manifest. A passing failure of the store must not cost the whole copy.
     async fn complete(&self, copy: u64, manifest: &Manifest) -> Result<(), Error> {
-        let mut backoff = Backoff::new();
-        while let Err(error) = self.folder.write_manifest(copy, manifest).await {
-            if error.is_damage() {
-                return Err(error.into());
+        let write = || async {
+            match self.folder.write_manifest(copy, manifest).await {
+                Err(error) if !error.is_damage() => Err(error),
+                written => Ok(written),
             }
-            self.reporter.trouble(Some(error.to_string()));
-            backoff.pause().await;
-        }
+        };
+        self.reporter.retry(write).await?;
         info!(archive = %self.folder.id, items = manifest.items, "a copy is complete");
         Ok(())
     }
@@ -243,7 +245,9 @@ impl Archiver<'_> {
     /// Copies the items. Rounds go on meanwhile, so that the change logs stay short.
     async fn copy(&mut self) -> Result<Copied, Error> {
         let (admin, folder) = (self.admin, self.folder.clone());
-        let reporter = Reporter::new(admin, folder.id.table, Topic::Copy(folder.id.number));
+        let reporter = admin
+            .reports
+            .on_backups(folder.id.table, Topic::Copy(folder.id.number));
         let rounds = async {
             self.rest(false).await;
             loop {
@@ -291,7 +295,9 @@ impl Archiver<'_> {
         };
         self.reporter.trouble(round.trouble);
         if let Some(complete) = round.complete.as_ref().filter(|_| self.is_restorable) {
-            self.reporter.restorable(complete.resolved.ended_millis());
+            self.admin
+                .reports
+                .set_restorable(self.folder.id.table, complete.resolved.ended_millis());
         }
         Ok((round.complete, round.bytes))
     }
@@ -332,7 +338,7 @@ impl Archiver<'_> {
             .take(SAMPLED_SHARDS.min(table.shards.len()));
         let ask = |shard: &model::Shard| {
             self.admin
-                .read_progress(table, shard.number, Consistency::Any, shards::soon())
+                .read_progress(table, shard.number, Consistency::Any, soon())
         };
         let asked: Vec<_> = sample.map(ask).collect();
         let answers = futures::future::join_all(asked).await;

@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::{Error, own_cluster, period_millis, period_start, record, repository};
 use crate::admin::Admin;
+use crate::background::shards::soon;
 use crate::directory::TableEntry;
 
 /// How many archives are read at a time.
@@ -209,8 +210,7 @@ async fn nameless(
 /// Whether a table in this router's directory has the archive.
 fn is_written(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
     let has_it = |entry: &std::sync::Arc<TableEntry>| {
-        record::has_shards(&entry.value)
-            && entry.value.features.backups.archive(id.number).is_some()
+        has_shards(&entry.value) && entry.value.features.backups.archive(id.number).is_some()
     };
     Ok(id.cluster == own_cluster(admin)?
         && admin
@@ -228,7 +228,7 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
         // it is read again afterwards.
         admin
             .directory
-            .look_up(info.table.name.clone(), record::soon())
+            .look_up(info.table.name.clone(), soon())
             .await?;
         is_running = is_written(admin, folder.id)?;
         copies = folder.copies().await?;

@@ -7,8 +7,10 @@ use model::{Archive, Level, Table, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::round::Writer;
-use super::{Backoff, Error, own_folder, period_start, record};
+use super::{Error, own_folder, period_start, record};
 use crate::admin::Admin;
+use crate::background::backoff::Backoff;
+use crate::background::shards::soon;
 use crate::directory::TableEntry;
 use crate::tables::{A_MOMENT, describe};
 
@@ -123,7 +125,7 @@ pub(super) async fn replace(
     gap: Gap,
 ) -> Result<(), Error> {
     loop {
-        let deadline = record::soon();
+        let deadline = soon();
         let entry = record::available(admin, name, deadline).await?;
         let archive = entry.value.features.backups.archive(broken);
         let Some(days) = archive.and_then(|it| it.recovery_days) else {
@@ -167,7 +169,7 @@ async fn begin(
         id,
         recovery_days: Some(days),
     });
-    let is_set = record::set(admin, entry, (id, backups), deadline.max(record::soon())).await?;
+    let is_set = record::set(admin, entry, (id, backups), deadline.max(soon())).await?;
     Ok(is_set.then_some(id))
 }
 

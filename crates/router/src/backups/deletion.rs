@@ -7,13 +7,15 @@
 use ::dynamodb::Region;
 use api::Reason;
 use backup::{End, Ending};
+use futures::TryFutureExt as _;
 use model::{ArchiveId, ClusterId, Level, Table};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
-use super::report::{Reporter, Topic};
-use super::{Backoff, Error, continuous, fork, own_cluster, own_folder, record, shards};
+use super::{Error, close, continuous, fork, own_cluster, own_folder, record};
 use crate::admin::Admin;
+use crate::background::reporter::Topic;
+use crate::background::shards::soon;
 
 /// The key in the metadata of an error that says that backups keep a table from being deleted.
 pub(crate) const HELD_BY_BACKUP: &str = "held_by_backup";
@@ -75,37 +77,28 @@ pub(crate) async fn conclude(admin: &Admin, table: &Table) {
 }
 
 async fn has_older_process(admin: &Admin, table: &Table) -> bool {
-    if !table
-        .shards
-        .iter()
-        .all(|it| shards::notes_rounds(admin, it))
-    {
+    if !table.shards.iter().all(|it| close::notes_rounds(admin, it)) {
         return true;
     }
-    let checked = admin
-        .check_level(Level::LASTING_CLOSE, record::soon())
-        .await;
+    let checked = admin.check_level(Level::LASTING_CLOSE, soon()).await;
     checked.is_err_and(|error| error.reason == Reason::InvalidRequest)
 }
 
 /// Ends the continuous archive of a table that is being deleted, and so lets the deletion go on.
 pub(crate) async fn store_last_writes(admin: &Admin, table: &Table, archive: u64) {
-    let reporter = Reporter::new(admin, table.id, Topic::LastWrites);
-    let (name, mut cause, mut backoff) = (&table.name, String::new(), Backoff::new());
-    loop {
-        reporter.trouble(Some(format!(
-            "its deletion waits until the backup store has its last writes, or `minidynamo backup disable {name}` gives them up{cause}"
-        )));
-        let ended = async {
-            end_archive(admin, table, archive).await?;
-            record::remove_archive(admin, table.id, archive).await
-        };
-        match ended.await {
-            Ok(()) => return,
-            Err(error) => cause = format!(": {error}"),
-        }
-        backoff.pause().await;
-    }
+    let reporter = admin.reports.on_backups(table.id, Topic::LastWrites);
+    let waits = format!(
+        "its deletion waits until the backup store has its last writes, or `minidynamo backup disable {}` gives them up",
+        table.name
+    );
+    reporter.trouble(Some(waits.clone()));
+    let end = || async {
+        end_archive(admin, table, archive).await?;
+        record::remove_archive(admin, table.id, archive).await
+    };
+    reporter
+        .retry(|| end().map_err(|error| format!("{waits}: {error}")))
+        .await;
 }
 
 async fn end_archive(admin: &Admin, table: &Table, archive: u64) -> Result<(), Error> {
@@ -126,8 +119,8 @@ async fn end_archive(admin: &Admin, table: &Table, archive: u64) -> Result<(), E
     let mut cause = Ending::Deleted;
     // Older data nodes run no round once they are sealed.
     if !has_older_process(admin, table).await && !mutant!(LastWritesLost) {
-        shards::seal(admin, table.id).await?;
-        let deadline = record::soon() + admin.options.timing.backups.store_timeout;
+        close::seal(admin, table.id).await?;
+        let deadline = soon() + admin.options.timing.backups.store_timeout;
         match continuous::flush(admin, table, archive, deadline).await {
             Ok(_) => {}
             Err(Error::Broken(reason)) => {

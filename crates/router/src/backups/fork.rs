@@ -16,9 +16,10 @@ use model::{ArchiveId, Breakage, ClusterId, Timestamp};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
-use super::shards::{self, Answers};
+use super::close::{self, Answers};
 use super::{Error, own_cluster, record, repository};
 use crate::admin::Admin;
+use crate::background::shards::soon;
 use crate::directory::{read, unavailable};
 
 /// A check also covers this many earlier numbers, because a file may arrive late.
@@ -106,7 +107,7 @@ async fn judge(
     id: ArchiveId,
     is_own: impl Fn(&Answers) -> Option<bool>,
 ) -> Result<(), Error> {
-    let answers = shards::close(admin, id.table, id.number, Timestamp::ZERO).await?;
+    let answers = close::close(admin, id.table, id.number, Timestamp::ZERO).await?;
     match is_own(&answers) {
         Some(true) => Ok(()),
         Some(false) => {
@@ -210,6 +211,6 @@ async fn take_id(admin: &Admin, old: ClusterId, new: ClusterId) -> Result<(), Er
     }
     let mut changes = admin.directory.changes();
     let taken = changes.wait_for(|_| own_cluster(admin).is_ok_and(|id| id != old));
-    drop(timeout_at(record::soon(), taken).await);
+    drop(timeout_at(soon(), taken).await);
     Ok(())
 }

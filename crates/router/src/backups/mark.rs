@@ -14,24 +14,16 @@ use coordination::records::{BackupStoreRecord, Record as _, decode_at};
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode};
 use model::Level;
-use parking_lot::Mutex;
 
 use super::{Error, own_cluster};
 use crate::admin::Admin;
+use crate::admin::shared::KnownMark;
 use crate::directory::{read, unavailable};
 use crate::tables::settings;
 
 const CONTENT: &[u8] = b"Mini-DynamoDB recognises its backup store by this file. Keep it.\n";
 
-/// The mark as this router knows it. It outlives sessions.
-#[derive(Default)]
-pub(super) struct Known {
-    path: Mutex<Option<String>>,
-    /// Held while the record is read or written, so that an old answer never replaces a newer one.
-    updating: tokio::sync::Mutex<()>,
-}
-
-impl Known {
+impl KnownMark {
     pub(super) fn path(&self) -> Option<String> {
         self.path.lock().clone()
     }
@@ -80,7 +72,7 @@ impl Known {
 
 /// Marks this store if the cluster has no mark yet, and all its processes know marks.
 pub(super) async fn establish(admin: &Admin, store: &dyn Store) -> Result<(), Error> {
-    let known = &admin.backups.mark;
+    let known = &admin.shared.mark;
     if known.path().is_some() {
         return Ok(());
     }
@@ -113,7 +105,7 @@ pub(crate) async fn adopt(admin: &Admin) -> Result<(), Error> {
             .map(drop),
     };
     match written {
-        Ok(()) => admin.backups.mark.refresh(zookeeper).await,
+        Ok(()) => admin.shared.mark.refresh(zookeeper).await,
         Err(error) if error.outcome_unknown() => Err(api::Error::outcome_unknown(error).into()),
         Err(error) => Err(unavailable(error).into()),
     }
@@ -132,7 +124,7 @@ async fn write_new(admin: &Admin, store: &dyn Store) -> Result<String, Error> {
 
 /// Fails if the cluster has a mark, and this store lacks it.
 pub(super) async fn check(admin: &Admin, store: &dyn Store) -> Result<(), StoreError> {
-    let Some(mark) = admin.backups.mark.path() else {
+    let Some(mark) = admin.shared.mark.path() else {
         return Ok(());
     };
     if store.get(&mark, 0..CONTENT.len() as u64).await?.is_some() {

@@ -16,8 +16,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 
 use super::catalog::{Backup, State};
-use super::{Backoff, Error, own_cluster, own_folder, record, repository, shards};
+use super::{Error, close, own_cluster, own_folder, record, repository};
 use crate::admin::Admin;
+use crate::background::backoff::Backoff;
 use crate::tables::{A_MOMENT, describe};
 
 /// The most backups of one table that run at a time.
@@ -167,7 +168,7 @@ async fn close(
     let (mut backoff, mut waits_for) = (Backoff::new(), "its shards do not answer".to_owned());
     let closed = async {
         loop {
-            let answers = shards::close(admin, table.id, archive, time).await?;
+            let answers = close::close(admin, table.id, archive, time).await?;
             match answers.objection(admin.now_millis()).or(answers.refusal()) {
                 Some(objection) => waits_for = objection,
                 None => return Ok(answers.highest()),

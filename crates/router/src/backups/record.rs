@@ -7,16 +7,10 @@ use model::{Archive, Backups, Table, TableId, TableName, TableState};
 use tokio::time::Instant;
 
 use super::Error;
-use super::shards::current;
-pub(crate) use super::shards::soon;
 use crate::admin::Admin;
+use crate::background::shards::{current, has_shards, soon};
 use crate::directory::TableEntry;
 use crate::tables::settings;
-
-/// Whether the table's shards still serve its archives.
-pub(super) fn has_shards(table: &Table) -> bool {
-    table.state != TableState::Deleting || table.stores_last_writes()
-}
 
 /// The latest record of a table that serves clients.
 pub(super) async fn available(

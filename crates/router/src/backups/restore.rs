@@ -14,8 +14,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::catalog::{self, Backup, State};
 use super::round::Writer;
-use super::{Error, continuous, fork, own_cluster, own_folder, period_start, record, repository};
+use super::{Error, continuous, fork, own_cluster, own_folder, period_start, repository};
 use crate::admin::Admin;
+use crate::background::shards::{has_shards, soon};
 use crate::tables::create::{self, NewTable};
 use crate::tables::{A_MOMENT, Wait};
 
@@ -104,10 +105,10 @@ pub(crate) async fn at_time(
         let mut changes = admin.directory.changes();
         let now = || admin.directory.snapshot().by_id(id).cloned();
         let stored = changes.wait_for(|_| now().is_none_or(|it| !it.value.stores_last_writes()));
-        drop(timeout_at(deadline.min(record::soon()), stored).await);
+        drop(timeout_at(deadline.min(soon()), stored).await);
         entry = now();
     }
-    let entry = entry.filter(|it| !it.value.is_hidden() && record::has_shards(&it.value));
+    let entry = entry.filter(|it| !it.value.is_hidden() && has_shards(&it.value));
     let mut refusal = match &entry {
         None if admin.options.backup_store.is_none() => {
             return Err(Error::TableNotFound(name.clone()));
@@ -199,7 +200,7 @@ async fn refuse_fork(
     deadline: Instant,
 ) -> Result<(), Error> {
     let origin = timeline.newest.as_ref().and_then(|it| it.origin.as_ref());
-    if origin.is_some_and(|it| !admin.backups.round_ids.is_own(it.round)) {
+    if origin.is_some_and(|it| !admin.shared.round_ids.is_own(it.round)) {
         let mut writer = Writer::new(admin, folder.clone());
         let patience = deadline.saturating_duration_since(Instant::now()) / 4;
         drop(tokio::time::timeout(patience, writer.round(Timestamp::ZERO)).await);

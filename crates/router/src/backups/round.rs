@@ -9,16 +9,13 @@
 //! in the store, under a number above all that it has seen. So the files never have a gap.
 
 use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
-use futures::{StreamExt as _, stream};
-use model::{
-    Archive, Bounds, Breakage, Cause, Change, Command, Operation, Read, Response, Timestamp, Upkeep,
-};
+use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp};
 
 use super::Error;
+use super::close::{self, Answers};
 use super::fork::Guard;
-use super::shards::{self, AT_ONCE, Answers};
 use crate::admin::Admin;
-use crate::data_nodes::unexpected_response;
+use crate::background::{changes, shards};
 
 /// A transaction that holds the resolved time back for this long is reported, in milliseconds.
 const STUCK_MILLIS: u64 = 30_000;
@@ -91,7 +88,7 @@ impl<'a> Writer<'a> {
             )));
         };
         let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
-        let answers = shards::close(admin, id.table, id.number, time).await?;
+        let answers = close::close(admin, id.table, id.number, time).await?;
         // A shard that was recovered from a replica without the archive takes it for a new one.
         let is_new = |shard| !info.sources.contains(shard);
         if answers.bounds.keys().any(is_new) && !mutant!(ArchiveSurvivesRecovery) {
@@ -118,7 +115,7 @@ impl<'a> Writer<'a> {
             .iter()
             .any(|(source, it)| self.stored.get(source) < Some(&it.last));
         let mut permit = if has_news {
-            admin.backups.rounds.acquire().await.ok()
+            admin.shared.rounds.acquire().await.ok()
         } else {
             None
         };
@@ -127,14 +124,15 @@ impl<'a> Writer<'a> {
         for (&source, bounds) in &answers.bounds {
             let mut after = self.stored.get(&source).copied().unwrap_or(bounds.start);
             while after < bounds.last {
-                let changes = match self.read(source, after, bounds).await {
-                    Ok(changes) => changes,
-                    Err(_) if mutant!(ResolvedDespiteUnread) => break,
-                    Err(error) => {
-                        objection = Some(error.to_string());
-                        break;
-                    }
-                };
+                let changes =
+                    match changes::read(admin, id.table, source, (after, bounds.last)).await {
+                        Ok(changes) => changes,
+                        Err(_) if mutant!(ResolvedDespiteUnread) => break,
+                        Err(error) => {
+                            objection = Some(error.to_string());
+                            break;
+                        }
+                    };
                 for (position, change) in changes {
                     after = position;
                     pending.add(line(&info, source, position, change));
@@ -148,7 +146,7 @@ impl<'a> Writer<'a> {
                     // A long backlog must not keep other archives waiting.
                     drop(permit);
                     self.settle(sources).await;
-                    permit = admin.backups.rounds.acquire().await.ok();
+                    permit = admin.shared.rounds.acquire().await.ok();
                 }
             }
         }
@@ -232,25 +230,6 @@ impl<'a> Writer<'a> {
         self.resolved = self.resolved.max(stored.resolved);
     }
 
-    async fn read(
-        &self,
-        source: u32,
-        after: u64,
-        bounds: &Bounds,
-    ) -> Result<Vec<(u64, Change)>, Error> {
-        let read = Operation::Read(Read::ChangeLog {
-            after,
-            last: bounds.last,
-        });
-        match shards::send(self.admin, self.folder.id.table, source, read).await? {
-            Response::Changes(page) if page.changes.is_empty() => Err(Error::Delayed(format!(
-                "shard {source} has trimmed its change log meanwhile"
-            ))),
-            Response::Changes(page) => Ok(page.changes),
-            _ => Err(unexpected_response("read of a change log").into()),
-        }
-    }
-
     async fn store(
         &mut self,
         pending: Pending,
@@ -287,20 +266,9 @@ impl<'a> Writer<'a> {
     /// Lets shards trim what is stored. If that fails, the next round repeats it.
     async fn settle(&self, sources: Vec<u32>) {
         let id = self.folder.id;
-        let settle = |source: u32| {
-            let position = self.stored.get(&source).copied().unwrap_or_default();
-            let settle = Upkeep::Settle {
-                settled: vec![(Archive::feed(id.number), position)],
-                keep_from_millis: 0,
-                max_bytes: u64::MAX,
-            };
-            shards::send(self.admin, id.table, source, Command::from(settle).into())
-        };
-        stream::iter(sources)
-            .map(settle)
-            .buffer_unordered(AT_ONCE)
-            .count()
-            .await;
+        let stored = |source| Some((source, *self.stored.get(&source)?));
+        let positions = sources.into_iter().filter_map(stored).collect();
+        changes::settle(self.admin, id.table, Archive::feed(id.number), positions).await;
     }
 }
 

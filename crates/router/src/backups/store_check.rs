@@ -33,9 +33,9 @@ async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallibl
     let record = zookeeper.watch(&Node::BackupStore.path()).await;
     let mut record = record.map_err(unavailable)?;
     loop {
-        admin.backups.mark.refresh(zookeeper).await?;
+        admin.shared.mark.refresh(zookeeper).await?;
         let checks = async {
-            match admin.backups.mark.path() {
+            match admin.shared.mark.path() {
                 Some(_) => Ok(look_for_mark(admin).await),
                 None => compare_urls(admin, zookeeper).await,
             }
@@ -94,7 +94,7 @@ async fn compare_urls(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Inf
 }
 
 fn report(admin: &Admin, trouble: Option<String>) {
-    let mut known = admin.backups.store_trouble.lock();
+    let mut known = admin.shared.store_trouble.lock();
     match (&*known, &trouble) {
         (None, Some(reason)) => warn!(reason, "this router has trouble with the backup store"),
         (Some(_), None) => info!("this router's trouble with the backup store has ended"),

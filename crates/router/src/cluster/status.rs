@@ -15,7 +15,7 @@ use super::list_nodes::NodeReport;
 use super::security;
 use super::shards::{self, Shards};
 use crate::admin::Admin;
-use crate::backups::report::{self, TableBackups};
+use crate::background::report::{self, TableBackups};
 use crate::data_nodes::describe::Answers;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::placement::{Cluster, too_many_away};
@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::tables::quarantined::{by_table, table_of};
 use crate::transaction::counters::{Counters, Counts};
 
-/// After this time, the status shows what the router last read about backups.
+/// After this time, the status shows what the router last read about background work.
 const BACKUPS_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct Status {
@@ -81,7 +81,7 @@ pub(crate) async fn status(
     {
         own.security = security;
         own.backup_store_trouble
-            .clone_from(&admin.backups.store_trouble.lock());
+            .clone_from(&admin.shared.store_trouble.lock());
     }
     let zookeeper = admin.options.coordination.servers();
     let down = zookeeper.iter().filter_map(zookeeper_trouble);
@@ -97,6 +97,7 @@ pub(crate) async fn status(
     notices.extend(repairs(&placed));
     notices.extend(without_room(&placed));
     notices.extend(unreadable_indexes(&tables));
+    notices.extend(report::notices(admin));
     notices.extend(unlisted(&snapshot, &answers));
     let nodes = cluster.members.into_iter().map(|member| NodeReport {
         is_live: cluster.live.contains(&member.id),

@@ -1,16 +1,16 @@
 //! Runs one task for each archive and each restore, and collects the garbage in the backup store.
 //! The module [`backups`](crate::backups) does the work.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use backup::Retention;
-use model::{ArchiveId, LoadFrom, Table, TableId, TableState};
-use tokio::task::{AbortHandle, JoinSet};
+use environment::Duties;
+use model::{ArchiveId, LoadFrom, Table, TableState};
 use tokio::time::sleep;
 use tracing::warn;
 
 use crate::admin::Admin;
-use crate::backups::report::{Reporter, Topic};
+use crate::background::reporter::Topic;
 use crate::backups::{self, Error, archiver, deletion, load};
 use crate::jobs::import;
 
@@ -24,43 +24,28 @@ enum Duty {
 
 /// Runs until it is dropped, which ends all tasks.
 pub(super) async fn run(admin: &Admin) {
-    let mut tasks = JoinSet::new();
-    let mut running: BTreeMap<(TableId, Duty), AbortHandle> = BTreeMap::new();
+    let mut tasks = Duties::default();
     let mut changes = admin.directory.changes();
-    let mut cluster = None;
     loop {
         changes.borrow_and_update();
-        let now = backups::own_cluster(admin).ok();
-        let is_same_folder = std::mem::replace(&mut cluster, now) == now;
-        let mut wanted = BTreeMap::new();
+        // With another folder in the backup store, all tasks begin again.
+        let (folder, mut wanted) = (backups::own_cluster(admin).ok(), Vec::new());
         for entry in admin.directory.snapshot().tables() {
-            wanted.extend(
-                duties(&entry.value)
-                    .map(|duty| ((entry.value.id, duty), std::sync::Arc::clone(entry))),
-            );
+            let keys = duties(&entry.value).map(|duty| (folder, entry.value.id, duty));
+            wanted.extend(keys.map(|key| (key, Arc::clone(entry))));
         }
-        running.retain(|key, task| {
-            let stays = is_same_folder && wanted.contains_key(key) && !task.is_finished();
-            if !stays {
-                task.abort();
+        tasks.set(wanted, |&(_, _, duty), entry| {
+            let admin = admin.clone();
+            async move {
+                work(&admin, &entry.value, duty).await;
+                // The directory may still show the duty.
+                sleep(admin.options.timing.backups.busy_round_every).await;
             }
-            stays
         });
-        for ((table, duty), entry) in wanted {
-            running.entry((table, duty)).or_insert_with(|| {
-                let admin = admin.clone();
-                tasks.spawn(async move {
-                    work(&admin, &entry.value, duty).await;
-                    // The directory may still show the duty.
-                    sleep(admin.options.timing.backups.busy_round_every).await;
-                })
-            });
-        }
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
-            Some(_) = tasks.join_next() => {}
-            else => return std::future::pending().await,
+            () = tasks.ended() => {}
         }
     }
 }
@@ -121,7 +106,7 @@ pub(super) async fn collect(admin: &Admin) {
         });
         let report = |(id, error): (ArchiveId, backup::Error)| {
             warn!(archive = %id, %error, "can't collect the garbage of an archive");
-            let reporter = Reporter::new(admin, id.table, Topic::Collection);
+            let reporter = admin.reports.on_backups(id.table, Topic::Collection);
             reporter.trouble(Some(format!("its old files stay: {error}")));
             reporter
         };

@@ -16,7 +16,7 @@ use tracing::{debug, info, warn};
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{backups, features, index_marks, jobs, relist, repair};
-use crate::backups::report;
+use crate::background::report;
 use crate::data_nodes::policy::Limits;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::database::Database;

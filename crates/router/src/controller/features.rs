@@ -32,7 +32,7 @@ use model::{
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use super::pace::Pace;
 use crate::data_nodes::describe::Answers;
@@ -59,6 +59,7 @@ pub(super) type Doubted = Mutex<BTreeSet<TableId>>;
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
     let mut pace = Pace::new(&database.directory, PAUSES.0, PAUSES.1);
+    let mut waits = database.own_admin().reports.waits();
     loop {
         pace.wait().await;
         let snapshot = Arc::clone(&database.directory.snapshot());
@@ -94,18 +95,21 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
                 !is_whole || !(table.is_configured() || has_failed) || doubted.contains(&table.id);
             if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {
-                    let done = if is_orphan {
-                        delete_orphan(database, known, table).await
+                    let (work, done) = if is_orphan {
+                        ("The removal", delete_orphan(database, known, table).await)
                     } else {
-                        configure(database, session, entry).await
+                        (
+                            "A change of the indexes, stream, expiry or backups",
+                            configure(database, session, entry).await,
+                        )
                     };
-                    if let Err(error) = done {
-                        debug!(table = %table.name, %error, "can't update a table's features now");
-                    }
+                    let reason = done.err()?.message;
+                    Some((format!("{work} of table {}", table.name), reason))
                 });
             }
         }
-        stream::iter(work).buffer_unordered(AT_ONCE).count().await;
+        let failed: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
+        waits.set(failed.into_iter().flatten());
         pace.rest(false);
     }
 }
@@ -207,7 +211,7 @@ pub(super) fn soon() -> Instant {
     Instant::now() + PATIENCE
 }
 
-/// Takes the next step for a table.
+/// Takes the next step for a table. Records what has succeeded, even if it returns an error.
 pub(super) async fn configure(
     database: &Database,
     session: &Session,
@@ -218,6 +222,7 @@ pub(super) async fn configure(
     let numbers: Vec<_> = table.shards.iter().map(|shard| shard.number).collect();
     let shards = stream::iter(numbers).map(|number| configure_shard(database, table, number));
     let shards: Vec<_> = shards.buffer_unordered(AT_ONCE).collect().await;
+    let mut failure = shards.iter().find_map(|it| it.as_ref().err().cloned());
     let shards: Vec<_> = shards.into_iter().flatten().collect();
     let snapshot = Arc::clone(&database.directory.snapshot());
     let is_available = |id| {
@@ -244,7 +249,7 @@ pub(super) async fn configure(
             advance(&mut next, &shards, is_available);
             // The global indexes of a restore are built from its complete items.
             if next.features.backups.loading.is_none() {
-                provide_index_tables(database, session, &mut next).await?;
+                failure = failure.or(provide_index_tables(database, session, &mut next).await?);
             }
             if !(next.features.index_tables()).eq(table.features.index_tables()) {
                 next.features.version = table.features.next_version(database.now_millis());
@@ -259,16 +264,17 @@ pub(super) async fn configure(
             .look_up(table.name.clone(), soon())
             .await?;
     }
-    Ok(())
+    failure.map_or(Ok(()), Err)
 }
 
 /// Forgets the index tables that no longer exist, and creates one for each index that has none.
+/// Returns why an index still has none.
 async fn provide_index_tables(
     database: &Database,
     session: &Session,
     table: &mut Table,
-) -> Result<(), Error> {
-    let mut global = table.features.global.clone();
+) -> Result<Option<Error>, Error> {
+    let (mut global, mut failure) = (table.features.global.clone(), None);
     for index in &mut global {
         for slot in [&mut index.serving, &mut index.building] {
             if let Some(id) = *slot
@@ -280,13 +286,14 @@ async fn provide_index_tables(
         }
         if index.building.is_none() && (index.serving.is_none() || index.is_damaged) {
             // There may be too few nodes for a long time. The table's other changes must not wait.
-            let created = create_index_table(database, table, &index.index.name).await;
-            let failed = |error: &Error| debug!(table = %table.name, %error, "can't create an index table now");
-            index.building = created.inspect_err(failed).ok();
+            match create_index_table(database, table, &index.index.name).await {
+                Ok(id) => index.building = Some(id),
+                Err(error) => failure = Some(error),
+            }
         }
     }
     table.features.global = global;
-    Ok(())
+    Ok(failure)
 }
 
 /// The directory may be behind, so ZooKeeper decides that a table is missing. A table that the

@@ -15,7 +15,6 @@ use api::Error;
 use futures::{StreamExt as _, stream};
 use model::TableState;
 use tokio::time::sleep;
-use tracing::debug;
 
 use super::features::{AT_ONCE, configure, soon};
 use crate::database::Database;
@@ -31,18 +30,22 @@ pub(super) const MARKED: u64 = 1;
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session) {
+    let mut waits = database.own_admin().reports.waits();
     loop {
         sleep(PAUSE).await;
         let entries = unmarked(&database.directory.snapshot());
         let mut work = Vec::new();
         for entry in entries {
             work.push(async move {
-                if let Err(error) = mark(database, session, &entry).await {
-                    debug!(table = %entry.value.name, %error, "can't mark an index table now");
-                }
+                let reason = mark(database, session, &entry).await.err()?.message;
+                Some((
+                    format!("The completion of index table {}", entry.value.name),
+                    reason,
+                ))
             });
         }
-        stream::iter(work).buffer_unordered(AT_ONCE).count().await;
+        let failed: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
+        waits.set(failed.into_iter().flatten());
     }
 }
 

@@ -8,16 +8,16 @@ use std::sync::Arc;
 
 use coordination::tree::Node;
 use coordination::{Change, Coordination, Watch, registry};
+use environment::Duties;
 use model::job::{Job, JobId};
 use model::{TableName, TableState};
 use tokio::sync::Semaphore;
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
 use crate::admin::Admin;
-use crate::backups::Backoff;
-use crate::backups::record::soon;
+use crate::background::backoff::Backoff;
+use crate::background::shards::soon;
 use crate::jobs;
 use crate::tables::{Wait, delete};
 
@@ -40,8 +40,7 @@ type Known = BTreeMap<JobId, Option<u64>>;
 pub(super) async fn run(admin: &Admin, store: &dyn Coordination) {
     let (mut watch, mut known) = (watch(store).await, Known::new());
     let mut change = Some(Change::Everything);
-    let (mut tasks, turns) = (JoinSet::new(), Arc::new(Semaphore::new(TURNS)));
-    let mut running: BTreeMap<Duty, AbortHandle> = BTreeMap::new();
+    let (mut tasks, turns) = (Duties::default(), Arc::new(Semaphore::new(TURNS)));
     let mut tables = admin.directory.changes();
     let mut expiry = interval(admin.options.timing.backups.collect_every);
     expiry.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -54,19 +53,10 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination) {
             }
         }
         tables.borrow_and_update();
-        let wanted = duties(admin, &known);
-        running.retain(|duty, task| {
-            let stays = wanted.contains(duty) && !task.is_finished();
-            if !stays {
-                task.abort();
-            }
-            stays
+        let wanted = duties(admin, &known).into_iter().map(|duty| (duty, ()));
+        tasks.set(wanted, |duty, ()| {
+            work(admin.clone(), duty.clone(), Arc::clone(&turns))
         });
-        for duty in wanted {
-            running.entry(duty).or_insert_with_key(|duty| {
-                tasks.spawn(work(admin.clone(), duty.clone(), Arc::clone(&turns)))
-            });
-        }
         tokio::select! {
             biased;
             changed = watch.changed() => match changed {
@@ -75,7 +65,7 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination) {
                 Err(_) => return std::future::pending().await,
             },
             Ok(()) = tables.changed() => {}
-            Some(_) = tasks.join_next() => {}
+            () = tasks.ended() => {}
             _ = expiry.tick() => {}
         }
     }

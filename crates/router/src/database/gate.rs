@@ -17,7 +17,7 @@ use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use items::KeySchema;
 use model::limits::MAX_LIST_PAGE;
-use model::{Table, TableId, TableName};
+use model::{Features, Table, TableId, TableName, Write};
 
 use super::Database;
 use super::call::Call;
@@ -41,6 +41,7 @@ impl OpenTable {
         TableRef {
             name: self.value.name.as_str(),
             schema: &self.value.settings.schema,
+            features: Some(&self.value.features),
             right: self.right,
         }
     }
@@ -60,6 +61,8 @@ impl Deref for OpenTable {
 pub(crate) struct TableRef<'a> {
     name: &'a str,
     schema: &'a KeySchema,
+    /// `None` if it was opened without its record.
+    features: Option<&'a Features>,
     right: Right,
 }
 
@@ -80,6 +83,13 @@ impl<'a> TableRef<'a> {
             return Ok(());
         }
         Err(other_schema(self.name))
+    }
+
+    /// Refuses keys that don't fit an index. The shard does so too, but names no attribute.
+    pub(super) fn check_indexes(&self, write: &Write) -> Result<(), Error> {
+        let check = |features| ::dynamodb::index::check(write, features);
+        let checked = self.features.map_or(Ok(()), check);
+        checked.map_err(|error| Error::new(Reason::InvalidRequest, error.message))
     }
 
     pub(super) fn check_writable(&self) -> Result<(), Error> {
@@ -156,6 +166,7 @@ impl Database {
         Ok(TableRef {
             name,
             schema,
+            features: None,
             right,
         })
     }

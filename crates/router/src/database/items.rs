@@ -110,6 +110,7 @@ impl Database {
         request: Option<RequestId>,
     ) -> Result<Response, Error> {
         table.check_writable()?;
+        table.check_indexes(write)?;
         self.check_rate(call, Use::Write)?;
         let attempt = || async {
             let counted = self.requests.begin(Kind::of(&write.action));

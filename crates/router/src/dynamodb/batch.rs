@@ -74,6 +74,7 @@ impl Service {
         let tables = self.tables(call, batch.tables(), Right::Write).await?;
         let writes = batch.writes(|name| schema_of(&tables, name))?;
         let writes = with_tables(&tables, &writes);
+        // One invalid write refuses the whole batch.
         for (table, write) in &writes {
             index::check(write, &table.value.features)?;
         }

@@ -4,7 +4,7 @@ use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::read::GetItem;
 use ::dynamodb::write::WriteItem;
-use ::dynamodb::{Error, OperationName, index};
+use ::dynamodb::{Error, OperationName};
 use items::EncodedItem;
 use model::{Consistency, Key, RequestId, Response, Write, Written};
 use tokio::time::Instant;
@@ -53,7 +53,6 @@ impl Service {
         }?;
         let table = self.table(call, &write.table, Right::Write).await?;
         let planned = write.write(&table.value.settings.schema)?;
-        index::check(&planned, &table.value.features)?;
         let identity = self.identify(context)?;
         let writes = [(&table, &planned)];
         let costs = self.costs(call, &writes, write.wanted, false).await;

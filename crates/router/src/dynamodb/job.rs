@@ -13,8 +13,9 @@ use transfer::s3;
 use super::error::Failure;
 use super::{Context, Service};
 use crate::admin::Admin;
+use crate::background::backoff::Backoff;
+use crate::backups;
 use crate::backups::restore::{self, Point};
-use crate::backups::{self, Backoff};
 use crate::database::call::Call;
 use crate::jobs::record::{self, Added, MAX_RUNNING};
 

@@ -3,13 +3,13 @@
 //! Only a parsed statement shows its table and whether it writes. So each statement opens its own
 //! table, with the right that it needs.
 
+use ::dynamodb::Error;
 use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::partiql::{
     BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ItemPlan, Outcome, Read,
     Selection, Statement,
 };
-use ::dynamodb::{Error, index};
 use model::{RequestId, Write};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -54,7 +54,6 @@ impl Service {
         }
         let write = execute.write(&table.value.settings.schema)?;
         let planned = write.write(&table.value.settings.schema)?;
-        index::check(&planned, &table.value.features)?;
         let identity = self.identify(context)?;
         let writes = [(&table, &planned)];
         let costs = self.costs(call, &writes, write.wanted, false).await;

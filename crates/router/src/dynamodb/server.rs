@@ -9,7 +9,7 @@
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
 //! depend on readiness.
 //!
-//! Without access keys it serves only some [sources](super::sources). With TLS, only operations need
+//! Without access keys it serves only some [sources](crate::access::sources). With TLS, only operations need
 //! it, so that health checks work in plaintext.
 
 use std::convert::Infallible;

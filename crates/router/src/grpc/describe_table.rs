@@ -55,6 +55,8 @@ fn shard((shard, report): (&Shard, ShardReport)) -> ShardDescription {
         replicas: report.replicas.into_iter().map(replica).collect(),
         leader,
         term,
+        splitting: false,
+        split_obstacle: String::new(),
         verification: report.verification.map(|it| v1::Verification {
             index: it.index,
             equal: it.equal,

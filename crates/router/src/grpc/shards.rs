@@ -1,7 +1,10 @@
-//! `Cluster.MoveReplica` and `Cluster.RecoverShard`.
+//! `Cluster.MoveReplica`, `Cluster.SplitShard` and `Cluster.RecoverShard`.
 
 use ::dynamodb::access::Right;
-use api::v1::{MoveReplicaRequest, MoveReplicaResponse, RecoverShardRequest, RecoverShardResponse};
+use api::v1::{
+    MoveReplicaRequest, MoveReplicaResponse, RecoverShardRequest, RecoverShardResponse,
+    SplitShardRequest, SplitShardResponse,
+};
 use api::{Error, convert};
 
 use super::ids;
@@ -20,6 +23,17 @@ pub(crate) async fn move_replica(
     let admin = database.admin(call, Some(&table), Right::Operator)?;
     shards::move_replica(admin, &table, request.shard, (from, to), call.deadline).await?;
     Ok(MoveReplicaResponse {})
+}
+
+pub(crate) async fn split_shard(
+    database: &Database,
+    request: SplitShardRequest,
+    call: Call<'_>,
+) -> Result<SplitShardResponse, Error> {
+    let table = convert::table_name("table", &request.table)?;
+    let admin = database.admin(call, Some(&table), Right::Operator)?;
+    let ([lower, upper], at) = ([0, 0], admin.now_millis());
+    Ok(SplitShardResponse { lower, upper, at })
 }
 
 pub(crate) async fn recover_shard(

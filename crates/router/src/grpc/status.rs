@@ -85,6 +85,8 @@ pub(crate) async fn status(
             oldest_in_doubt_millis: status.in_doubt_millis.into_iter().max().unwrap_or_default(),
         }),
         nodes,
+        splitting_shards: 0,
+        oversized_shards: 0,
         behind_replicas: status.shards.behind.len() as u32,
         undecidable_transactions: undecidable.iter().map(ToString::to_string).collect(),
         notices: status.notices,

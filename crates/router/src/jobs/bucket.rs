@@ -8,9 +8,9 @@ use bytes::Bytes;
 use model::job::Job;
 use tokio::time::{Instant, timeout};
 
-use super::Stop;
+use super::{Stop, reporter};
 use crate::admin::Admin;
-use crate::backups::Backoff;
+use crate::background::reporter::Reporter;
 use crate::options::BackupTiming;
 
 /// Bounds the memory for an import's list. An export of 15 TiB has fewer.
@@ -20,6 +20,7 @@ pub(super) struct Bucket<'a> {
     name: &'a str,
     store: &'a dyn Store,
     timing: &'a BackupTiming,
+    reporter: Reporter<'a>,
 }
 
 impl<'a> Bucket<'a> {
@@ -35,6 +36,7 @@ impl<'a> Bucket<'a> {
             name,
             store: &**store,
             timing: &admin.options.timing.backups,
+            reporter: reporter(admin, job),
         })
     }
 
@@ -70,12 +72,12 @@ impl<'a> Bucket<'a> {
         &self,
         request: impl Fn() -> F,
     ) -> Result<T, Stop> {
-        let (begun, mut backoff) = (Instant::now(), Backoff::new());
-        loop {
+        let begun = Instant::now();
+        let attempt = || async {
             let reason = match timeout(self.timing.store_timeout, request()).await {
-                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Ok(answer)) => return Ok(Ok(answer)),
                 Ok(Err(error)) => match self.store.refusal(&error) {
-                    Some(refusal) => return Err(refused(refusal, &error.0)),
+                    Some(refusal) => return Ok(Err(refused(refusal, &error.0))),
                     None => error.0,
                 },
                 Err(_) => "it does not answer".to_owned(),
@@ -87,10 +89,11 @@ impl<'a> Bucket<'a> {
                     self.name,
                     waited.as_secs()
                 );
-                return Err(Stop::failed("S3Unavailable", message));
+                return Ok(Err(Stop::failed("S3Unavailable", message)));
             }
-            backoff.pause().await;
-        }
+            Err(format!("bucket {} fails: {reason}", self.name))
+        };
+        self.reporter.retry(attempt).await
     }
 }
 

@@ -12,16 +12,17 @@ use bytes::Bytes;
 use items::EncodedItem;
 use model::job::{Export, Job};
 use model::{Features, LoadFrom, Table, TableId, TableSettings, TableState};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use transfer::PartWriter;
 use transfer::s3::{self, DataFile, Details};
 
 use super::bucket::Bucket;
-use super::{Stop, advance, compute, create, failure, internal, until};
+use super::{Stop, Work, advance, compute, create, failure, internal, until};
 use crate::admin::Admin;
-use crate::backups::copy::Reader;
-use crate::backups::{self, Backoff};
+use crate::background::reader::Reader;
+use crate::background::reporter::Reporter;
+use crate::background::shards;
+use crate::backups;
 use crate::tables::create::NewTable;
 
 /// The data files of an export.
@@ -36,7 +37,7 @@ pub(super) async fn attempt(
     admin: &Admin,
     job: &Job,
     export: &Export,
-    turns: &Semaphore,
+    work: &Work<'_>,
 ) -> Result<(), Stop> {
     let bucket = Bucket::of(admin, job)?;
     let folder = s3::folder(&job.prefix, &job.id.to_string());
@@ -44,10 +45,17 @@ pub(super) async fn attempt(
     bucket
         .put(&format!("{folder}/{}", s3::STARTED), Bytes::new())
         .await?;
-    let _turn = turns.acquire().await;
-    let table = restore(admin, job, export).await?;
-    let Written { files, bytes } =
-        write_items(admin, table, export.part_bytes, &bucket, &folder).await?;
+    let _turn = work.turn(admin, job).await;
+    let table = restore(admin, job, export, &work.reporter).await?;
+    let Written { files, bytes } = write_items(
+        admin,
+        table,
+        export.part_bytes,
+        &bucket,
+        &folder,
+        &work.reporter,
+    )
+    .await?;
 
     // The record fixes the time in the summary, so that it fits the checksum of any writer.
     let (now_millis, items) = (
@@ -82,7 +90,12 @@ pub(super) async fn attempt(
 
 /// Returns the hidden table once it has all items. If two controllers have created one each,
 /// either will do.
-async fn restore(admin: &Admin, job: &Job, export: &Export) -> Result<TableId, Stop> {
+async fn restore(
+    admin: &Admin,
+    job: &Job,
+    export: &Export,
+    reporter: &Reporter<'_>,
+) -> Result<TableId, Stop> {
     let is_ours =
         |table: &&Table| table.export() == Some(job.id) && table.state != TableState::Deleting;
     let found = admin
@@ -114,7 +127,7 @@ async fn restore(admin: &Admin, job: &Job, export: &Export) -> Result<TableId, S
     let restored = tokio::select! {
         biased;
         restored = until(admin, id, has_ended) => restored?,
-        stop = store_stays_away(admin, &export.from) => return Err(stop),
+        stop = store_stays_away(admin, &export.from, reporter) => return Err(stop),
     };
     match failure(&restored.value) {
         Some(reason) => Err(Stop::failed("RestoreFailed", reason)),
@@ -123,7 +136,7 @@ async fn restore(admin: &Admin, job: &Job, export: &Export) -> Result<TableId, S
 }
 
 /// Returns when the backup store has failed for too long. The restore itself would wait for ever.
-async fn store_stays_away(admin: &Admin, from: &LoadFrom) -> Stop {
+async fn store_stays_away(admin: &Admin, from: &LoadFrom, reporter: &Reporter<'_>) -> Stop {
     let LoadFrom::Archive { archive, .. } = *from else {
         return std::future::pending().await;
     };
@@ -133,7 +146,9 @@ async fn store_stays_away(admin: &Admin, from: &LoadFrom) -> Stop {
         let info = async {
             Ok::<_, backups::Error>(backups::repository(admin)?.folder(archive).info().await?)
         };
-        match info.await {
+        let info = info.await;
+        reporter.trouble(info.as_ref().err().map(ToString::to_string));
+        match info {
             Ok(_) => answered = Instant::now(),
             Err(error) if answered.elapsed() >= timing.job_patience => {
                 return Stop::failed("RestoreFailed", error.to_string());
@@ -149,6 +164,7 @@ async fn write_items(
     part_bytes: usize,
     bucket: &Bucket<'_>,
     folder: &str,
+    reporter: &Reporter<'_>,
 ) -> Result<Written, Stop> {
     let (mut reader, mut written) = (Reader::new(), Written::default());
     let mut packer = Packer {
@@ -157,16 +173,17 @@ async fn write_items(
         open: PartWriter::new(Vec::new()),
     };
     while !reader.is_done() {
-        let mut backoff = Backoff::new();
-        let piece = loop {
-            if let Ok((piece, next)) = reader.clone().read(admin, table).await {
-                reader = next;
-                break piece;
+        let read = || async {
+            let is_there =
+                || shards::current(admin, table).is_ok_and(|it| shards::has_shards(&it.value));
+            match reader.clone().read(admin, table).await {
+                // A shard that is away must not cost the files so far.
+                Err(error) if is_there() => Err(error),
+                read => Ok(read),
             }
-            // A shard that is away must not cost the files so far.
-            until(admin, table, |_| true).await?;
-            backoff.pause().await;
         };
+        let (piece, next) = reporter.retry(read).await?;
+        reader = next;
         written.bytes += piece.bytes;
         let is_last = reader.is_done();
         let full;

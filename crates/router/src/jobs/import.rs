@@ -7,26 +7,26 @@
 use std::sync::Arc;
 
 use ::dynamodb::job::{self as protocol, Csv};
-use backup::{Entry, Target as _};
+use backup::Entry;
 use model::job::{Files, Job, Outcome, Progress};
 use model::{IndexWrite, LoadFrom, Table, TableId, TableState};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use transfer::{Lines, Pause, Piece};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::bucket::Bucket;
-use super::{Stop, advance, compute, create, failure, internal, record, until};
+use super::{Stop, Work, advance, compute, create, failure, internal, record, until};
 use crate::admin::Admin;
-use crate::backups::load::{self, Loader};
-use crate::backups::record::soon;
+use crate::background::loader::Loader;
+use crate::background::shards::soon;
+use crate::backups::load;
 use crate::directory::TableEntry;
 use crate::tables::create::NewTable;
 
 /// The one source of the writes.
 const SOURCE: u32 = 0;
 
-pub(super) async fn attempt(admin: &Admin, mut job: Job, turns: &Semaphore) -> Result<(), Stop> {
+pub(super) async fn attempt(admin: &Admin, mut job: Job, work: &Work<'_>) -> Result<(), Stop> {
     if job.table_id.is_none() {
         job = begin(admin, &job).await?;
     }
@@ -42,10 +42,11 @@ pub(super) async fn attempt(admin: &Admin, mut job: Job, turns: &Semaphore) -> R
         job = tokio::select! {
             biased;
             Err(deleted) = until(admin, table, |_| false) => return Err(deleted),
-            loaded = load_all(admin, &job, entry, turns) => loaded?,
+            loaded = load_all(admin, &job, entry, work) => loaded?,
         };
         load::finish(admin, table).await?;
     }
+    work.reporter.trouble(None);
     until(admin, table, |it| it.state == TableState::Available).await?;
     let Progress {
         items,
@@ -136,14 +137,14 @@ async fn load_all(
     admin: &Admin,
     job: &Job,
     table: Arc<TableEntry>,
-    turns: &Semaphore,
+    work: &Work<'_>,
 ) -> Result<Job, Stop> {
     let (bucket, id) = (Bucket::of(admin, job)?, table.value.id);
     until(admin, id, |it| it.configured == it.features.version).await?;
-    let _turn = turns.acquire().await;
+    let _turn = work.turn(admin, job).await;
     let mut loader = Loader::new(admin, id).await?;
     // A shard that was recovered may lack what the record counts.
-    let is_behind = loader.loaded(SOURCE).await? < job.progress.items;
+    let is_behind = loader.resume(SOURCE).await? < job.progress.items;
     let progress = if is_behind {
         Progress::default()
     } else {
@@ -153,6 +154,7 @@ async fn load_all(
     let mut import = Import {
         admin,
         job,
+        work,
         csv: Csv::of(&job.request).map_err(internal)?,
         table,
         bucket,
@@ -173,6 +175,7 @@ async fn load_all(
 struct Import<'a> {
     admin: &'a Admin,
     job: &'a Job,
+    work: &'a Work<'a>,
     csv: Option<Csv>,
     table: Arc<TableEntry>,
     bucket: Bucket<'a>,
@@ -212,7 +215,10 @@ impl Import<'_> {
             let (pause, writes);
             ((pause, writes), lines, progress) = compute(self.admin, read).await?;
             if progress.items > self.progress.items {
-                self.loader.load(SOURCE, writes, progress.items).await?;
+                self.loader
+                    .write(vec![(SOURCE, writes, progress.items)])
+                    .await?;
+                self.work.reporter.trouble(None);
             }
             self.progress = progress;
             if self.saved.elapsed() >= timing.check_every {

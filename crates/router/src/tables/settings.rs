@@ -69,6 +69,15 @@ pub(crate) async fn await_features(admin: &Admin, table: &TableEntry, deadline: 
     drop(timeout_at(deadline, done).await);
 }
 
+impl Admin {
+    /// Fails unless all live processes know this level.
+    pub(crate) async fn check_level(&self, needed: Level, deadline: Instant) -> Result<(), Error> {
+        let checked = timeout_at(deadline, check_level(self, needed));
+        let late = |_| Err(unavailable("it did not answer in time"));
+        checked.await.unwrap_or_else(late)
+    }
+}
+
 /// Refuses what needs a level, unless all live processes know it. Older versions would ignore or
 /// refuse the records.
 pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Error> {

@@ -11,7 +11,7 @@ use futures::stream::{self, StreamExt as _};
 use model::{Command, NodeId, Response, Shard, ShardId, Table};
 use tokio::time::{Instant, sleep};
 
-use super::describe::{ReplicaReport, TableReport, Verification};
+use super::describe::{ReplicaReport, TableReport, Verification, describe};
 use crate::admin::Admin;
 use crate::data_nodes::run::{End, Request, Reread};
 
@@ -24,13 +24,24 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 /// Number of failed calls after which a replica counts as unreachable.
 const MAX_FAILURES: u32 = 3;
 
+impl Admin {
+    /// The state of the table's replicas. With `compare`, also compares their content.
+    pub(crate) async fn describe_table(
+        &self,
+        table: &Table,
+        compare: bool,
+        deadline: Instant,
+    ) -> TableReport {
+        let mut report = describe(self, table).await;
+        if compare {
+            verify(self, table, &mut report, deadline).await;
+        }
+        report
+    }
+}
+
 /// Adds verification results and content hashes to a table's report.
-pub(crate) async fn verify(
-    admin: &Admin,
-    table: &Table,
-    report: &mut TableReport,
-    deadline: Instant,
-) {
+async fn verify(admin: &Admin, table: &Table, report: &mut TableReport, deadline: Instant) {
     let mut verifications = Vec::with_capacity(report.shards.len());
     for ((id, shard), report) in table.shard_ids().zip(&mut report.shards) {
         let replicas = &mut report.replicas;

@@ -15,9 +15,10 @@ use std::sync::Arc;
 use api::{Error, Reason, convert};
 use model::limits::{MAX_BATCH_BYTES, MAX_CLOCK_AHEAD_MILLIS};
 use model::{Action, CancellationReason, Participant, Rejected, Token, TokenUse, Write};
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Duration, Instant};
 
 use super::Transactions;
+use crate::background::backoff::Backoff;
 use crate::database::gate::TableRef;
 use crate::transaction::coordinate::{TransactionResult, Work};
 use crate::transaction::one_shard::OneShard;
@@ -66,7 +67,7 @@ pub(crate) async fn write(
     let counters = &transactions.counters;
     let mut retries = 0;
     let mut started = false;
-    let mut token_pause = TOKEN_PAUSE.0;
+    let mut token_pause = Backoff::between(TOKEN_PAUSE);
     let least = transactions.timing.transactions.least;
     // The answer if a retry begins too late, for example because this process was paused.
     let mut last_failure: Option<WriteFailure> = None;
@@ -152,8 +153,7 @@ pub(crate) async fn write(
                     return Err(failure);
                 }
                 last_failure = Some(failure);
-                sleep(token_pause.mul_f64(rand::random_range(0.5..=1.0))).await;
-                token_pause = (token_pause * 2).min(TOKEN_PAUSE.1);
+                token_pause.random_pause().await;
             }
             TransactionResult::Unknown { committed } => return Err(unknown(committed).into()),
         }

@@ -250,6 +250,27 @@ async fn an_export_and_its_import_survive_their_controllers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn status_says_why_an_export_waits() {
+    let site = Site::start().await;
+    site.prepare_source().await;
+    let other = Client::start(site.options.clone()).await;
+    let is_named = async || {
+        let notices = other.status().await.unwrap().notices;
+        let why = "of table source waits: bucket bucket fails: ";
+        notices
+            .iter()
+            .any(|it| it.starts_with("Export ") && it.contains(why))
+    };
+    site.bucket.allow(0);
+    let begun = site.call("ExportTableToPointInTime", export("")).await;
+    eventually("another router has the reason", &is_named).await;
+
+    site.bucket.allow(usize::MAX);
+    assert_eq!(site.end(&begun).await["ExportStatus"], "COMPLETED");
+    eventually("the notice is gone", async || !is_named().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_import_keeps_the_good_items_and_names_the_first_bad_one() {
     let site = Site::start().await;
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());

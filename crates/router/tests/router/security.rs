@@ -159,6 +159,7 @@ fn sample(route: &str) -> (Right, Vec<u8>) {
             })
             .encode_to_vec(),
         ),
+        "SplitShard" => (Operator, of!(SplitShardRequest { table }).encode_to_vec()),
         "RecoverShard" => (
             Operator,
             of!(RecoverShardRequest {

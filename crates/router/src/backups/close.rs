@@ -1,28 +1,17 @@
-//! The requests that backups send to a table's shards.
+//! Closes a table's shards at a time, or for good.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
 use backup::Origin;
-use futures::{StreamExt as _, stream};
+use futures::StreamExt as _;
 use model::{
-    Bounds, Closed, Command, Level, Operation, Response, RoundId, Rounds, TableId, Timestamp,
-    Upkeep,
+    Bounds, Closed, Command, Level, Response, RoundId, Rounds, TableId, Timestamp, Upkeep,
 };
-use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::Error;
 use crate::admin::Admin;
-use crate::admin::shards::gone;
+use crate::background::shards::send_to_all;
 use crate::data_nodes::unexpected_response;
-use crate::directory::TableEntry;
-
-/// The time limit of one request.
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// How many shards are asked at a time.
-pub(super) const AT_ONCE: usize = 32;
 
 /// The answers to a `Close`.
 pub(super) struct Answers {
@@ -37,51 +26,6 @@ pub(super) struct Answers {
     pub(super) lack: Option<String>,
 }
 
-/// Names the rounds of this process.
-pub(super) struct RoundIds(Mutex<RoundId>);
-
-impl RoundIds {
-    pub(super) fn new() -> Self {
-        Self(Mutex::new(RoundId {
-            number: 0,
-            writer: rand::random(),
-        }))
-    }
-
-    pub(super) fn is_own(&self, round: RoundId) -> bool {
-        self.0.lock().writer == round.writer
-    }
-
-    fn next(&self, now_millis: u64) -> RoundId {
-        let mut last = self.0.lock();
-        last.number = now_millis.max(last.number + 1);
-        *last
-    }
-}
-
-pub(crate) fn soon() -> Instant {
-    Instant::now() + TIMEOUT
-}
-
-/// The table as the directory has it now. Replicas move, so long work must not keep a record.
-pub(super) fn current(admin: &Admin, table: TableId) -> Result<Arc<TableEntry>, Error> {
-    let entry = admin.directory.snapshot().by_id(table).cloned();
-    Ok(entry.ok_or_else(gone)?)
-}
-
-pub(super) async fn send(
-    admin: &Admin,
-    table: TableId,
-    shard: u32,
-    operation: Operation,
-) -> Result<Response, Error> {
-    let entry = current(admin, table)?;
-    let response = admin.send(&entry.value, shard, operation, soon()).await;
-    response.map_err(|error| {
-        Error::Delayed(format!("shard {shard} does not answer: {}", error.message))
-    })
-}
-
 /// Closes all shards at a time. Fails if one of them says that the archive is broken.
 pub(super) async fn close(
     admin: &Admin,
@@ -89,7 +33,7 @@ pub(super) async fn close(
     archive: u64,
     time: Timestamp,
 ) -> Result<Answers, Error> {
-    let round = admin.backups.round_ids.next(admin.now_millis());
+    let round = admin.shared.round_ids.next(admin.now_millis());
     let close = |shard: &model::Shard| {
         Command::from(if notes_rounds(admin, shard) {
             Upkeep::CloseRound {
@@ -148,29 +92,10 @@ pub(super) async fn seal(admin: &Admin, table: TableId) -> Result<(), Error> {
     let responses: Vec<_> = send_to_all(admin, table, |_| Command::Seal)?
         .collect()
         .await;
-    responses
-        .into_iter()
-        .try_for_each(|(_, response)| response.map(drop))
-}
-
-type Responses<'a> = stream::BoxStream<'a, (u32, Result<Response, Error>)>;
-
-fn send_to_all(
-    admin: &Admin,
-    table: TableId,
-    command: impl Fn(&model::Shard) -> Command,
-) -> Result<Responses<'_>, Error> {
-    let entry = current(admin, table)?;
-    let shards = entry.value.shards.iter();
-    let operations: Vec<(_, Operation)> =
-        shards.map(|it| (it.number, command(it).into())).collect();
-    let ask = move |(shard, operation)| async move {
-        (shard, send(admin, table, shard, operation).await)
-    };
-    Ok(stream::iter(operations)
-        .map(ask)
-        .buffer_unordered(AT_ONCE)
-        .boxed())
+    for (_, response) in responses {
+        response?;
+    }
+    Ok(())
 }
 
 impl Answers {

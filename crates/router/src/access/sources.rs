@@ -36,14 +36,14 @@ pub enum WebPage {
 
 /// Why a request is not served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(crate) enum Refusal {
     ForeignPage,
     HostName,
 }
 
 impl Refusal {
     /// `is_local`: the server is `minidynamo local`, which has flags of its own.
-    pub(super) fn advice(self, is_local: bool) -> &'static str {
+    pub(crate) fn advice(self, is_local: bool) -> &'static str {
         match (self, is_local) {
             (Self::ForeignPage, true) => {
                 "Web pages of other machines are refused. To let one in, start the server with \
@@ -67,7 +67,7 @@ impl Sources {
         self.check(headers, uri).is_ok()
     }
 
-    pub(super) fn check(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
         if headers.contains_key(ORIGIN) && !self.pages.contains(&WebPage::Any) {
             let origin = text(ORIGIN).and_then(|origin| origin.parse::<Uri>().ok());

@@ -1,0 +1,33 @@
+//! The tools of all work that outlasts a request: backups, exports, imports, indexes and splits.
+//!
+//! The controller runs a task for each piece of work, with [`environment::Duties`]. The task
+//! repeats each step until it succeeds, and reports why it waits. Its state is in ZooKeeper, the
+//! shards or a store, so it may be dropped at any moment.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`backoff`] | pauses between attempts |
+//! | [`reporter`] | repeats a step, and notes why it waits |
+//! | [`report`] | brings these notes to all routers, for `status` |
+//! | [`shards`] | sends to the present shards of a table |
+//! | [`changes`] | reads and settles their change logs |
+//! | [`reader`] | reads all items of a table |
+//! | [`loader`] | fills a table that does not serve yet |
+
+pub(crate) mod backoff;
+pub(crate) mod changes;
+pub(crate) mod loader;
+pub(crate) mod reader;
+pub(crate) mod report;
+pub(crate) mod reporter;
+pub(crate) mod shards;
+
+/// Why a step has failed.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{}", .0.message)]
+    Database(#[from] api::Error),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Delayed(String),
+}

@@ -1,0 +1,46 @@
+//! Reads the change logs of a table for a consumer, and lets the shards trim what it has.
+
+use futures::{StreamExt as _, stream};
+use model::{Change, Command, Operation, Read, Response, TableId, Upkeep};
+
+use super::Error;
+use super::shards::{AT_ONCE, send};
+use crate::admin::Admin;
+use crate::data_nodes::unexpected_response;
+
+/// Some changes of a source with their positions: at least one after `after`, and none after `last`.
+pub(crate) async fn read(
+    admin: &Admin,
+    table: TableId,
+    source: u32,
+    (after, last): (u64, u64),
+) -> Result<Vec<(u64, Change)>, Error> {
+    let read = Operation::Read(Read::ChangeLog { after, last });
+    match send(admin, table, source, read).await? {
+        Response::Changes(page) if page.changes.is_empty() => Err(Error::Delayed(format!(
+            "shard {source} has trimmed its change log meanwhile"
+        ))),
+        Response::Changes(page) => Ok(page.changes),
+        _ => Err(unexpected_response("read of a change log").into()),
+    }
+}
+
+/// Tells sources up to which positions the consumer with this feed has their changes. A failure
+/// only delays the trimming, until the next call.
+pub(crate) async fn settle(
+    admin: &Admin,
+    table: TableId,
+    feed: TableId,
+    positions: Vec<(u32, u64)>,
+) {
+    let settle = |(source, position)| {
+        let settle = Upkeep::Settle {
+            settled: vec![(feed, position)],
+            keep_from_millis: 0,
+            max_bytes: u64::MAX,
+        };
+        send(admin, table, source, Command::from(settle).into())
+    };
+    let settled = stream::iter(positions).map(settle);
+    settled.buffer_unordered(AT_ONCE).count().await;
+}
