@@ -8,8 +8,8 @@ use model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// A position in the change log of each *source*, the shard that has logged a change. The set of
-/// sources is not fixed.
+/// A position in each change log, by its [source](model::split::source). Splits add sources, and no
+/// source ends.
 pub type Positions = BTreeMap<u32, u64>;
 
 /// All that is needed to create a table again.
@@ -45,7 +45,7 @@ pub struct Info {
     /// A backup on demand has the writes up to this timestamp. `None`: the archive is continuous.
     #[serde(with = "text::optional")]
     pub time: Option<Timestamp>,
-    /// The numbers of the table's shards at the start. Any other shard has missed changes.
+    /// The numbers of the table's shards at the start. Only they and their descendants have all changes.
     pub sources: Vec<u32>,
     /// The archive continues one that broke.
     pub gap: Option<Gap>,
@@ -109,7 +109,7 @@ pub struct Header {
     pub table: Definition,
     /// The file has the changes after these positions.
     pub before: Positions,
-    /// It has them up to these positions.
+    /// It has them up to these positions. A new source is first named only here, without changes.
     pub after: Positions,
     /// All changes up to this timestamp are at or before the positions `after`.
     #[serde(with = "text::optional")]
@@ -165,7 +165,10 @@ impl Definition {
 impl Header {
     /// Whether a reader that has the changes up to these positions lacks some before this file.
     pub fn leaves_gap(&self, had: &Positions) -> bool {
-        let lacks = |(source, before): (_, &u64)| had.get(source).is_some_and(|had| had < before);
+        let lacks = |(source, before): (_, &u64)| match had.get(source) {
+            Some(had) => had < before,
+            None => !mutant!(UnknownSourceNoGap),
+        };
         self.before.iter().any(lacks)
     }
 

@@ -21,8 +21,9 @@ use crate::folder::MISSING;
 use crate::lineage::Lineage;
 use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions, StoreError};
 
-/// The source of the copy's items. No shard has this number, or the next.
+/// The source of the copy's items. No shard has this number.
 const COPY: u32 = u32::MAX;
+/// A backup on demand uses no shard's number.
 const UNDO: u32 = u32::MAX - 1;
 /// How many change files are read ahead. Those of an idle table are many and small.
 const READ_AHEAD: usize = 3;

@@ -76,6 +76,10 @@ pub async fn verify(
             .note(folder.read_changes(&name.to_string()).await)?
             .map(|it| it.0);
         if let Some(header) = &header {
+            // Without a copy, nothing says where a source must begin.
+            for (&source, &before) in header.before.iter().filter(|_| oldest.is_none()) {
+                had.entry(source).or_insert(before);
+            }
             if header.leaves_gap(&had) && !follows_damage {
                 found.damage.push(folder.gap_before(name));
             }

@@ -49,7 +49,7 @@ impl<K: Ord> Duties<K> {
     /// Waits until a task ends. Without tasks it waits for ever. It is safe to cancel.
     pub async fn ended(&mut self) {
         if self.tasks.join_next().await.is_none() {
-            std::future::pending().await
+            std::future::pending::<()>().await;
         }
     }
 }

@@ -1271,6 +1271,18 @@ catalogue! {
         needs: "a shard that answers a close, but not the read that follows",
         caught_by: Test("router"),
     }
+    SourceEntersWithChanges "source-enters-with-changes" {
+        mistake: "A round puts the first changes of an upper child into one file with its parent's.",
+        violates: "a restore has exactly the writes up to its time",
+        needs: "a key that is written before and after a split, between two rounds",
+        caught_by: Test("router"),
+    }
+    UnknownSourceNoGap "unknown-source-no-gap" {
+        mistake: "A restore accepts a change file that continues a source which it has not seen.",
+        violates: "a restore has exactly the writes up to its time",
+        needs: "the loss of the first change files after a split",
+        caught_by: Test("backup"),
+    }
     TimeBelowHighest "time-below-highest" {
         mistake: "A backup's time is the router's clock, although shards have higher timestamps.",
         violates: "a backup has the writes before its call, and none after its answer",

@@ -1,8 +1,13 @@
 //! Sends operations to the shards of a table whose record the caller has.
 
+use std::borrow::Cow;
+
 use api::{Error, Reason};
 use futures::future::select_ok;
-use model::{Consistency, Features, Operation, Progress, Read, Response, Table, TableState};
+use model::split::Fate;
+use model::{
+    Consistency, Features, Operation, Progress, Read, Response, ShardId, Table, TableState,
+};
 use tokio::time::Instant;
 
 use super::Admin;
@@ -20,6 +25,16 @@ pub(crate) fn gone() -> Error {
     )
 }
 
+/// `MOVED`, if the record lists a shard's descendants or its successor. With a successor the hash is
+/// 0, which divides no shard.
+fn moved(table: &Table, number: u32) -> Option<Error> {
+    match table.fate(number) {
+        Fate::Split => Some(Error::moved(table.split_hash(number).unwrap_or_default())),
+        Fate::GivenUp => Some(Error::moved(0)),
+        Fate::Listed | Fate::Unlisted | Fate::Unknown => None,
+    }
+}
+
 impl Admin {
     /// Whether the shards have newer features than this record. A new version must not replace
     /// them: the controller gets them back. A replica may lag, so it answers only if no leader does.
@@ -32,15 +47,40 @@ impl Admin {
             |consistency, deadline| {
                 let shards = table.shards.iter().take(ASKED_SHARDS);
                 select_ok(shards.map(|it| {
-                    Box::pin(self.read_progress(table, it.number, consistency, deadline))
+                    Box::pin(self.read_features(table, it.number, consistency, deadline))
                 }))
             };
         let sooner = deadline - deadline.saturating_duration_since(Instant::now()) / 4;
-        let ((known, _), _) = match ask(Consistency::Strong, sooner).await {
+        let (known, _) = match ask(Consistency::Strong, sooner).await {
             Ok(answer) => answer,
             Err(_) => ask(Consistency::Eventual, deadline).await?,
         };
         Ok(known.version > table.features.version)
+    }
+
+    /// The features of a shard, or of a descendant if it has split.
+    async fn read_features(
+        &self,
+        table: &Table,
+        mut shard: u32,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Features, Error> {
+        let mut table = Cow::Borrowed(table);
+        loop {
+            let error = match self
+                .read_progress(&table, shard, consistency, deadline)
+                .await
+            {
+                Ok((features, _)) => return Ok(features),
+                Err(error) => error,
+            };
+            let has_split = error
+                .moved_at()
+                .is_some_and(|at| table.to_mut().split(shard, at));
+            let child = table.continuing(shard).filter(|_| has_split);
+            shard = child.ok_or(error)?.number;
+        }
     }
 
     pub(crate) async fn read_progress(
@@ -64,6 +104,7 @@ impl Admin {
     }
 
     /// Sends an operation to a shard of exactly this table, whichever table has its name by now.
+    /// The caller gets `MOVED`, because only it knows which of the new shards it needs.
     pub(crate) async fn send(
         &self,
         table: &Table,
@@ -71,7 +112,12 @@ impl Admin {
         operation: Operation,
         deadline: Instant,
     ) -> Result<Response, Error> {
-        let (shard, placed) = table.successor(number).ok_or_else(gone)?;
+        let unlisted = || moved(table, number).unwrap_or_else(gone);
+        let placed = table.shard(number).ok_or_else(unlisted)?;
+        let shard = ShardId {
+            table: table.id,
+            number,
+        };
         let request = Request {
             shard,
             replicas: &placed.nodes,
@@ -80,7 +126,7 @@ impl Admin {
         };
         match self
             .data_nodes
-            .run(request, || self.reread(table, deadline))
+            .run(request, || self.reread(table, number, deadline))
             .await
         {
             End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
@@ -89,15 +135,17 @@ impl Admin {
         }
     }
 
-    /// Reads the table's record again, because no replica knows the table.
-    pub(crate) async fn reread(&self, table: &Table, deadline: Instant) -> Reread {
+    /// Reads the table's record again, because no replica knows this shard.
+    pub(crate) async fn reread(&self, table: &Table, shard: u32, deadline: Instant) -> Reread {
         let name = &table.name;
         // Not the whole deadline of the request: if ZooKeeper does not answer, the router asks the
         // replicas again.
         let deadline = deadline.min(Instant::now() + self.options.timing.attempt_timeout);
         match self.directory.look_up(name.clone(), deadline).await {
             Ok(Some(found)) if found.value.id == table.id => match found.value.state {
-                TableState::Available | TableState::Creating => Reread::Same,
+                TableState::Available | TableState::Creating => {
+                    moved(&found.value, shard).map_or(Reread::Same, Reread::Gone)
+                }
                 TableState::Deleting => Reread::Gone(being_deleted(name)),
             },
             Ok(Some(_)) => Reread::Replaced,

@@ -29,6 +29,11 @@ impl Backoff {
         sleep(self.take().mul_f64(rand::random_range(0.5..=1.0))).await;
     }
 
+    /// The longest that the next pause can be.
+    pub(crate) fn peek(&self) -> Duration {
+        self.next
+    }
+
     fn take(&mut self) -> Duration {
         let pause = self.next;
         self.next = (pause * 2).min(self.longest);

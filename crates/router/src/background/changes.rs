@@ -1,12 +1,20 @@
 //! Reads the change logs of a table for a consumer, and lets the shards trim what it has.
+//!
+//! A log is named by its [source](model::split::source), which outlasts splits. An upper child
+//! begins a new source, whose changes follow those of its [`predecessor`].
 
 use futures::{StreamExt as _, stream};
-use model::{Change, Command, Operation, Read, Response, TableId, Upkeep};
+use model::{Change, Command, Operation, Read, Response, TableId, Upkeep, split};
 
 use super::Error;
-use super::shards::{AT_ONCE, send};
+use super::shards::{self, AT_ONCE};
 use crate::admin::Admin;
 use crate::data_nodes::unexpected_response;
+
+/// The source that has the earlier changes of this source's keys. Its number is lower.
+pub(crate) fn predecessor(source: u32) -> Option<u32> {
+    split::parent(source).map(split::source)
+}
 
 /// Some changes of a source with their positions: at least one after `after`, and none after `last`.
 pub(crate) async fn read(
@@ -18,7 +26,7 @@ pub(crate) async fn read(
     let read = Operation::Read(Read::ChangeLog { after, last });
     match send(admin, table, source, read).await? {
         Response::Changes(page) if page.changes.is_empty() => Err(Error::Delayed(format!(
-            "shard {source} has trimmed its change log meanwhile"
+            "the change log of shard {source} was trimmed meanwhile"
         ))),
         Response::Changes(page) => Ok(page.changes),
         _ => Err(unexpected_response("read of a change log").into()),
@@ -43,4 +51,21 @@ pub(crate) async fn settle(
     };
     let settled = stream::iter(positions).map(settle);
     settled.buffer_unordered(AT_ONCE).count().await;
+}
+
+/// A recovered shard gets nothing, because it uses the same positions for other changes.
+async fn send(
+    admin: &Admin,
+    table: TableId,
+    source: u32,
+    operation: Operation,
+) -> Result<Response, Error> {
+    let entry = shards::current(admin, table)?;
+    let lost = || {
+        Error::Delayed(format!(
+            "no shard continues the change log of shard {source}"
+        ))
+    };
+    let shard = entry.value.continuing(source).ok_or_else(lost)?;
+    shards::send(admin, table, shard.number, operation).await
 }

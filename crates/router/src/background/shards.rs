@@ -32,6 +32,7 @@ pub(crate) fn current(admin: &Admin, table: TableId) -> Result<Arc<TableEntry>, 
     Ok(entry.ok_or_else(gone)?)
 }
 
+/// A shard that has split fails, and the caller tries again with the shards that are listed then.
 pub(crate) async fn send(
     admin: &Admin,
     table: TableId,
@@ -41,7 +42,10 @@ pub(crate) async fn send(
     let entry = current(admin, table)?;
     let response = admin.send(&entry.value, shard, operation, soon()).await;
     response.map_err(|error| {
-        Error::Delayed(format!("shard {shard} does not answer: {}", error.message))
+        Error::Delayed(match error.moved_at() {
+            Some(_) => format!("shard {shard} has split, and its children are not listed yet"),
+            None => format!("shard {shard} does not answer: {}", error.message),
+        })
     })
 }
 

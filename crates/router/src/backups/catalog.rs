@@ -11,7 +11,7 @@ use tracing::warn;
 
 use super::{Error, own_cluster, period_millis, period_start, record, repository};
 use crate::admin::Admin;
-use crate::background::shards::soon;
+use crate::background::shards::{has_shards, soon};
 use crate::directory::TableEntry;
 
 /// How many archives are read at a time.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use backup::Origin;
 use futures::StreamExt as _;
 use model::{
-    Bounds, Closed, Command, Level, Response, RoundId, Rounds, TableId, Timestamp, Upkeep,
+    Bounds, Closed, Command, Level, Response, RoundId, Rounds, TableId, Timestamp, Upkeep, split,
 };
 
 use super::Error;
@@ -16,17 +16,18 @@ use crate::data_nodes::unexpected_response;
 /// The answers to a `Close`.
 pub(super) struct Answers {
     round: RoundId,
-    /// The time that the shards were asked to close.
-    time: Timestamp,
+    /// A shard that has not closed the time.
+    refusing: Option<u32>,
     /// One for each shard that has noted the round.
     pub(super) rounds: Vec<Rounds>,
-    /// By the numbers of the shards that log the archive.
+    /// By the sources of the shards that log the archive.
     pub(super) bounds: BTreeMap<u32, Bounds>,
     /// Why a shard is missing among them.
     pub(super) lack: Option<String>,
 }
 
-/// Closes all shards at a time. Fails if one of them says that the archive is broken.
+/// Closes all shards at a time. Fails if one of them says that the archive is broken. A shard that
+/// has split is missing in the answers, until its children are listed.
 pub(super) async fn close(
     admin: &Admin,
     table: TableId,
@@ -48,7 +49,7 @@ pub(super) async fn close(
     let mut responses = send_to_all(admin, table, close)?;
     let mut answers = Answers {
         round,
-        time,
+        refusing: None,
         rounds: Vec::new(),
         bounds: BTreeMap::new(),
         lack: None,
@@ -65,7 +66,10 @@ pub(super) async fn close(
         };
         match *closed {
             Closed::Logging(bounds) => {
-                answers.bounds.insert(shard, bounds);
+                answers.refusing = answers
+                    .refusing
+                    .max((bounds.closed < time).then_some(shard));
+                answers.bounds.insert(split::source(shard), bounds);
                 answers.rounds.extend(rounds);
             }
             Closed::Broken(breakage) => return Err(Error::Broken(breakage.to_string())),
@@ -119,7 +123,7 @@ impl Answers {
 
     /// Says so if a shard has not closed the time, because that is far ahead of its clock.
     pub(super) fn refusal(&self) -> Option<String> {
-        let (shard, _) = self.bounds.iter().find(|(_, it)| it.closed < self.time)?;
+        let shard = self.refusing?;
         Some(format!(
             "the clock of shard {shard} is over a minute behind that of this router: set the clocks"
         ))

@@ -7,9 +7,16 @@
 //!
 //! Several routers may run rounds at once. Each one continues only from positions that it has seen
 //! in the store, under a number above all that it has seen. So the files never have a gap.
+//!
+//! A restore loads the sources of one file in any order. But the upper child of a split is a new
+//! source, whose changes must follow its parent's. So it *enters* by a file that has none of its
+//! changes, after the round has read its predecessor to the end.
+
+use std::collections::BTreeSet;
 
 use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
-use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp};
+use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp, split};
+use tokio::sync::SemaphorePermit;
 
 use super::Error;
 use super::close::{self, Answers};
@@ -66,6 +73,19 @@ struct Pending {
     after: Positions,
 }
 
+/// What a round has read so far.
+#[derive(Default)]
+struct Reading<'a> {
+    pending: Pending,
+    /// The size of the changes in the round's earlier files.
+    bytes: usize,
+    /// The sources that were read to the end.
+    done: BTreeSet<u32>,
+    /// Why another source was not.
+    failure: Option<String>,
+    permit: Option<SemaphorePermit<'a>>,
+}
+
 impl<'a> Writer<'a> {
     pub(super) fn new(admin: &'a Admin, folder: Folder) -> Self {
         Self {
@@ -89,11 +109,7 @@ impl<'a> Writer<'a> {
         };
         let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
         let answers = close::close(admin, id.table, id.number, time).await?;
-        // A shard that was recovered from a replica without the archive takes it for a new one.
-        let is_new = |shard| !info.sources.contains(shard);
-        if answers.bounds.keys().any(is_new) && !mutant!(ArchiveSurvivesRecovery) {
-            return Err(Error::Broken(Breakage::Recovered.to_string()));
-        }
+        let first = first_sources(&info, &answers)?;
         if self.number.is_none() || self.lacks_settled(&answers).is_some() {
             self.guard.rests_until = None;
             self.find_stored(&answers).await?;
@@ -107,49 +123,18 @@ impl<'a> Writer<'a> {
             self.number = self.number.max(Some(number));
             self.learn(&header);
         }
-        for (&source, bounds) in &answers.bounds {
-            self.stored.entry(source).or_insert(bounds.start);
+        for (source, start) in first {
+            self.stored.entry(source).or_insert(start);
         }
-        let has_news = answers
-            .bounds
-            .iter()
-            .any(|(source, it)| self.stored.get(source) < Some(&it.last));
-        let mut permit = if has_news {
-            admin.shared.rounds.acquire().await.ok()
-        } else {
-            None
-        };
-        let mut objection = answers.objection(admin.now_millis());
-        let (mut pending, mut bytes) = (Pending::default(), 0);
-        for (&source, bounds) in &answers.bounds {
-            let mut after = self.stored.get(&source).copied().unwrap_or(bounds.start);
-            while after < bounds.last {
-                let changes =
-                    match changes::read(admin, id.table, source, (after, bounds.last)).await {
-                        Ok(changes) => changes,
-                        Err(_) if mutant!(ResolvedDespiteUnread) => break,
-                        Err(error) => {
-                            objection = Some(error.to_string());
-                            break;
-                        }
-                    };
-                for (position, change) in changes {
-                    after = position;
-                    pending.add(line(&info, source, position, change));
-                }
-                pending.after.insert(source, after);
-                if pending.bytes >= admin.options.timing.backups.file_bytes {
-                    bytes += pending.bytes;
-                    let sources: Vec<_> = pending.after.keys().copied().collect();
-                    self.store(std::mem::take(&mut pending), None, &answers)
-                        .await?;
-                    // A long backlog must not keep other archives waiting.
-                    drop(permit);
-                    self.settle(sources).await;
-                    permit = admin.shared.rounds.acquire().await.ok();
-                }
-            }
-        }
+        let objection = answers.objection(admin.now_millis());
+        let Reading {
+            pending,
+            mut bytes,
+            failure,
+            permit,
+            ..
+        } = self.read_all(&info, &answers).await?;
+        let objection = failure.or(objection);
         let lowest = answers.bounds.values().min_by_key(|it| it.resolved);
         let resolved = lowest.map(|it| it.resolved).filter(|_| objection.is_none());
         bytes += pending.bytes;
@@ -182,7 +167,88 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// A shard that has settled changes which this writer has not seen in the store.
+    /// Reads the sources that the files name. Then lets new ones enter, and reads those.
+    async fn read_all(&mut self, info: &Info, answers: &Answers) -> Result<Reading<'a>, Error> {
+        let (mut reading, mut sources) = (Reading::default(), answers.bounds.iter());
+        if sources.any(|(source, it)| self.stored.get(source) < Some(&it.last)) {
+            reading.permit = self.admin.shared.rounds.acquire().await.ok();
+        }
+        let (mut next, mut new): (Vec<_>, Vec<_>) = (answers.bounds.clone().into_iter())
+            .partition(|(source, _)| self.stored.contains_key(source));
+        loop {
+            for source in next {
+                self.read(source, &mut reading, info, answers).await?;
+            }
+            (next, new) = new.into_iter().partition(|(source, _)| {
+                changes::predecessor(*source).is_none_or(|it| reading.done.contains(&it))
+            });
+            if next.is_empty() {
+                break;
+            }
+            let starts = next.iter().map(|(source, it)| (*source, it.start));
+            reading.pending.after.extend(starts);
+            if !mutant!(SourceEntersWithChanges) {
+                self.end_file(&mut reading, answers).await?;
+            }
+        }
+        if let Some((source, _)) = new.first() {
+            let lack = || format!("the changes before those of shard {source} are not stored yet");
+            let lack = answers.lack.clone().unwrap_or_else(lack);
+            reading.failure.get_or_insert(lack);
+        }
+        Ok(reading)
+    }
+
+    /// Reads a source, and stores each file that gets full. Fails only if the store does.
+    async fn read(
+        &mut self,
+        (source, bounds): (u32, Bounds),
+        reading: &mut Reading<'a>,
+        info: &Info,
+        answers: &Answers,
+    ) -> Result<(), Error> {
+        let (admin, table) = (self.admin, self.folder.id.table);
+        let mut after = self.stored.get(&source).copied().unwrap_or(bounds.start);
+        while after < bounds.last {
+            let changes = match changes::read(admin, table, source, (after, bounds.last)).await {
+                Ok(changes) => changes,
+                Err(_) if mutant!(ResolvedDespiteUnread) => break,
+                Err(error) => {
+                    reading.failure = Some(error.to_string());
+                    return Ok(());
+                }
+            };
+            for (position, change) in changes {
+                after = position;
+                reading.pending.add(line(info, source, position, change));
+            }
+            reading.pending.after.insert(source, after);
+            if reading.pending.bytes >= admin.options.timing.backups.file_bytes {
+                self.end_file(reading, answers).await?;
+            }
+        }
+        reading.done.insert(source);
+        Ok(())
+    }
+
+    /// Stores a file that is not the round's last one.
+    async fn end_file(
+        &mut self,
+        reading: &mut Reading<'a>,
+        answers: &Answers,
+    ) -> Result<(), Error> {
+        let pending = std::mem::take(&mut reading.pending);
+        reading.bytes += pending.bytes;
+        let sources = pending.after.keys().copied().collect();
+        self.store(pending, None, answers).await?;
+        // A long backlog must not keep other archives waiting.
+        reading.permit = None;
+        self.settle(sources).await;
+        reading.permit = self.admin.shared.rounds.acquire().await.ok();
+        Ok(())
+    }
+
+    /// A source that has settled changes which this writer has not seen in the store.
     fn lacks_settled(&self, answers: &Answers) -> Option<u32> {
         let lacks = |(source, it): &(&u32, &Bounds)| {
             *self.stored.get(source).unwrap_or(&it.start) < it.settled
@@ -280,6 +346,24 @@ impl Pending {
             self.lines.push(line);
         }
     }
+}
+
+/// The starts of the sources with which the archive began. Fails unless all others come from splits:
+/// a shard that was recovered from a replica without the archive takes it for a new one.
+fn first_sources(info: &Info, answers: &Answers) -> Result<Positions, Error> {
+    let shards: BTreeSet<_> = info.sources.iter().copied().collect();
+    let sources: BTreeSet<_> = shards.iter().copied().map(split::source).collect();
+    let mut first = Positions::new();
+    for (&source, bounds) in &answers.bounds {
+        if sources.contains(&source) {
+            first.insert(source, bounds.start);
+        } else if !split::ancestors(source).any(|it| shards.contains(&it))
+            && !mutant!(ArchiveSurvivesRecovery)
+        {
+            return Err(Error::Broken(Breakage::Recovered.to_string()));
+        }
+    }
+    Ok(first)
 }
 
 /// What the archive keeps of a change. A backfill changes no item, and a backup on demand only

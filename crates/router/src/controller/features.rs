@@ -5,7 +5,8 @@
 //! anywhere.
 //!
 //! 1. It sends the features to every shard that has an older version. If a shard has a newer one,
-//!    ZooKeeper has lost it, and the record gets it back.
+//!    ZooKeeper has lost it, and the record gets it back. Children inherit the features of their
+//!    parent. A parent that has split does not answer, so this waits until they are listed.
 //! 2. It reads the shards' progress, and [`advance`] decides which index tables serve.
 //! 3. It creates an index table for each global index that needs one. Those of a new table are
 //!    usually recorded with it.

@@ -88,7 +88,7 @@ impl DataNodes {
         let request = DescribeRequest {
             table: table.map_or(0, |table| table.0),
             totals_only,
-            undecided_after_millis: 0,
+            ..DescribeRequest::default()
         };
         self.ask_node(node, request).await
     }

@@ -76,7 +76,7 @@ impl Database {
                 operation: operation.clone(),
                 deadline,
             };
-            let reread = || self.admin.reread(&entry.value, deadline);
+            let reread = || self.admin.reread(&entry.value, shard.number, deadline);
             let answer = match self.data_nodes.run(request, reread).await {
                 End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
                 End::Answer(answer) => answer,

@@ -149,7 +149,7 @@ pub(crate) async fn write(
             TransactionResult::TokenUsed(TokenUse::Pending(_))
             | TransactionResult::TokenUnclear => {
                 let failure = tokens::still_running().into();
-                if Instant::now() + token_pause + least >= deadline {
+                if Instant::now() + token_pause.peek() + least >= deadline {
                     return Err(failure);
                 }
                 last_failure = Some(failure);

@@ -528,6 +528,60 @@ async fn a_cluster_collects_only_its_own_garbage() {
     assert_eq!(archives().await, history);
 }
 
+#[tokio::test]
+async fn archives_follow_two_generations_of_splits_in_one_round() {
+    let (store, long) = (Refusing::new(), Duration::from_secs(60));
+    let rarely = |timing: &mut BackupTiming| {
+        (timing.round_every, timing.file_bytes) = (Duration::from_hours(1), 1 << 20);
+    };
+    let things = Things::timed(&store, |_| {}, rarely).await;
+    things.set_recovery(true).await;
+    eventually("the first copy is complete", async || {
+        !things.latest().await.is_null()
+    })
+    .await;
+    store.refuse(Some("copies"));
+    let backup = things.begin_backup().await;
+    let items =
+        |value: u32| Vec::from_iter(('a'..='t').map(|p| format!("g={value} l=1 p={p} s=a")));
+    for (shard, at) in [(0, Some(1 << 61)), (4097, Some(1 << 62))] {
+        for item in items(shard) {
+            things.put(&item).await;
+        }
+        eventually("the shard splits", async || {
+            let table = TABLE.to_owned();
+            let split = api::v1::SplitShardRequest { table, shard, at };
+            let _ = things.router.operator().split_shard(split).await;
+            let shards = things.router.describe(TABLE, false).await.unwrap().shards;
+            shards.iter().all(|it| it.index != shard)
+        })
+        .await;
+    }
+    for item in items(2) {
+        things.put(&item).await;
+    }
+    store.refuse(None);
+    things.until_available(&backup).await;
+    things.call("DeleteTable", json!({})).await;
+
+    let repository = backup::Repository::new(store, environment::Offload::Inline, long);
+    let archives = repository.archives(|_, _| true).await.unwrap();
+    assert_eq!(archives.len(), 2, "no archive has begun again");
+    for folder in archives.into_iter().map(|id| repository.folder(id)) {
+        for (name, _) in folder.change_files(0).await.unwrap() {
+            let (header, changes) = folder.read_changes(&name.to_string()).await.unwrap();
+            assert!(
+                changes
+                    .iter()
+                    .all(|it| header.before.contains_key(&it.source))
+            );
+        }
+    }
+    let latest = json!({"UseLatestRestorableTime": true});
+    assert_eq!(things.restored(latest, "latest").await, items(2));
+    assert_eq!(things.restored(backup, "first").await, ["g=1 l=1 p=a s=a"]);
+}
+
 /// A mutant is active on one thread, so these tests run their routers on it.
 #[cfg(feature = "mutants")]
 #[test]
@@ -536,6 +590,10 @@ fn mistakes_that_cost_a_history_are_noticed() {
     assert!(is_noticed(
         Mutant::ResolvedDespiteUnread,
         no_time_is_offered_whose_changes_could_not_be_read
+    ));
+    assert!(is_noticed(
+        Mutant::SourceEntersWithChanges,
+        archives_follow_two_generations_of_splits_in_one_round
     ));
     assert!(is_noticed(
         Mutant::GcOfAllClusters,
