@@ -91,15 +91,11 @@ impl Admin {
         deadline: Instant,
     ) -> Result<(Features, Progress), Error> {
         let read = Operation::Read(Read::Progress { consistency });
-        match self.send(table, shard, read, deadline).await? {
-            Response::Progress(found) => {
-                Ok(found.map(|it| (it.0.features, it.1)).unwrap_or_default())
-            }
-            Response::ProgressWithBackups(found) => {
-                let (schema, progress, backups) = *found;
-                Ok((schema.features.with_backups(backups), progress))
-            }
-            _ => Err(unexpected_response("read of a shard's progress")),
+        let response = self.send(table, shard, read, deadline).await?;
+        match response.into_progress() {
+            Ok((schema, progress)) => Ok((schema.features, progress)),
+            Err(Response::Progress(None)) => Ok(Default::default()),
+            Err(_) => Err(unexpected_response("read of a shard's progress")),
         }
     }
 

@@ -542,8 +542,11 @@ async fn archives_follow_two_generations_of_splits_in_one_round() {
     .await;
     store.refuse(Some("copies"));
     let backup = things.begin_backup().await;
-    let items =
-        |value: u32| Vec::from_iter(('a'..='t').map(|p| format!("g={value} l=1 p={p} s=a")));
+    let items = |value: u32| {
+        ('a'..='t')
+            .map(|p| format!("g={value} l=1 p={p} s=a"))
+            .collect::<Vec<_>>()
+    };
     for (shard, at) in [(0, Some(1 << 61)), (4097, Some(1 << 62))] {
         for item in items(shard) {
             things.put(&item).await;
