@@ -50,6 +50,19 @@ async fn replaced(cluster: &Cluster, node: usize) -> TableDescription {
     all_work(cluster, &lost).await
 }
 
+/// Waits until each of the four nodes has its share, so that no further replica moves.
+async fn balanced(cluster: &Cluster) {
+    eventually("the replicas are spread evenly", 2 * WITHIN, || async {
+        let tables = assert_settled(cluster, &[TABLE]).await;
+        let mut counts = BTreeMap::new();
+        for node in tables[0].shards.iter().flat_map(model::Shard::holders) {
+            *counts.entry(node).or_insert(0) += 1;
+        }
+        counts.values().eq(&[3; 4]).then_some(()).ok_or(format!("{counts:?}"))
+    })
+    .await;
+}
+
 /// Waits until all replicas work, and none is on the node with this id.
 pub(crate) async fn all_work(cluster: &Cluster, lost: &str) -> TableDescription {
     let works = |state| matches!(state, ReplicaState::Leader | ReplicaState::Follower);
@@ -83,6 +96,7 @@ async fn lost_nodes_are_replaced_under_load_and_what_they_had_goes_when_they_ret
     }
     let history = workload.stop().await;
     history.assert_kept(&cluster.kv(0)).await;
+    balanced(&cluster).await;
     cluster.assert_verified(TABLE).await;
     assert_nothing_left(&mut cluster, &[TABLE]).await;
 }
@@ -190,6 +204,7 @@ async fn a_damaged_replica_is_replaced_on_the_same_node() {
     condemn_all(&cluster.data_dir(damaged));
     cluster.nodes[damaged].start().await;
     all_work(&cluster, "").await;
+    balanced(&cluster).await;
     cluster.assert_verified(TABLE).await;
     assert_nothing_left(&mut cluster, &[TABLE]).await;
 }

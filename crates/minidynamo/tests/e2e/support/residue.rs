@@ -122,9 +122,13 @@ pub(crate) async fn assert_settled(cluster: &Cluster, names: &[&str]) -> Vec<Tab
     tables
 }
 
-/// The same. Then stops all data nodes and checks their data directories.
+/// The same. Then stops all processes, and checks the data directories.
 pub(crate) async fn assert_nothing_left(cluster: &mut Cluster, names: &[&str]) {
     let tables = assert_settled(cluster, names).await;
+    // A controller would replace the nodes that stop first.
+    for router in cluster.routers.iter_mut().filter(|it| it.is_running()) {
+        router.kill();
+    }
     for index in 0..cluster.nodes.len() {
         if cluster.nodes[index].is_running() {
             cluster.nodes[index].terminate().await;
