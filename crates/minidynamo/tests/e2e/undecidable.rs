@@ -7,35 +7,56 @@ use model::{
     TransactionState, Write, limits,
 };
 
-use crate::support::{ClusterOptions, Shards as _, eventually};
+use crate::support::{Cluster, ClusterOptions, Shards as _, eventually};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_status_fails_until_an_operator_decides_what_the_shards_cannot() {
-    let mut cluster = ClusterOptions::new(3, 1)
-        .session_timeout("3s")
-        .start()
-        .await;
-    cluster.tables(0).create("people", 2, 3).await.unwrap();
+/// A cluster with one live node. The first two of its table's shards are recovered.
+async fn recovered(shards: u32) -> Cluster {
+    let options = ClusterOptions::new(3, 1).session_timeout("3s");
+    let mut cluster = options.start().await;
+    cluster.tables(0).create("people", shards, 3).await.unwrap();
     cluster.assert_verified("people").await;
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    let (cli, node) = (cluster.cli(), cluster.direct(0));
+    let (cli, seed) = (cluster.cli(), cluster.nodes[0].address().trim_start_matches("http://"));
     for shard in ["0", "1"] {
-        let words = [
-            "recover-shard",
-            "people",
-            shard,
-            "--from",
-            cluster.nodes[0].address().trim_start_matches("http://"),
-        ];
         eventually("the shard is recovered", PATIENCE, || async {
-            let output = cli.run(&words).await;
+            let output = cli.run(&["recover-shard", "people", shard, "--from", seed]).await;
             (output.code == 0).then_some(()).ok_or(output.stderr)
         })
         .await;
     }
+    cluster
+}
+
+/// The third shard has no majority, so the routers can't finish the transaction.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_cannot_cancel_what_a_shard_has_committed() {
+    let cluster = recovered(3).await;
+    let table = cluster.tables(0).describe("people", false).await.unwrap();
+    let (shards, node, transaction) = (table.all(), cluster.direct(0), TransactionId(1));
+    let keys = [0, 1, 2].map(|it| Key::new(table.key_in(shards[it], 0).into()).unwrap());
+    let timestamp = Timestamp::from_millis(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64);
+    let prepare = |it: usize| Command::Prepare {
+        transaction,
+        timestamp,
+        writes: vec![Write::new(keys[it].clone(), Action::Delete, Condition::Always)],
+        participants: keys.clone().map(|key| Participant { table: shards[0].table, key }).into(),
+        token: None,
+    };
+    let commit = Command::decide(transaction, timestamp, Decision::Committed);
+    for (shard, command) in [(0, prepare(0)), (1, prepare(1)), (0, commit)] {
+        node.operate(shards[shard], command.into()).await.unwrap();
+    }
+    let words = ["transaction", &transaction.to_string(), "--decide", "cancel"];
+    cluster.cli().run(&words).await.assert_failed(4, "a shard has committed it");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_fails_until_an_operator_decides_what_the_shards_cannot() {
+    let mut cluster = recovered(2).await;
+    let node = cluster.direct(0);
     let table = cluster.tables(0).describe("people", false).await.unwrap();
     cluster.routers[0].kill();
 
