@@ -3,10 +3,13 @@
 //! The table's record says what is wanted. The controller brings each new version to all shards,
 //! through their logs ([`Upkeep::Configure`](crate::Upkeep::Configure)).
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use items::{EncodedItem, KeySchema, View};
 use serde::{Deserialize, Serialize};
 
-use crate::{Backups, Index, TableId, limits};
+use crate::{Archive, Backups, Feed, Index, Level, TableId, limits};
 
 /// The indexes, streams and expiry of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +28,24 @@ pub struct Features {
     /// stored and sent beside it.
     #[serde(skip)]
     pub backups: Backups,
+    /// All further features. They are stored and sent beside this type too.
+    #[serde(skip)]
+    pub sections: Sections,
+}
+
+/// Encoded features, each tagged with the level that has introduced it. Records, commands and
+/// shards carry them unread, so a new feature needs only a level and a type of its own.
+pub type Sections = BTreeMap<Level, Bytes>;
+
+/// For whom a change log keeps changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Consumer {
+    /// A stream. Its readers keep their own cursors, so it has no [`Feed`].
+    Stream(u64),
+    /// An index table.
+    Index(TableId),
+    /// An archive.
+    Archive(u64),
 }
 
 /// A global index. Its entries are the items of another table, an *index table*.
@@ -69,6 +90,27 @@ impl Features {
     #[must_use]
     pub fn with_backups(self, backups: Backups) -> Self {
         Self { backups, ..self }
+    }
+
+    /// The same for the sections.
+    #[must_use]
+    pub fn with_sections(self, sections: Sections) -> Self {
+        Self { sections, ..self }
+    }
+
+    /// Removes and returns the parts that are encoded beside the features.
+    pub(crate) fn take_additions(&mut self) -> (Backups, Sections) {
+        (
+            std::mem::take(&mut self.backups),
+            std::mem::take(&mut self.sections),
+        )
+    }
+
+    /// Whom a feed serves.
+    pub fn consumer(&self, feed: &Feed) -> Consumer {
+        let mut archives = self.backups.archives.iter();
+        let archive = archives.find(|it| Archive::feed(it.id) == feed.table);
+        archive.map_or(Consumer::Index(feed.table), |it| Consumer::Archive(it.id))
     }
 
     /// The version for the next change. It is the time, so that it is also higher than versions

@@ -43,7 +43,7 @@ pub use change::{
     Backfill, Cause, Change, ChangePage, Cursor, Feed, IndexFault, IndexWrite, Progress,
     StreamRange,
 };
-pub use features::{Features, GlobalIndex, Schema, Stream};
+pub use features::{Consumer, Features, GlobalIndex, Schema, Sections, Stream};
 pub use ids::{ClusterId, NodeId, RouterId, ShardId, TableId, TransactionId};
 pub use index::{Index, Projected};
 pub use item::{Intent, Item, Lsn};

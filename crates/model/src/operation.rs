@@ -558,8 +558,8 @@ impl Read {
             | Self::Scan { consistency, .. }
             | Self::IndexScan { consistency, .. }
             | Self::Changes { consistency, .. }
-| Self::ChangesOf { consistency, .. }
-| Self::ProgressOf { consistency, .. }
+            | Self::ChangesOf { consistency, .. }
+            | Self::ProgressOf { consistency, .. }
             | Self::Collection { consistency, .. }
             | Self::Progress { consistency } => *consistency,
             Self::TransactGet { .. }
@@ -581,8 +581,8 @@ impl Read {
         | Self::Scan { consistency, .. }
         | Self::IndexScan { consistency, .. }
         | Self::Changes { consistency, .. }
-| Self::ChangesOf { consistency, .. }
-| Self::ProgressOf { consistency, .. }
+        | Self::ChangesOf { consistency, .. }
+        | Self::ProgressOf { consistency, .. }
         | Self::Collection { consistency, .. }
         | Self::Progress { consistency } = self
             && *consistency == Consistency::Eventual

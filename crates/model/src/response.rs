@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Malformed};
 use crate::{
     Backups, CancellationReason, ChangePage, Closed, Cursor, KeptCommit, Key, Lsn, PreparedList,
-    Progress, Rounds, Schema, TokenUse, TransactionId, TransactionState,
+    Progress, Rounds, Schema, Sections, TokenUse, TransactionId, TransactionState,
 };
 
 /// A response from a shard's log or state. If a node can't reach the shard, it reports an error of
@@ -66,6 +66,11 @@ pub enum Response {
         /// No further ones follow.
         is_last: bool,
     },
+    /// Answers [`Read::Progress`](crate::Read::Progress) if the features have sections.
+    ProgressWithSections(Box<(Schema, Progress, Backups, Sections)>),
+    /// The shard was split at this hash. Its node sends that as an error, which older routers can
+    /// read.
+    Moved(u64),
 }
 
 /// The result of a write that asked for more than a version.
@@ -173,10 +178,29 @@ pub enum Refusal {
 impl Response {
     /// The answer to [`Read::Progress`](crate::Read::Progress), at the lowest level that can give it.
     pub fn progress(mut schema: Schema, progress: Progress) -> Self {
-        match std::mem::take(&mut schema.features.backups) {
-            backups if backups.is_empty() => Self::Progress(Some(Box::new((schema, progress)))),
-            backups => Self::ProgressWithBackups(Box::new((schema, progress, backups))),
+        let (backups, sections) = schema.features.take_additions();
+        match (backups.is_empty(), sections.is_empty()) {
+            (true, true) => Self::Progress(Some(Box::new((schema, progress)))),
+            (false, true) => Self::ProgressWithBackups(Box::new((schema, progress, backups))),
+            (_, false) => {
+                Self::ProgressWithSections(Box::new((schema, progress, backups, sections)))
+            }
         }
+    }
+
+    /// The inverse of [`Response::progress`]. Any other response is returned as the error.
+    pub fn into_progress(self) -> Result<(Schema, Progress), Self> {
+        let (mut schema, progress, backups, sections) = match self {
+            Self::Progress(Some(it)) => (it.0, it.1, Backups::default(), Sections::new()),
+            Self::ProgressWithBackups(it) => (it.0, it.1, it.2, Sections::new()),
+            Self::ProgressWithSections(it) => *it,
+            other => return Err(other),
+        };
+        schema.features = schema
+            .features
+            .with_backups(backups)
+            .with_sections(sections);
+        Ok((schema, progress))
     }
 
     /// Encodes it for another process.

@@ -94,9 +94,8 @@ impl HashRange {
     /// The hashes below `at`, and the others. `None` if one part would be empty.
     pub fn cut(self, at: u64) -> Option<[Self; 2]> {
         let Self { first, last } = self;
-        (first < at && at <= last).then(|| {
-            [(first, at - 1), (at, last)].map(|(first, last)| Self { first, last })
-        })
+        (first < at && at <= last)
+            .then(|| [(first, at - 1), (at, last)].map(|(first, last)| Self { first, last }))
     }
 }
 
@@ -206,7 +205,11 @@ mod tests {
             (12290, Fate::GivenUp, None),
             (2, Fate::Unknown, None),
         ] {
-            assert_eq!((table.fate(number), table.split_hash(number)), (fate, hash), "{number}");
+            assert_eq!(
+                (table.fate(number), table.split_hash(number)),
+                (fate, hash),
+                "{number}"
+            );
         }
         assert_eq!(table.continuing(0).map(|it| it.number), Some(12288));
         assert_eq!(table.continuing(4097), None);

@@ -323,7 +323,9 @@ impl Table {
     /// The shard with this number.
     pub fn shard(&self, number: u32) -> Option<&Shard> {
         let rank = split::rank(number);
-        let position = self.shards.partition_point(|it| split::rank(it.number) < rank);
+        let position = self
+            .shards
+            .partition_point(|it| split::rank(it.number) < rank);
         // Recovered shards disturb the order.
         let mut candidates = self.shards.get(position).into_iter().chain(&self.shards);
         candidates.find(|shard| shard.number == number)

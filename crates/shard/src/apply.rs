@@ -29,7 +29,7 @@ use super::responses::{self, Responses};
 use super::summary::{Known, Old};
 use super::window::{RequestWindow, Seen};
 use super::work::Work;
-use super::{Prepared, StateMachine, membership};
+use super::{Lineage, Prepared, StateMachine, membership};
 
 impl StateMachine {
     /// Applies committed entries in log order. Each entry is atomic.
@@ -104,6 +104,7 @@ impl StateMachine {
             prepared: &mut self.prepared,
             keeping: &mut self.keeping,
             configured: &mut self.configured,
+            lineage: &mut self.lineage,
             cause: Cause::Write,
             batch: Batch::new(),
             responses: &mut self.responses,
@@ -133,7 +134,8 @@ impl StateMachine {
             mut batch,
             transactions,
             ..
-        } = step;
+        } = { step };
+        self.repeat_in_copy(&mut batch)?;
         if mutant!(AppliedIndexApart) {
             self.store.write(std::mem::take(&mut batch))?;
         }
@@ -174,6 +176,7 @@ pub(super) struct Step<'a> {
     pub(super) prepared: &'a mut Prepared,
     pub(super) keeping: &'a mut Option<Keeping>,
     pub(super) configured: &'a mut Option<Configured>,
+    pub(super) lineage: &'a mut Lineage,
     /// Why items change at the moment.
     pub(super) cause: Cause,
     pub(super) batch: Batch,
@@ -276,6 +279,12 @@ impl Step<'_> {
             commands,
             level,
         } = batch;
+        if self.lineage.retired.is_some() && !mutant!(RetiredParentTrims) {
+            return commands
+                .into_iter()
+                .map(|it| self.command(it, entry.index))
+                .collect();
+        }
         self.level = if mutant!(OldEntryHasNewRules) {
             Level::CURRENT
         } else {
@@ -360,6 +369,12 @@ impl Step<'_> {
     }
 
     fn command(&mut self, command: Command, index: Index) -> Result<Response, Broken> {
+        if let Some(retired) = self.lineage.retired
+            && !matches!(command, Command::Checkpoint { .. })
+            && !(mutant!(RetiredParentWrites) && command.is_client_write())
+        {
+            return Ok(Response::Moved(retired.cut.at));
+        }
         match command {
             Command::Write { request, write } => match self.admit(request) {
                 Admission::New => self.single_write(&write, request),

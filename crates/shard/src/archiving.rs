@@ -14,6 +14,7 @@
 //! still wait for a transaction whose prepare has not arrived here. A shard that never had an
 //! archive does none of this.
 
+use model::split::source;
 use model::{
     Action, Archive, Backfill, Bounds, Breakage, Closed, Cursor, Feed, IndexFault, IndexWrite,
     Level, Response, Timestamp, TransactionId,
@@ -38,11 +39,23 @@ pub(super) struct Archiving {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Log {
     archive: u64,
-    /// The number of the shard that began it. A recovered shard has another one.
+    /// The source of the shard that began it. A recovered shard has another one.
     source: u32,
     /// The position before its first change.
     start: u64,
     broken: Option<Breakage>,
+}
+
+impl Archiving {
+    /// Turns a parent's state into its upper child's, whose changes follow the position `last`.
+    pub(super) fn begin_source(&mut self, parent: u32, child: u32, last: u64) {
+        for log in &mut self.logs {
+            if log.source != source(parent) {
+                log.broken.get_or_insert(Breakage::Recovered);
+            }
+            (log.source, log.start) = (child, last);
+        }
+    }
 }
 
 impl Step<'_> {
@@ -110,7 +123,7 @@ impl Step<'_> {
             let known = archiving.logs.iter().find(|log| log.archive == archive.id);
             known.copied().unwrap_or(Log {
                 archive: archive.id,
-                source: self.shard.number,
+                source: source(self.shard.number),
                 start: last,
                 broken: if version >= archive.id && !mutant!(RemovedArchiveReturns) {
                     Some(Breakage::Interrupted)
@@ -155,7 +168,7 @@ impl Step<'_> {
                 Closed::NotYet
             });
         };
-        let is_recovered = log.source != number && !mutant!(ArchiveSurvivesRecovery);
+        let is_recovered = log.source != source(number) && !mutant!(ArchiveSurvivesRecovery);
         let broken = (log.broken)
             .or(is_recovered.then_some(Breakage::Recovered))
             .or(feed.fault.map(|_| Breakage::Overflow));

@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use items::{EncodedItem, Projection};
-use model::{
-    Archive, Feed, Index, IndexFault, Key, Progress, Projected, Schema, ShardId, TableId, codec,
-};
+use model::{Consumer, Feed, Index, IndexFault, Key, Progress, Projected, Schema, ShardId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::keys::Derived;
@@ -65,6 +63,9 @@ impl Configured {
         if let Some(backups) = get(Derived::Backups)? {
             schema.features.backups = decode(shard, &backups)?;
         }
+        if let Some(sections) = get(Derived::Sections)? {
+            schema.features.sections = decode(shard, &sections)?;
+        }
         let archiving = get(Derived::Archiving)?
             .map(|it| decode(shard, &it))
             .transpose()?;
@@ -77,23 +78,25 @@ impl Configured {
 
     /// The feeds of the index tables, without those of the archives.
     pub fn index_feeds(&self) -> impl Iterator<Item = &Feed> {
-        let archives = &self.schema.features.backups.archives;
-        let is_archive = |feed: &Feed| archives.iter().any(|it| Archive::feed(it.id) == feed.table);
-        self.progress
-            .feeds
+        let is_index =
+            |feed: &&Feed| matches!(self.schema.features.consumer(feed), Consumer::Index(_));
+        self.progress.feeds.iter().filter(is_index)
+    }
+
+    /// Those of them that still get changes.
+    pub fn fed_indexes(&self) -> impl Iterator<Item = &Feed> {
+        self.index_feeds().filter(|feed| is_fed(feed))
+    }
+
+    /// All for whom the change log keeps changes.
+    pub fn consumers(&self) -> impl Iterator<Item = Consumer> {
+        let streams = self
+            .progress
+            .streams
             .iter()
-            .filter(move |feed| !is_archive(feed))
-    }
-
-    /// Whether the change log keeps changes for an archive.
-    pub fn feeds_archive(&self) -> bool {
-        let mut archives = self.schema.features.backups.archives.iter();
-        archives.any(|archive| self.is_fed(Archive::feed(archive.id)))
-    }
-
-    fn is_fed(&self, table: TableId) -> bool {
-        let feed = self.progress.feed(table);
-        feed.is_some_and(|feed| feed.fault != Some(IndexFault::Abandoned))
+            .map(|it| Consumer::Stream(it.id));
+        let fed = self.progress.feeds.iter().filter(|feed| is_fed(feed));
+        streams.chain(fed.map(|feed| self.schema.features.consumer(feed)))
     }
 
     /// Whether a stream, an archive or an index table needs this change.
@@ -103,11 +106,18 @@ impl Configured {
             let mut images = images.iter().flatten();
             images.any(|item| index.key(key, item).is_some())
         };
-        let mut tables = features.index_tables();
-        features.stream().is_some()
-            || self.feeds_archive()
-            || tables.any(|(table, index)| self.is_fed(table) && has_entry(index))
+        self.consumers().any(|consumer| match consumer {
+            Consumer::Stream(_) => features.stream().is_some(),
+            Consumer::Archive(_) => true,
+            Consumer::Index(table) => features
+                .index_tables()
+                .any(|(id, index)| id == table && has_entry(index)),
+        })
     }
+}
+
+fn is_fed(feed: &Feed) -> bool {
+    feed.fault != Some(IndexFault::Abandoned)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(shard: ShardId, bytes: &Bytes) -> Result<T, StoreError> {

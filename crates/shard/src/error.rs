@@ -79,6 +79,9 @@ pub enum ReadError {
     /// The replica has not applied the entry that creates the index.
     #[error("the replica does not have the index yet")]
     NoIndex,
+    /// The shard does not continue the change log of a shard with this number.
+    #[error("the stream has no shard {0}")]
+    NoAncestor(u32),
     /// The state store failed or contains unreadable data.
     #[error(transparent)]
     Store(#[from] StoreError),

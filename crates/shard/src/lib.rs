@@ -31,6 +31,7 @@
 //! | `upkeep` | the commands for indexes, streams and expiry |
 //! | `commits` | keeps commits for as long as another shard may need them |
 //! | `archiving` | the timestamps that backups are cut by, and the writes of a restore |
+//! | `split` | copies the state into two children, and retires the shard |
 //! | `responses` | stores responses that contain items |
 //! | [`clock`] | sets the shard's clock back after leaders' clocks were far ahead |
 //! | [`summary`] | caches metadata of items, to avoid reading them |
@@ -74,6 +75,7 @@ mod evaluate;
 pub mod outcome;
 pub mod read;
 mod responses;
+mod split;
 pub mod summary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -104,6 +106,7 @@ pub use content::{ContentComparison, Verdict};
 pub use error::Broken;
 pub use outcome::Applied;
 pub use read::{Expiring, IndexSum, Items, ReadError, ReadHandle};
+pub use split::{CHILD_GENERATION, CopyRecords, CopyStep, Halving, Lineage, Retired};
 pub use summary::Summaries;
 pub use window::{RequestWindow, WindowBounds};
 pub use work::Work;
@@ -111,6 +114,7 @@ pub use work::Work;
 use commits::Keeping;
 use error::damaged;
 use responses::Responses;
+use split::SplitCopy;
 use summary::Life;
 
 /// The state machine of one shard on one node.
@@ -133,6 +137,8 @@ pub struct StateMachine {
     prepared: Prepared,
     keeping: Option<Keeping>,
     configured: Option<Configured>,
+    lineage: Lineage,
+    copy: Option<Box<SplitCopy>>,
     reader: ReadHandle,
     /// The last known reading of the node's monotonic clock. It never affects the state.
     monotonic_millis: u64,
@@ -189,6 +195,8 @@ impl StateMachine {
         let prepared = load_prepared(&*view, shard, generation)?;
         reader.transactions_are(prepared.keys(), 0);
         let machine = Self {
+            lineage: Lineage::load(&*view, shard, generation)?,
+            copy: None,
             keeping: Keeping::load(&*view, shard, generation)?,
             configured: Configured::load(&*view, shard, generation)?,
             store,
@@ -223,6 +231,10 @@ impl StateMachine {
             .transactions_are(self.prepared.keys(), self.monotonic_millis);
         self.keeping = Keeping::load(&*view, self.shard, generation)?;
         self.configured = Configured::load(&*view, self.shard, generation)?;
+        if !mutant!(SnapshotSkipsChildren) {
+            self.lineage = Lineage::load(&*view, self.shard, generation)?;
+        }
+        self.copy = None;
         if mutant!(ClosedNotInSnapshot)
             && let Some(archiving) = self
                 .configured
@@ -294,6 +306,9 @@ impl StateMachine {
         let keeps_commits = self.keeping.is_some_and(|it| it.count > 0);
         self.reader
             .applied(&self.meta, self.configured.as_ref(), keeps_commits);
+        if let Some(retired) = self.retired() {
+            self.reader.retire(retired);
+        }
     }
 
     fn meta_key(&self) -> Bytes {

@@ -26,8 +26,8 @@
 mod items;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use model::{
@@ -42,10 +42,10 @@ use storage::state::StateStore;
 
 use self::items::decode;
 pub use self::items::{Expiring, IndexSum, Items};
-use super::StateMachine;
 use super::configured::Configured;
 pub use super::error::ReadError;
 use super::error::damaged;
+use super::{Retired, StateMachine};
 
 /// Reads a shard's items from any thread while its state machine applies entries. Clones share
 /// their state.
@@ -63,6 +63,7 @@ struct Shared {
     /// The current generation or an earlier one, never a future one.
     generation: AtomicU32,
     sealed: AtomicBool,
+    retired: OnceLock<Retired>,
     keeps_commits: AtomicBool,
     last_lsn: AtomicU64,
     configured: Mutex<Option<Configured>>,
@@ -79,6 +80,7 @@ impl ReadHandle {
                 shard,
                 generation: AtomicU32::new(generation),
                 sealed: AtomicBool::new(false),
+                retired: OnceLock::new(),
                 keeps_commits: AtomicBool::new(false),
                 last_lsn: AtomicU64::new(0),
                 configured: Mutex::default(),
@@ -95,6 +97,20 @@ impl ReadHandle {
     /// Whether the table is being deleted, according to the entries applied so far.
     pub fn sealed(&self) -> bool {
         self.shared.sealed.load(Ordering::Acquire)
+    }
+
+    /// The shard's split, once this replica has applied it. Cheap.
+    pub fn retired(&self) -> Option<Retired> {
+        self.shared.retired.get().copied()
+    }
+
+    pub(super) fn retire(&self, retired: Retired) {
+        self.shared.retired.get_or_init(|| retired);
+    }
+
+    /// Whether a transaction is prepared and not decided. Cheap.
+    pub fn is_prepared(&self, transaction: TransactionId) -> bool {
+        self.shared.undecided.lock().contains_key(&transaction)
     }
 
     /// Whether the shard has commits that wait for their release. Cheap.

@@ -5,10 +5,11 @@ use items::EncodedItem;
 use model::features::expires_at;
 use model::{
     Action, Archive, Backfill, Cause, Change, Cursor, Feed, IndexFault, IndexWrite, Item, Key,
-    Level, Lsn, Progress, Refusal, Response, Rounds, Schema, StreamRange, TableId, Timestamp,
-    Upkeep,
+    Level, Lsn, Progress, Refusal, Response, Rounds, Schema, ShardId, StreamRange, TableId,
+    Timestamp, Upkeep,
 };
 use storage::keys::{self, Derived};
+use storage::meta::ContentHash;
 
 use super::apply::{APPLIED, Step};
 use super::archiving;
@@ -20,13 +21,22 @@ const CHANGE_WORK: u64 = 4096;
 
 /// An index's entry as an item of the index table. It has no version and no timestamp of its own,
 /// so that the indexed shard can compute its content hash.
-pub(super) fn entry_item(entry: Bytes) -> Item {
+fn entry_item(entry: Bytes) -> Item {
     Item {
         value: Some(entry),
         timestamp: Timestamp::ZERO,
         lsn: Lsn(1),
         intent: None,
     }
+}
+
+/// What an entry adds to the content hash of its index table. It does not depend on `shard`.
+pub(super) fn entry_hash(shard: ShardId, key: &Key, entry: EncodedItem) -> ContentHash {
+    let at = keys::item(shard, 0, key);
+    ContentHash::of(
+        keys::item_part(&at),
+        &entry_item(entry.into_bytes()).encode(),
+    )
 }
 
 impl Step<'_> {
@@ -42,6 +52,14 @@ impl Step<'_> {
                 schema.features.backups = backups;
                 self.configure(schema)?;
             }
+            Upkeep::ConfigureWithSections(mut schema, backups, sections) => {
+                schema.features = schema
+                    .features
+                    .with_backups(backups)
+                    .with_sections(sections);
+                self.configure(schema)?;
+            }
+            Upkeep::Split { version, cut } => return self.split(version, cut),
             Upkeep::Close { archive, time } => {
                 return Ok(Response::Closed(Box::new(self.close(archive, time)?)));
             }
@@ -193,6 +211,10 @@ impl Step<'_> {
         progress.local.resize(features.local.len(), (0, 0));
         self.set(&Derived::Schema, Some(&schema))?;
         self.set(&Derived::Backups, Some(backups).filter(|it| !it.is_empty()))?;
+        self.set(
+            &Derived::Sections,
+            Some(&features.sections).filter(|it| !it.is_empty()),
+        )?;
         self.set(&Derived::Archiving, archiving.as_ref())?;
         *self.configured = Some(Configured::new(schema, progress, archiving));
         Ok(())

@@ -14,11 +14,11 @@
 //! | [`Key::Prepared`] | shard (12), `01`, generation (4), `03`, transaction (16) |
 //! | [`Key::Responses`] | shard (12), `01`, generation (4), `04`, index (8) |
 //! | [`Key::Token`] | shard (12), `01`, generation (4), `05`, hash (16) |
-//! | [`Key::Derived`] | shard (12), `01`, generation (4), `06` to `0c`, see [`Derived`] |
+//! | [`Key::Derived`] | shard (12), `01`, generation (4), `06` to `13`, see [`Derived`] |
 //!
 //! All numbers are big-endian, so that keys sort like the values in them. So each shard is one
 //! contiguous range ([`shard`]), and so is each of its generations. Within a generation, items are
-//! ordered by their hashes. Deleting a shard, taking a snapshot of it and, later, splitting it are
+//! ordered by their hashes. Deleting a shard, taking a snapshot of it and splitting it are
 //! therefore range operations.
 //!
 //! A **generation** is one complete copy of a shard's state. One generation of a shard is current.
@@ -40,11 +40,11 @@ use bytes::Bytes;
 use model::{KeyHash, ShardId, TableId, TransactionId};
 
 pub use derived::Derived;
+pub(crate) use range::generations_from;
 pub use range::{
-    KeyRange, Ordered, changes, commits, generation, items, prepared, replicas, requests,
+    KeyRange, Ordered, changes, commits, contents, generation, items, prepared, replicas, requests,
     responses, settings, shard, tokens,
 };
-pub(crate) use range::{contents, generations_from};
 
 /// Tag of [`Key::Replica`] after the node's prefix.
 const NODE_REPLICA: u8 = 0;

@@ -87,12 +87,14 @@ pub trait StateStore: Send + Sync + 'static {
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError>;
 
     /// Like [`StateStore::write`], for large amounts of data that can wait, such as snapshots.
-    ///
-    /// Slows down while the store is behind with its compaction. Otherwise the store would have to
-    /// block all writers until it has caught up.
     fn write_bulk(&self, batch: Batch) -> Result<(), StoreError> {
+        self.wait_before_bulk(batch.bytes());
         self.write(batch)
     }
+
+    /// Slows a writer of this many bytes down while the store is behind with its compaction.
+    /// Otherwise the store would have to block all writers until it has caught up.
+    fn wait_before_bulk(&self, _bytes: usize) {}
 
     /// Makes every batch durable whose `write` returned before this call.
     ///

@@ -316,6 +316,24 @@ catalogue! {
         needs: "a slow applier, and a replica that is replaced on the same node",
         caught_by: Test("datanode"),
     }
+    ListedWithoutLeader "listed-without-leader" {
+        mistake: "A router lists the children of a split as soon as one node has them.",
+        violates: "a listed shard has had a majority",
+        needs: "a split whose replicas start the children at different times",
+        caught_by: Test("router"),
+    }
+    RecoversAGrandparent "recovers-a-grandparent" {
+        mistake: "recover-shard looks for a shard's children, but not for their descendants.",
+        violates: "a recovery keeps the newest data that a live node has",
+        needs: "a ZooKeeper from before two splits, and a node that missed both",
+        caught_by: Test("router"),
+    }
+    DeletionMissesChildren "deletion-misses-children" {
+        mistake: "A deletion takes a retired shard for sealed, although its children serve.",
+        violates: "a deleted table serves nothing",
+        needs: "a deletion before the children are listed, and nodes that the controller then can't reach",
+        caught_by: Soak("splits"),
+    }
     TargetAfterChange "target-after-change" {
         mistake: "The controller adds a replica to a group before ZooKeeper names its node.",
         violates: "ZooKeeper names every node that may vote",
@@ -1469,6 +1487,128 @@ catalogue! {
         violates: "an import equals its files",
         needs: "a new controller in the middle of a file",
         caught_by: Ci("jobs", "import-equals-files"),
+    }
+
+    // Splits in data nodes.
+    RetiredParentWrites "retired-parent-writes" {
+        mistake: "A shard applies writes that follow its split in the log.",
+        violates: "no hash is served by two shards",
+        needs: "writes during a split",
+        caught_by: Soak("splits"),
+    }
+    RetiredParentReads "retired-parent-reads" {
+        mistake: "A shard answers consistent reads after its split.",
+        violates: "linearizability",
+        needs: "a router that does not know the children",
+        caught_by: Soak("splits"),
+    }
+    RetiredParentTrims "retired-parent-trims" {
+        mistake: "Entries after a split still move the clock and drop old requests.",
+        violates: "the children together hold what the parent held",
+        needs: "a replica that builds the children late",
+        caught_by: Soak("splits"),
+    }
+    RetiredParentReleasesCommits "retired-parent-releases-commits" {
+        mistake: "A shard says after its split that it has no prepared transaction.",
+        violates: "a commit is kept while a participant is prepared",
+        needs: "a controller that does not know the children",
+        caught_by: Soak("splits"),
+    }
+    MembersChangeAfterSplit "members-change-after-split" {
+        mistake: "A leader changes the members of a shard that was split.",
+        violates: "the replicas of a child agree on its members",
+        needs: "a repair that meets a split",
+        caught_by: Soak("splits"),
+    }
+    WriteNotRepeated "write-not-repeated" {
+        mistake: "A write of a record that is already copied does not reach the children.",
+        violates: "the children together hold what the parent held",
+        needs: "writes during a copy",
+        caught_by: Soak("splits"),
+    }
+    NotedKeyOverwritten "noted-key-overwritten" {
+        mistake: "A copy takes a record as it was read, although it has changed since.",
+        violates: "the children together hold what the parent held",
+        needs: "a write during a step of a copy",
+        caught_by: Soak("splits"),
+    }
+    LocalTotalsCopied "local-totals-copied" {
+        mistake: "Both children get the totals of their parent's local indexes.",
+        violates: "the children together hold what the parent held",
+        needs: "a split with a local index",
+        caught_by: Soak("splits"),
+    }
+    ChildRunsBeforeDurable "child-runs-before-durable" {
+        mistake: "Children start before their records are durable.",
+        violates: "a replica is created once",
+        needs: "a power failure just after a split",
+        caught_by: Soak("splits"),
+    }
+    ChildMadeTwice "child-made-twice" {
+        mistake: "After a restart, a node takes its children for unfinished.",
+        violates: "a replica is created once",
+        needs: "a restart after a split",
+        caught_by: Soak("splits"),
+    }
+    ChildWithoutWindow "child-without-window" {
+        mistake: "Children don't get the request window.",
+        violates: "a repeated write is applied once",
+        needs: "a lost answer just before a split",
+        caught_by: Soak("splits"),
+    }
+    ChildWithoutTokens "child-without-tokens" {
+        mistake: "Children don't get the tokens.",
+        violates: "a token takes effect once",
+        needs: "a transaction that is repeated after a split",
+        caught_by: Soak("splits"),
+    }
+    SplitWhilePrepared "split-while-prepared" {
+        mistake: "A shard splits although a transaction is prepared.",
+        violates: "transactions are whole",
+        needs: "transactions during a split",
+        caught_by: Soak("splits"),
+    }
+    StartNeedsZookeeper "start-needs-zookeeper" {
+        mistake: "A node starts children only after it has heard from ZooKeeper.",
+        violates: "writes go on",
+        needs: "a split while no record changes",
+        caught_by: Soak("splits"),
+    }
+    SnapshotSkipsChildren "snapshot-skips-children" {
+        mistake: "A replica that gets its retired state as a snapshot does not notice the split.",
+        violates: "redundancy returns",
+        needs: "a replica that is far behind during a split",
+        caught_by: Soak("splits"),
+    }
+    ParentRemovedEarly "parent-removed-early" {
+        mistake: "A node destroys a parent as soon as the children are listed.",
+        violates: "a node that was away builds the children",
+        needs: "a node that misses a split",
+        caught_by: Soak("splits"),
+    }
+    ParentChangesAsOwn "parent-changes-as-own" {
+        mistake: "An upper child sends its parent's changes to an index under its own source.",
+        violates: "indexes equal their tables",
+        needs: "a split while an index lags",
+        caught_by: Soak("splits"),
+    }
+    CursorSumsCopied "cursor-sums-copied" {
+        mistake: "Both children of an index's shard get the sums of its cursors.",
+        violates: "no index is rebuilt without damage",
+        needs: "a comparison after the split of an index",
+        caught_by: Soak("splits"),
+    }
+    OffsetForgotten "offset-forgotten" {
+        mistake: "A child compares its items with the entries of its source alone.",
+        violates: "no index is rebuilt without damage",
+        needs: "a comparison after a split",
+        caught_by: Soak("splits"),
+    }
+    StreamParentStaysOpen "stream-parent-stays-open" {
+        mistake: "A parent's stream shard also has the changes of its lower child.",
+        violates: "a consumer gets each change once",
+        needs: "a split with a stream",
+        caught_by: Soak("splits"),
     }
 
     // The client.

@@ -19,6 +19,7 @@
 //! | `settings_version` | only if the settings were changed |
 //! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
 //! | `backups` | only with an archive, or while the table is loading. The record then has format 2 |
+//! | `sections` | only if the features have some. The record then has format 3 |
 //! | `starts` | only if the ranges are uneven: the first hash of each shard |
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |
@@ -42,6 +43,8 @@ use crate::tree::Node;
 /// The format of a record with `backups`. An older router would drop that field when it writes the
 /// record, so it must not read it.
 const FORMAT_WITH_BACKUPS: u32 = 2;
+/// The same for `sections`.
+const FORMAT_WITH_SECTIONS: u32 = 3;
 
 #[derive(Serialize, Deserialize)]
 struct Encoded {
@@ -57,6 +60,8 @@ struct Encoded {
     features: Features,
     #[serde(default, skip_serializing_if = "is_default")]
     backups: Backups,
+    #[serde(default, skip_serializing_if = "is_default")]
+    sections: model::Sections,
     #[serde(default, skip_serializing_if = "is_default")]
     configured: u64,
     replicas: u32,
@@ -89,7 +94,7 @@ impl Record for Table {
     }
 
     fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_BACKUPS, data)?)?;
+        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_SECTIONS, data)?)?;
         table.validate().map_err(RecordFault::Table)?;
         Ok(table)
     }
@@ -141,7 +146,10 @@ impl From<&Table> for Encoded {
             .filter(|shard| !shard.given_up.is_empty());
         let backups = table.features.backups.clone();
         Self {
-            format: if backups.is_empty() {
+            sections: table.features.sections.clone(),
+            format: if !table.features.sections.is_empty() {
+FORMAT_WITH_SECTIONS
+} else if backups.is_empty() {
                 FORMAT
             } else {
                 FORMAT_WITH_BACKUPS
@@ -227,7 +235,7 @@ impl TryFrom<Encoded> for Table {
             state: encoded.state,
             settings: encoded.settings,
             settings_version: encoded.settings_version,
-            features: encoded.features.with_backups(encoded.backups),
+            features: encoded.features.with_backups(encoded.backups).with_sections(encoded.sections),
             configured: encoded.configured,
             replicas: encoded.replicas,
             created_millis: encoded.created_millis,

@@ -1,11 +1,11 @@
-//! Commands for indexes, streams, expiry and backups. Routers and the shards' leaders send them,
+//! Commands for indexes, streams, expiry, backups and splits. Routers and the shards' leaders send them,
 //! never a client. Each of them may be repeated or arrive late.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Backups, Command, CommitId, IndexWrite, InvalidOperation, Key, Level, RoundId, Schema, ShardId,
-    TableId, Timestamp, limits,
+    Backups, Command, CommitId, Cut, IndexWrite, InvalidOperation, Key, Level, RoundId, Schema,
+    Sections, ShardId, TableId, Timestamp, limits,
 };
 
 /// See [`Command::Upkeep`]. The order of the variants is part of the encoding on disk.
@@ -105,14 +105,26 @@ pub enum Upkeep {
     },
     /// Drops kept commits, because no participant has them prepared.
     Release(Vec<CommitId>),
+    /// [`Upkeep::Configure`] for features that have sections.
+    ConfigureWithSections(Schema, Backups, Sections),
+    /// Retires the shard, so that its children take over. If the shard can't split now, it does
+    /// nothing. Otherwise the response is [`Moved`](crate::Response::Moved).
+    Split {
+        /// The version of the group's configuration whose members have copied.
+        version: u64,
+        /// What they have copied for.
+        cut: Cut,
+    },
 }
 
 impl Upkeep {
     /// The command that sets this schema, at the lowest level that can.
     pub fn configure(mut schema: Schema) -> Self {
-        match std::mem::take(&mut schema.features.backups) {
-            backups if backups.is_empty() => Self::Configure(schema),
-            backups => Self::ConfigureWithBackups(schema, backups),
+        let (backups, sections) = schema.features.take_additions();
+        match (backups.is_empty(), sections.is_empty()) {
+            (true, true) => Self::Configure(schema),
+            (false, true) => Self::ConfigureWithBackups(schema, backups),
+            (_, false) => Self::ConfigureWithSections(schema, backups, sections),
         }
     }
 
@@ -125,6 +137,10 @@ impl Upkeep {
             | Self::Compared { .. }
             | Self::Expire { .. } => Level::FEATURES,
             Self::CloseRound { .. } | Self::Release(_) => Level::LASTING_CLOSE,
+            Self::Split { .. } => Level::SPLITS,
+            Self::ConfigureWithSections(.., sections) => {
+                sections.keys().copied().fold(Level::SPLITS, Level::max)
+            }
             Self::ComparedAfter { .. } => Level::WIDER_LIMITS,
             Self::ConfigureWithBackups(..) | Self::Close { .. } | Self::Load { .. } => {
                 Level::BACKUPS
@@ -164,6 +180,8 @@ impl Upkeep {
             | Self::Close { .. }
             | Self::CloseRound { .. }
             | Self::Release(_)
+            | Self::ConfigureWithSections(..)
+            | Self::Split { .. }
             | Self::Settle { .. }
             | Self::Compared { .. }
             | Self::ComparedAfter { .. } => {}

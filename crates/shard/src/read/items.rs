@@ -15,7 +15,8 @@ use storage::state::{self, StateView, StoreError};
 
 use crate::configured::{self, Configured};
 use crate::error::{ReadError, damaged};
-use crate::upkeep::entry_item;
+use crate::split::Lineage;
+use crate::upkeep::entry_hash;
 
 /// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte
 /// of small items could take longer than routers wait.
@@ -26,9 +27,9 @@ const MAX_COMMITS: usize = 500;
 /// One state of a shard's items, for reading pages while the state machine continues. Drop it soon,
 /// see [`StateView`].
 pub struct Items {
-    pub(super) view: Arc<dyn StateView>,
-    pub(super) shard: ShardId,
-    pub(super) generation: u32,
+    pub(crate) view: Arc<dyn StateView>,
+    pub(crate) shard: ShardId,
+    pub(crate) generation: u32,
 }
 
 /// What a search for expired items has found.
@@ -49,7 +50,7 @@ pub struct Expiring {
 pub struct IndexSum {
     /// The position of the last change that the items include.
     pub position: u64,
-    /// The sum so far.
+    /// The sum so far, minus the [offset](Lineage::offset).
     pub sum: ContentHash,
     shard: ShardId,
     index: Index,
@@ -61,6 +62,23 @@ impl Items {
     /// The schema and the state of the change log. `None` if the shard was never configured.
     pub fn configured(&self) -> Result<Option<Configured>, ReadError> {
         Ok(Configured::load(&*self.view, self.shard, self.generation)?)
+    }
+
+    /// The same with the streams of one shard: an ancestor with the same source, or else this one.
+    pub fn configured_of(&self, ancestor: Option<u32>) -> Result<Option<Configured>, ReadError> {
+        let (own, mut configured) = (self.shard.number, self.configured()?);
+        let number = ancestor.unwrap_or(own);
+        let mut none = model::Progress::default();
+        let progress = configured.as_mut().map_or(&mut none, |it| &mut it.progress);
+        if !self.lineage()?.narrow(own, number, progress) {
+            return Err(ReadError::NoAncestor(number));
+        }
+        Ok(configured)
+    }
+
+    /// Where the shard comes from.
+    pub fn lineage(&self) -> Result<Lineage, ReadError> {
+        Ok(Lineage::load(&*self.view, self.shard, self.generation)?)
     }
 
     /// The size of the items and local index entries that have this key's partition key.
@@ -189,6 +207,7 @@ impl Items {
     /// the oldest change again would not notice what was trimmed in between.
     pub fn stream(
         &self,
+        ancestor: Option<u32>,
         id: u64,
         after: Option<u64>,
         limit: usize,
@@ -197,7 +216,10 @@ impl Items {
             after: Some(after.unwrap_or(0)),
             ..ChangePage::default()
         };
-        let progress = self.configured()?.map(|it| it.progress).unwrap_or_default();
+        let progress = self
+            .configured_of(ancestor)?
+            .map(|it| it.progress)
+            .unwrap_or_default();
         let Some(range) = progress.stream(id) else {
             return Ok(page);
         };
@@ -278,7 +300,7 @@ impl Items {
         let (_, index) = index.ok_or(ReadError::NoIndex)?;
         Ok(IndexSum {
             position: progress.last,
-            sum: ContentHash::EMPTY,
+            sum: ContentHash(self.lineage()?.offset(table).wrapping_neg()),
             shard: self.shard,
             index: index.clone(),
             projection: index.projection(&schema.keys),
@@ -299,9 +321,7 @@ impl IndexSum {
             let (key, item) = item(self.shard, entry)?;
             let value = EncodedItem::from_bytes(item.value.unwrap_or_default());
             if let Some((key, entry)) = self.index.entry(self.projection.as_ref(), &key, &value) {
-                let entry = entry_item(entry.into_bytes());
-                let at = keys::item(self.shard, 0, &key);
-                self.sum += ContentHash::of(keys::item_part(&at), &entry.encode());
+                self.sum += entry_hash(self.shard, &key, entry);
             }
         }
         Ok(true)

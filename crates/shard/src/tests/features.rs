@@ -8,14 +8,14 @@ use model::{
 
 use super::*;
 
-const INDEX: TableId = TableId(8);
+pub(super) const INDEX: TableId = TableId(8);
 
 fn text(name: &str) -> KeyAttribute {
     let (name, kind) = (name.to_owned(), Kind::S);
     KeyAttribute { name, kind }
 }
 
-fn by_g() -> model::Index {
+pub(super) fn by_g() -> model::Index {
     model::Index {
         name: "by-g".to_owned(),
         partition: vec![text("p")],
@@ -24,7 +24,7 @@ fn by_g() -> model::Index {
     }
 }
 
-fn global() -> Features {
+pub(super) fn global() -> Features {
     let global = GlobalIndex {
         index: by_g(),
         serving: None,
@@ -37,7 +37,7 @@ fn global() -> Features {
     }
 }
 
-fn streamed(features: Features) -> Features {
+pub(super) fn streamed(features: Features) -> Features {
     let stream = Stream {
         id: 1,
         old_image: true,
@@ -51,12 +51,12 @@ fn streamed(features: Features) -> Features {
 }
 
 impl Replica {
-    fn upkeep(&mut self, upkeep: Upkeep) -> Response {
+    pub(super) fn upkeep(&mut self, upkeep: Upkeep) -> Response {
         self.one(upkeep.into())
     }
 
     /// The next version has these features. Collections are full at 1000 bytes.
-    fn configure(&mut self, features: Features) {
+    pub(super) fn configure(&mut self, features: Features) {
         let version = self.machine.meta().applied_index + 1;
         self.upkeep(Upkeep::Configure(Schema {
             keys: KeySchema {
@@ -71,7 +71,7 @@ impl Replica {
         }));
     }
 
-    fn command(&self, name: &str, action: Action) -> Command {
+    pub(super) fn command(&self, name: &str, action: Action) -> Command {
         let request = request(NOW, self.machine.meta().applied_index);
         Command::Write {
             request,
@@ -79,15 +79,20 @@ impl Replica {
         }
     }
 
-    fn put_item(&mut self, name: &str, more: &[(&str, Value)]) -> Response {
+    pub(super) fn put_item(&mut self, name: &str, more: &[(&str, Value)]) -> Response {
         self.one(self.command(name, item(name, more)))
     }
 
-    fn progress(&self) -> Progress {
+    pub(super) fn progress(&self) -> Progress {
         self.machine.reader().configured().unwrap().progress
     }
 
-    fn settle(&mut self, settled: u64, keep_from_millis: u64, max_bytes: u64) -> Progress {
+    pub(super) fn settle(
+        &mut self,
+        settled: u64,
+        keep_from_millis: u64,
+        max_bytes: u64,
+    ) -> Progress {
         self.upkeep(Upkeep::Settle {
             settled: vec![(INDEX, settled)],
             keep_from_millis,
@@ -110,7 +115,7 @@ impl Replica {
     }
 }
 
-fn item(name: &str, more: &[(&str, Value)]) -> Action {
+pub(super) fn item(name: &str, more: &[(&str, Value)]) -> Action {
     let mut attributes = Attributes::from([("p".to_owned(), s(name))]);
     attributes.extend(
         more.iter()
@@ -119,12 +124,37 @@ fn item(name: &str, more: &[(&str, Value)]) -> Action {
     Action::Put(EncodedItem::encode(&attributes).into_bytes())
 }
 
-fn s(text: &str) -> Value {
+pub(super) fn s(text: &str) -> Value {
     Value::S(text.to_owned())
 }
 
 fn n(number: u64) -> Value {
     Value::N(number.to_string().parse().unwrap())
+}
+
+#[test]
+fn sections_are_stored_and_reported_unread_and_need_their_level() {
+    let mut replica = Replica::new();
+    let sections = [(model::Level(99), Bytes::from("later"))].into();
+    let schema = Schema {
+        keys: KeySchema::plain(),
+        features: Features {
+            version: 1,
+            sections,
+            ..Features::default()
+        },
+        max_collection_bytes: 0,
+    };
+    let command = Command::from(Upkeep::configure(schema.clone()));
+    assert_eq!(command.level(), model::Level(99));
+    replica.one(command);
+    replica.restart();
+    let stored = replica.machine.reader().configured().unwrap();
+    let sent = Response::progress((*stored.schema).clone(), stored.progress).encode();
+    assert_eq!(
+        Response::decode(&sent).unwrap().into_progress().unwrap().0,
+        schema
+    );
 }
 
 #[test]
@@ -181,7 +211,7 @@ fn a_change_stays_until_the_index_has_it_and_the_stream_is_over_with_it() {
             .reader()
             .items()
             .unwrap()
-            .stream(1, after, 9)
+            .stream(None, 1, after, 9)
             .unwrap()
     };
     assert!(read(&replica, Some(1)).is_trimmed);
@@ -260,7 +290,7 @@ fn a_reader_that_began_with_an_empty_page_hears_of_trimmed_changes() {
             .reader()
             .items()
             .unwrap()
-            .stream(1, after, 9)
+            .stream(None, 1, after, 9)
             .unwrap()
     };
     let mut replica = Replica::new();
@@ -331,7 +361,7 @@ fn a_stream_does_not_keep_the_items_of_a_backfill() {
         .reader()
         .items()
         .unwrap()
-        .stream(1, None, 9)
+        .stream(None, 1, None, 9)
         .unwrap();
     assert_eq!((page.changes.len(), page.after), (1, Some(2)));
 }

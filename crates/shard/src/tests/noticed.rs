@@ -4,7 +4,7 @@ use mutants::{Mutant, is_noticed};
 
 use super::{
     NOW, Replica, archives, attributes, commands, dump, entry, features, once, put, reads, request,
-    tokens, transactions,
+    splits, tokens, transactions,
 };
 
 #[test]
@@ -30,6 +30,7 @@ fn the_grouping_of_entries_does_not_show() {
 }
 
 #[test]
+#[allow(clippy::too_many_lines)] // A list of cases.
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
         (
@@ -175,6 +176,67 @@ fn each_of_these_tests_fails_with_its_mutant() {
         (
             Mutant::VersionsRestart,
             commands::a_version_is_never_used_again_for_a_key,
+        ),
+    ];
+    for &(mutant, test) in cases {
+        assert!(is_noticed(mutant, test), "{mutant}");
+    }
+}
+
+#[test]
+fn each_test_of_splits_fails_with_its_mutants() {
+    let cases: &[(Mutant, fn())] = &[
+        (
+            Mutant::WriteNotRepeated,
+            splits::children_that_are_copied_under_writes_equal_those_that_are_built_later,
+        ),
+        (
+            Mutant::NotedKeyOverwritten,
+            splits::children_that_are_copied_under_writes_equal_those_that_are_built_later,
+        ),
+        (
+            Mutant::RetiredParentTrims,
+            splits::children_that_are_copied_under_writes_equal_those_that_are_built_later,
+        ),
+        (
+            Mutant::LocalTotalsCopied,
+            splits::children_that_are_copied_under_writes_equal_those_that_are_built_later,
+        ),
+        (
+            Mutant::SplitWhilePrepared,
+            splits::a_shard_splits_only_when_it_is_quiet_and_then_is_frozen,
+        ),
+        (
+            Mutant::RetiredParentWrites,
+            splits::a_shard_splits_only_when_it_is_quiet_and_then_is_frozen,
+        ),
+        (
+            Mutant::SnapshotSkipsChildren,
+            splits::a_shard_splits_only_when_it_is_quiet_and_then_is_frozen,
+        ),
+        (
+            Mutant::ChildWithoutWindow,
+            splits::both_children_know_the_parents_requests_and_tokens,
+        ),
+        (
+            Mutant::ChildWithoutTokens,
+            splits::both_children_know_the_parents_requests_and_tokens,
+        ),
+        (
+            Mutant::StreamParentStaysOpen,
+            splits::the_parents_stream_ends_where_those_of_the_children_begin,
+        ),
+        (
+            Mutant::OffsetForgotten,
+            splits::each_child_expects_what_the_cursors_of_its_source_count,
+        ),
+        (
+            Mutant::CursorSumsCopied,
+            splits::each_child_expects_what_the_cursors_of_its_source_count,
+        ),
+        (
+            Mutant::ParentChangesAsOwn,
+            splits::each_child_expects_what_the_cursors_of_its_source_count,
         ),
     ];
     for &(mutant, test) in cases {

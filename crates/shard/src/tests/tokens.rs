@@ -4,13 +4,13 @@ use model::{Token, TokenUse, limits};
 
 use super::*;
 
-const TOKEN: Token = Token {
+pub(super) const TOKEN: Token = Token {
     hash: 1 << 100,
     contents: 7,
 };
 const TS: Timestamp = Timestamp((NOW + 1) << 16);
 
-fn with(token: Token, command: Command) -> Command {
+pub(super) fn with(token: Token, command: Command) -> Command {
     let given = Some(token);
     match command {
         Command::TransactWrite {

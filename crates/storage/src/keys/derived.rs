@@ -1,4 +1,4 @@
-//! The keys of the data for indexes, streams, backups and kept commits.
+//! The keys of the data for indexes, streams, backups, kept commits and splits.
 
 use bytes::Bytes;
 use model::{CommitId, ShardId, TableId, Timestamp, TransactionId};
@@ -17,6 +17,8 @@ const ARCHIVING: u8 = 14;
 const ROUNDS: u8 = 15;
 const KEEPING: u8 = 16;
 pub(super) const COMMIT: u8 = 17;
+const SECTIONS: u8 = 18;
+const LINEAGE: u8 = 19;
 
 /// The end of a [`Key::Derived`](super::Key::Derived). All these records are part of the shard's
 /// content hash.
@@ -50,6 +52,10 @@ pub enum Derived {
     Keeping,
     /// `11, timestamp 8, transaction 16`: the [`model::KeptCommit::others`] of a commit.
     Commit(CommitId),
+    /// `12`: the [`model::Sections`] of the shard's features, unless they are empty.
+    Sections,
+    /// `13`: the ancestors of a child, and the split of a retired parent.
+    Lineage,
 }
 
 impl Derived {
@@ -72,6 +78,8 @@ impl Derived {
             Self::Archiving => key(ARCHIVING, &[]),
             Self::Rounds => key(ROUNDS, &[]),
             Self::Keeping => key(KEEPING, &[]),
+            Self::Sections => key(SECTIONS, &[]),
+            Self::Lineage => key(LINEAGE, &[]),
             Self::Commit((at, id)) => key(
                 COMMIT,
                 &[&at.0.to_be_bytes()[..], &id.0.to_be_bytes()].concat(),
@@ -92,6 +100,8 @@ impl Derived {
             ARCHIVING => Self::Archiving,
             ROUNDS => Self::Rounds,
             KEEPING => Self::Keeping,
+            SECTIONS => Self::Sections,
+            LINEAGE => Self::Lineage,
             COMMIT => Self::Commit((
                 Timestamp(u64::from_be_bytes(rest.array()?)),
                 TransactionId(u128::from_be_bytes(rest.array()?)),

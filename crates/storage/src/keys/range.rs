@@ -58,8 +58,8 @@ pub(crate) fn generations_from(shard_id: ShardId, generation: u32) -> KeyRange {
 
 /// The keys of a generation that a snapshot contains before [`Key::Meta`](super::Key::Meta):
 /// all others.
-pub(crate) fn contents(shard: ShardId, generation: u32) -> KeyRange {
-    requests(shard, generation).start..kind(shard, generation, COMMIT).end
+pub fn contents(shard: ShardId, generation: u32) -> KeyRange {
+    requests(shard, generation).start..self::generation(shard, generation).end
 }
 
 /// The items of a generation, ordered by hash.

@@ -84,6 +84,8 @@ fn derived() -> impl Strategy<Value = Derived> {
         Just(Derived::Archiving),
         Just(Derived::Rounds),
         Just(Derived::Keeping),
+        Just(Derived::Sections),
+        Just(Derived::Lineage),
         any::<u64>()
             .prop_map(|at| Derived::Commit((model::Timestamp(at), TransactionId((!at).into())))),
         any::<u32>().prop_map(Derived::Cursor),
@@ -95,6 +97,7 @@ fn derived() -> impl Strategy<Value = Derived> {
 }
 
 /// The expected order of keys, defined without their encoding.
+#[allow(clippy::too_many_lines)] // One arm for each kind of key.
 fn rank(key: &Key) -> impl Ord + use<> {
     let none = (0, 0, 0, Bytes::new(), Bytes::new());
     match key {
@@ -191,6 +194,8 @@ fn rank(key: &Key) -> impl Ord + use<> {
                 Derived::Rounds => numbered(24, 0),
                 Derived::Keeping => numbered(25, 0),
                 Derived::Commit((at, _)) => numbered(26, at.0),
+                Derived::Sections => numbered(27, 0),
+                Derived::Lineage => numbered(28, 0),
             };
             (1, *shard, 1, *generation, rank)
         }

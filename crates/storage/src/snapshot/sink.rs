@@ -72,11 +72,6 @@ impl SnapshotSink {
         &self.header
     }
 
-    /// The number of the next expected chunk.
-    pub fn next_sequence(&self) -> u64 {
-        self.expected
-    }
-
     /// Adds the next chunk. A repeated or refused chunk changes nothing. After an error of the
     /// store the sink is unusable.
     pub fn add(&mut self, chunk: SnapshotChunk) -> Result<(), SnapshotError> {

@@ -576,7 +576,6 @@ fn an_abandoned_snapshot_leaves_nothing() {
         sink.add(SnapshotChunk::decode(chunk.clone()).unwrap())
             .unwrap();
     }
-    assert_eq!(sink.next_sequence(), 3);
     sink.abandon().unwrap();
     let after: Vec<_> = store
         .view()

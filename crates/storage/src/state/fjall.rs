@@ -337,13 +337,12 @@ impl StateStore for FjallStore {
         Ok(())
     }
 
-    fn write_bulk(&self, batch: Batch) -> Result<(), StoreError> {
-        let longest = Duration::from_secs_f64(batch.bytes() as f64 / BULK_MIN_BYTES_PER_SECOND);
+    fn wait_before_bulk(&self, bytes: usize) {
+        let longest = Duration::from_secs_f64(bytes as f64 / BULK_MIN_BYTES_PER_SECOND);
         let begun = Instant::now();
         while self.is_behind() && begun.elapsed() < longest {
             std::thread::sleep(BULK_POLL);
         }
-        self.write(batch)
     }
 
     fn persist(&self) -> Result<(), StoreError> {
