@@ -18,8 +18,9 @@ mod gathered;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use api::Error;
 use environment::Clock;
-use model::{NodeId, Read, Refusal, Response, ShardId};
+use model::{Consistency, NodeId, Read, Refusal, Response, ShardId};
 use raft::{Index, Term};
 use storage::keys::Key;
 use storage::meta::ReplicaRecord;
@@ -165,6 +166,11 @@ impl Applier {
                 answer(());
             }
             ApplyJob::Condemn { shard, detail } => self.condemn(shard, detail),
+            ApplyJob::Call { shard, call } => {
+                if let Some(Err(broken)) = self.machines.get_mut(&shard).map(call) {
+                    told.inputs.extend(self.broke(shard, &broken));
+                }
+            }
             // `run` gathers these instead.
             ApplyJob::Entries { .. } => {}
         }
@@ -237,6 +243,9 @@ impl Applier {
                     if machine.is_configured() {
                         self.readers.board().applied(shard);
                     }
+                    if machine.retired().is_some() {
+                        self.readers.splits().news.notify_one();
+                    }
                     if let Some(report) = self.report(shard, &applied) {
                         told.applied(report);
                     }
@@ -270,6 +279,7 @@ impl Applier {
             index: Index(meta.applied_index),
             items: meta.items,
             bytes: meta.bytes,
+            is_retired: machine.retired().is_some(),
             checkpoints,
             changed,
             clock_millis: meta.clock_millis,
@@ -324,7 +334,17 @@ impl Applier {
     fn read(&self, shard: ShardId, reads: Vec<(Read, Reply)>, leader: Option<NodeId>) {
         let machine = self.machines.get(&shard);
         let reader = machine.map(StateMachine::reader);
+        let retired = machine
+            .and_then(StateMachine::retired)
+            .filter(|_| !mutant!(RetiredParentReads));
         for (read, reply) in reads {
+            if let Some(retired) = retired
+                && read.consistency() == Consistency::Strong
+                && !(mutant!(RetiredParentReleasesCommits) && read == Read::Prepared)
+            {
+                reply.fail(leader, Error::moved(retired.cut.at));
+                continue;
+            }
             let answer = match machine.zip(reader.as_ref()) {
                 None => Err(match self.stopped.get(&shard) {
                     Some(detail) => stopped(detail),
@@ -344,15 +364,15 @@ impl Applier {
                     read => {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
                         let page = move || {
-                            let mut response = replica_readers::page(items(), &read)?;
-                            match &mut response {
-                                Response::Progress(Some(it)) => board.add_sent(shard, &mut it.1),
-                                Response::ProgressWithBackups(it) => {
-                                    board.add_sent(shard, &mut it.1);
-                                }
-                                _ => {}
-                            }
-                            Ok(response)
+                            Ok(
+                                match replica_readers::page(items(), &read)?.into_progress() {
+                                    Ok((schema, mut progress)) => {
+                                        board.add_sent(shard, &mut progress);
+                                        Response::progress(schema, progress)
+                                    }
+                                    Err(other) => other,
+                                },
+                            )
                         };
                         reply.answer_later(leader, page);
                         continue;
@@ -402,6 +422,7 @@ impl Applier {
             membership,
             items: meta.items,
             bytes: meta.bytes,
+            is_retired: machine.retired().is_some(),
             answer,
         })
     }
@@ -420,8 +441,10 @@ fn answer(applied: Vec<shard::Applied>, replies: Replies, leader: Option<NodeId>
             continue;
         };
         for (response, reply) in entry.responses.into_iter().zip(waiters) {
-            if let Some(reply) = reply {
-                reply.answer(leader, Ok(response));
+            match (reply, response) {
+                (Some(reply), Response::Moved(at)) => reply.fail(leader, Error::moved(at)),
+                (Some(reply), response) => reply.answer(leader, Ok(response)),
+                (None, _) => {}
             }
         }
     }
@@ -436,6 +459,7 @@ fn drop_job(job: ApplyJob) {
         | ApplyJob::Entries { .. }
         | ApplyJob::Reads { .. }
         | ApplyJob::Serve { .. }
+        | ApplyJob::Call { .. }
         | ApplyJob::Condemn { .. } => {}
     }
 }

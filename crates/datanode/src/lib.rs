@@ -17,6 +17,7 @@
 //! | [`runtime`] | the stages and their threads |
 //! | [`node`] | the data directory, the registration, creating and destroying replicas |
 //! | `tasks`, `quarantine`, `settings` | requests to [`node`] from the network, the replicas that it has quarantined, and the settings of its tables |
+//! | `splits` | what these parts share about the split of a shard |
 //! | [`metrics`] | numbers for monitoring |
 //! | [`service`], [`peers`], `senders`, [`forward`], [`snapshot`] | the network |
 //!
@@ -47,6 +48,7 @@ mod senders;
 pub mod service;
 mod settings;
 pub mod snapshot;
+mod splits;
 mod tasks;
 #[cfg(test)]
 mod testing;

@@ -5,37 +5,36 @@
 //! |---|---|
 //! | `supervisor` | starts the node, and restarts it after a storage failure |
 //! | `data_dir`, `recovery` | open the directory, and read the replicas from it |
+//! | `assembly`, `server` | connect and start the parts |
 //! | `reconciler` | follows the coordination store |
 //! | `claim`, `epoch`, `original` | register the node, and keep copies of its directory out |
 //! | `plan`, `replicas` | decide which replicas to create, start and destroy, and do it |
+//! | `splitter`, `parents` | create the children of a split, and destroy its parent |
 //! | `space` | watches the free disk space |
 //! | `clock_check` | compares the wall clock with those of other nodes |
 
+mod assembly;
 mod claim;
 mod clock_check;
 mod data_dir;
 mod epoch;
 mod original;
+mod parents;
 mod plan;
 mod reconciler;
 mod recovery;
 mod replicas;
+mod server;
 mod space;
+mod splitter;
 mod supervisor;
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use api::internal::data_node_server::DataNodeServer;
-use coordination::records::{LiveNodeRecord, MemberRecord};
-use environment::{
-    AnswerHttp1, Incoming, Memory, MessageLimits, Messages, Offload, Panicked, Refusal, Vital,
-};
-use model::{NodeId, ShardId, limits};
+use environment::{Offload, Panicked};
+use model::{NodeId, ShardId};
 use storage::Fault;
 use storage::log::{Log, LogOptions};
 use storage::state::{StateStore, StoreError};
@@ -43,31 +42,20 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::clock_check::ClockCheck;
 use self::data_dir::DataDir;
-use self::reconciler::{LastKnown, Reconciler};
+use self::reconciler::LastKnown;
 use self::recovery::Obstacle;
-use self::replicas::{Hands, Replicas};
 use self::space::Limits;
 pub use self::supervisor::{DataNodeService, start};
 use crate::admission::Admission;
-use crate::device::{DataDirError, Lock, Storage, mark};
+use crate::device::{DataDirError, Lock};
 use crate::failure::{Failed, Failure};
-use crate::forward::Forwarder;
 use crate::health::Health;
 use crate::metrics::MetricsSource;
-use crate::operation::Request;
 use crate::options::Options;
 use crate::peers::Peers;
-use crate::replica_readers::ReplicaReaders;
-use crate::runtime::{Parts, Runtime, Transport, Workers};
-use crate::senders::Senders;
-use crate::service::Service;
-use crate::snapshot::{Receiver, Sender};
-use crate::tasks::Tasks;
-use crate::upkeep::{self, Links, Tables};
-use crate::wire::PeerMessage;
-use crate::worker::{Input, SendSnapshot};
+use crate::runtime::{Runtime, Workers};
+use crate::worker::Input;
 
 /// On shutdown, the time limits for handing over leaderships, for operations in flight, and for the
 /// node's tasks.
@@ -265,327 +253,6 @@ fn open(
     })
 }
 
-impl Opened {
-    fn start(
-        self,
-        listener: Incoming,
-        address: SocketAddr,
-        health: watch::Sender<Health>,
-        admission: Admission,
-        last_known: LastKnown,
-    ) -> Result<Instance, StartError> {
-        let Self {
-            options,
-            data_dir,
-            log,
-            store,
-            found,
-            failed,
-            limits,
-        } = self;
-        let node = data_dir.node();
-        let advertised = options
-            .advertise
-            .clone()
-            .unwrap_or_else(|| address.to_string());
-        let readers = ReplicaReaders::of_workers(options.tuning.workers);
-        let environment = options.environment;
-        let (clock, network) = (environment.clock.clone(), environment.network.clone());
-        let offload = environment.offload;
-        let incarnation = rand::random();
-        let runtime = tokio::runtime::Handle::current();
-        let peers = Peers::new(node, incarnation, runtime, network.clone());
-        let peers = Arc::new(peers.with_local(options.local_nodes.clone()));
-        let workers = Workers::new(&options.tuning);
-        let (stop, stopping) = watch::channel(false);
-        let snapshots = Sender::new(
-            node,
-            store.clone(),
-            peers.clone(),
-            workers.clone(),
-            &options.tuning,
-            offload,
-            stopping.clone(),
-        );
-        let forwarder =
-            Forwarder::with_local(clock.clone(), network.clone(), options.local_nodes.clone());
-        let snapshot_counters = snapshots.counters.clone();
-        let transport: Arc<dyn Transport> = Arc::new(Network {
-            peers: peers.clone(),
-            snapshots,
-            forwarder: forwarder.clone(),
-            runtime: tokio::runtime::Handle::current(),
-        });
-        let log_reader = log.reader();
-        let parts = Parts {
-            node,
-            tuning: options.tuning.clone(),
-            environment,
-            log,
-            store: store.clone(),
-            readers: readers.clone(),
-            failed: failed.clone(),
-            probe: options.probe,
-        };
-        let runtime =
-            Runtime::start(parts, workers.clone(), &transport).map_err(StartError::Threads)?;
-        let runtime = Arc::new(runtime);
-        let (tasks, requests) = Tasks::new();
-        let (quarantined, expected) = (tasks.quarantined.clone(), tasks.expected.clone());
-        let settings = tasks.settings.clone();
-        let metrics = MetricsSource {
-            workers: workers.clone(),
-            quarantined: quarantined.clone(),
-            snapshots: snapshot_counters,
-            unknown_messages: Arc::default(),
-            board: readers.board().clone(),
-            clock: clock.clone(),
-            storage: options.storage.clone(),
-            dir: data_dir.path().to_owned(),
-            offload,
-        };
-        let place = options.storage.place(data_dir.path());
-        let takes_snapshots = Arc::new(AtomicBool::new(true));
-        let watcher = space::Watcher {
-            storage: options.storage.clone(),
-            store: store.clone(),
-            dir: data_dir.path().to_owned(),
-            limits,
-            offload,
-            workers: workers.clone(),
-            readers: readers.clone(),
-            quarantined: quarantined.clone(),
-            health: health.clone(),
-            takes_snapshots: takes_snapshots.clone(),
-            disk: watch::Sender::new(None),
-        };
-        let (tables, listed) = watch::channel(Tables::default());
-        let clock_check = ClockCheck {
-            node,
-            clock: clock.clone(),
-            tables: listed.clone(),
-            pool: forwarder.pool(),
-            workers: workers.clone(),
-            readers: readers.clone(),
-        };
-        let upkeep = upkeep::run(Links {
-            node,
-            tuning: options.tuning.clone(),
-            readers: readers.clone(),
-            tables: listed,
-            pool: forwarder.pool(),
-            clock: clock.clone(),
-            offload,
-            clocks: parking_lot::Mutex::default(),
-            comparing: tokio::sync::Mutex::default(),
-            backfilling: tokio::sync::Mutex::default(),
-        });
-        let service = Service {
-            node,
-            incarnation,
-            place: place.clone(),
-            senders: Senders::default(),
-            disk: watcher.disk.subscribe(),
-            unknown_messages: metrics.unknown_messages.clone(),
-            clock: clock.clone(),
-            network: network.clone(),
-            offload,
-            admission: admission.clone(),
-            readers,
-            workers: workers.clone(),
-            store: store.clone(),
-            receiver: Receiver::new(
-                node,
-                store.clone(),
-                workers.clone(),
-                tasks.clone(),
-                offload,
-                failed.clone(),
-                takes_snapshots.clone(),
-            ),
-            tasks,
-            stop: stopping.clone(),
-        };
-        let service = Arc::new(service);
-        let offer = options
-            .local_nodes
-            .offer(node, advertised.clone(), service.clone());
-        let now = clock.now().wall_millis;
-        let reconciler = Reconciler {
-            coordination: options.coordination.clone(),
-            member: MemberRecord {
-                id: node,
-                address: advertised.clone(),
-                zone: options.zone.clone(),
-                epoch: None,
-                void_to: None,
-                draining: false,
-                level: model::Level::CURRENT,
-            },
-            known: last_known.take_for(&data_dir),
-            last_known,
-            live: LiveNodeRecord {
-                id: node,
-                address: advertised,
-                incarnation,
-                started_millis: now,
-                host: place.host,
-                data_dir: place.dir,
-            },
-            data_dir,
-            replicas: Replicas::new(
-                Hands {
-                    node,
-                    tuning: options.tuning,
-                    store: store.clone(),
-                    runtime: runtime.clone(),
-                    log: log_reader,
-                    workers: workers.clone(),
-                    clock,
-                    offload,
-                    quarantined,
-                    expected,
-                    settings,
-                    failed: failed.clone(),
-                },
-                found,
-            ),
-            network,
-            peers: peers.clone(),
-            forwarder,
-            workers: workers.clone(),
-            health,
-            tasks: requests,
-            stop: stopping.clone(),
-            tables,
-            epoch_begun: None,
-        };
-        let (fail, broken) = watch::channel(None);
-        let lock = reconciler.data_dir.lock();
-        let serving = serve(service, listener, stopping.clone());
-        let mut until = stopping.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                _ = until.wait_for(|stop| *stop) => {}
-                never = watcher.run() => match never {},
-                never = upkeep => match never {},
-                never = clock_check.run() => match never {},
-            }
-        });
-        let marking = keep_marked(
-            options.storage,
-            reconciler.data_dir.path().to_owned(),
-            offload,
-        );
-        let keeping = async {
-            tokio::select! {
-                kept = reconciler.run() => kept,
-                never = marking => match never {},
-            }
-        };
-        let server = tokio::spawn(Vital::new(SERVER, &stopping, &fail).watch(serving));
-        let reconciler = tokio::spawn(Vital::new(RECONCILER, &stopping, &fail).watch(keeping));
-        Ok(Instance {
-            node,
-            address,
-            failed,
-            broken,
-            stop,
-            runtime,
-            workers,
-            store,
-            peers,
-            admission,
-            server,
-            reconciler,
-            offload,
-            metrics,
-            offer: Some(offer),
-            _lock: lock,
-        })
-    }
-}
-
-/// The task that serves other nodes and routers.
-const SERVER: &str = "the gRPC server of the node";
-/// The task that follows the coordination store.
-const RECONCILER: &str = "the node's reconciler";
-
-/// Renews the data directory's mark regularly; see [`mark`].
-async fn keep_marked(storage: Arc<dyn Storage>, dir: PathBuf, offload: Offload) -> Infallible {
-    loop {
-        tokio::time::sleep(mark::RENEWAL).await;
-        let (storage, dir) = (Arc::clone(&storage), dir.clone());
-        // If the disk is full, the old mark stays.
-        let _ = offload.run(move || storage.renew_mark(&dir)).await;
-    }
-}
-
-/// Limit in bytes for incomplete requests and unsent answers. Complete requests are counted by
-/// admission control.
-const MESSAGE_MEMORY: usize = 256 * 1024 * 1024;
-const MESSAGES: MessageLimits = MessageLimits {
-    longest: limits::MAX_MESSAGE_BYTES,
-    streams: &[
-        "/minidynamo.internal.v1.DataNode/Operate",
-        "/minidynamo.internal.v1.DataNode/Raft",
-        "/minidynamo.internal.v1.DataNode/Snapshot",
-    ],
-    refuse: |refusal| {
-        let why = match refusal {
-            Refusal::NoRoom => "the node has no free memory for this message",
-            Refusal::TooSlow => {
-                "the message was dropped because it arrived at less than 64 KiB per second"
-            }
-        };
-        api::Error::new(api::Reason::Overloaded, why).into()
-    },
-};
-
-/// The answer to clients that don't speak gRPC.
-const NOT_GRPC: &str = "\
-This is a data node of Mini-DynamoDB. Only routers and other data nodes talk to it, by gRPC.
-
-Programs and the command line use a router (port 7400).
-Health checks: /health/live and /health/ready on the port of --admin-listen (7580)
-";
-
-/// Serves until the node stops.
-async fn serve(
-    service: Arc<Service>,
-    listener: Incoming,
-    mut stop: watch::Receiver<bool>,
-) -> Result<(), String> {
-    let service = DataNodeServer::from_arc(service)
-        .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
-    let server = tonic::transport::Server::builder()
-        .http2_keepalive_interval(Some(Duration::from_secs(2)))
-        .http2_keepalive_timeout(Some(Duration::from_secs(2)))
-        // After a pause, many calls have timed out. By default, 20 of them close the connection.
-        .http2_max_pending_accept_reset_streams(Some(4096))
-        .initial_stream_window_size(4 * 1024 * 1024)
-        .initial_connection_window_size(16 * 1024 * 1024)
-        .accept_http1(true)
-        .layer(AnswerHttp1(NOT_GRPC))
-        .layer(Messages {
-            memory: Memory::new(MESSAGE_MEMORY),
-            limits: MESSAGES,
-        })
-        .add_service(service);
-    let stopped = async move {
-        let _ = stop.wait_for(|stop| *stop).await;
-    };
-    let incoming = listener.until(stopped, ());
-    // Given a signal, even one that never comes, the server lets requests in flight finish. The end
-    // of `incoming` starts the shutdown.
-    let end = server
-        .serve_with_incoming_shutdown(incoming, std::future::pending())
-        .await;
-    end.map_err(|error| format!("the node's gRPC server failed: {error}"))
-}
-
 impl Instance {
     /// Waits until the node can't continue.
     async fn failure(&mut self) -> Failure {
@@ -691,30 +358,5 @@ impl Instance {
 async fn end_task(task: &mut JoinHandle<()>) {
     if tokio::time::timeout(FAREWELL, &mut *task).await.is_err() {
         task.abort();
-    }
-}
-
-/// The workers' access to the network.
-struct Network {
-    peers: Arc<Peers>,
-    snapshots: Sender,
-    forwarder: Forwarder,
-    runtime: tokio::runtime::Handle,
-}
-
-impl Transport for Network {
-    fn send(&self, to: NodeId, messages: Vec<(ShardId, PeerMessage)>) {
-        self.peers.send(to, messages);
-    }
-
-    fn forward(&self, to: NodeId, request: Request) {
-        // This runs on a worker's thread, which needs the runtime's context. Deadlines use the
-        // runtime's time, which can differ from the machine's.
-        let _runtime = self.runtime.enter();
-        self.forwarder.forward(&self.runtime, to, request);
-    }
-
-    fn send_snapshot(&self, snapshot: SendSnapshot) {
-        self.runtime.spawn(self.snapshots.clone().send(snapshot));
     }
 }

@@ -63,17 +63,22 @@ impl KeptOut {
             mut fault,
             seal_in_log,
         } = self;
-        let (mut schema, mut backups) = (None, None);
+        let (mut schema, mut backups, mut sections, mut retired) = (None, None, None, None);
         let meta = match load_meta(view, shard) {
             Ok(Some((generation, meta))) => {
                 for (record, value) in [
                     (Derived::Schema, &mut schema),
                     (Derived::Backups, &mut backups),
+                    (Derived::Sections, &mut sections),
                 ] {
                     match view.get(&record.encode(shard, generation)) {
                         Ok(found) => *value = found,
                         Err(error) => fault = error.to_string(),
                     }
+                }
+                match shard::Lineage::load(view, shard, generation) {
+                    Ok(lineage) => retired = lineage.retired,
+                    Err(error) => fault = error.to_string(),
                 }
                 meta
             }
@@ -110,6 +115,8 @@ impl KeptOut {
             backups: backups.unwrap_or_default(),
             table_settings: model::codec::encode_to(&settings, Vec::new()).into(),
             settings_version,
+            sections: sections.unwrap_or_default(),
+            retired_at: retired.map(|it| it.cut.at),
         }
     }
 }

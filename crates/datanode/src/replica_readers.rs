@@ -4,6 +4,8 @@
 //! The thread that has the request answers it at once if the item is in memory. That thread also
 //! carries heartbeats, so it must not wait for the disk.
 
+mod moved;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +19,7 @@ use raft::Index;
 use storage::Fault;
 
 use crate::operation::ShardResult;
+use crate::splits::Splits;
 use crate::upkeep::board::Board;
 use crate::worker::{DataAge, not_hosted, stopped};
 use shard::{Items, ReadError, ReadHandle, StateMachine};
@@ -37,6 +40,7 @@ struct Shared {
     replicas: RwLock<HashMap<ShardId, Replica>>,
     leaders: Mutex<BTreeMap<ShardId, NodeId>>,
     board: Arc<Board>,
+    splits: Arc<Splits>,
     checkpoints: Mutex<Checkpoints>,
     eventual_reads: AtomicU64,
     /// Problems of the node, by the part that reported them.
@@ -55,6 +59,15 @@ enum Replica {
     /// applier. So the age is kept until the replica serves.
     Unserved(DataAge),
     Stopped(Arc<str>),
+}
+
+impl Replica {
+    fn reader(&self) -> Option<&ReadHandle> {
+        match self {
+            Self::Serving(reader, _) => Some(reader),
+            Self::Unserved(_) | Self::Stopped(_) => None,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -150,12 +163,14 @@ impl ReplicaReaders {
         };
     }
 
-    /// The replicas whose last known leader is this node. One that is cut off may have been
-    /// deposed.
+    /// The replicas whose last known leader is this node, unless they are retired. One that is cut
+    /// off may have been deposed.
     pub(crate) fn led_by(&self, node: NodeId) -> Vec<ReadHandle> {
         let leaders = self.shared.leaders.lock().clone().into_iter();
         let led = leaders.filter_map(|(shard, leader)| (leader == node).then_some(shard));
-        self.readers(&led.collect::<Vec<_>>())
+        let mut readers = self.readers(&led.collect::<Vec<_>>());
+        readers.retain(|it| it.retired().is_none());
+        readers
     }
 
     /// All readable replicas, in any order.
@@ -189,6 +204,13 @@ impl ReplicaReaders {
     ) -> EventualRead {
         let even_if_behind = consistency == Consistency::Any;
         let replica = self.shared.replicas.read().get(&shard).cloned();
+        if let Some(answer) = self.moved(
+            shard,
+            replica.as_ref().and_then(Replica::reader),
+            consistency,
+        ) {
+            return EventualRead::Answered(answer);
+        }
         let ages_hold = now_millis < self.shared.ages_until.load(Ordering::Relaxed);
         EventualRead::Answered(match replica {
             None | Some(Replica::Unserved(_)) => Err(not_hosted()),
@@ -226,10 +248,7 @@ impl ReplicaReaders {
 
     /// Whether a replica refuses writes and consistent reads because its table is being deleted.
     pub fn sealed(&self, shard: ShardId) -> bool {
-        match self.shared.replicas.read().get(&shard) {
-            Some(Replica::Serving(reader, _)) => reader.sealed(),
-            None | Some(Replica::Unserved(_) | Replica::Stopped(_)) => false,
-        }
+        self.get(shard).is_some_and(|reader| reader.sealed())
     }
 
     /// The number of transactions that are prepared but not decided on these replicas.
@@ -242,7 +261,7 @@ impl ReplicaReaders {
     pub(crate) fn keeping_commits(&self, shards: &[ShardId]) -> impl Iterator<Item = ShardId> {
         let readers = self.readers(shards).into_iter();
         readers
-            .filter(|it| it.keeps_commits() && !it.sealed())
+            .filter(|it| it.keeps_commits() && !it.sealed() && it.retired().is_none())
             .map(|it| it.shard())
     }
 
@@ -286,11 +305,16 @@ impl ReplicaReaders {
     fn readers(&self, shards: &[ShardId]) -> Vec<ReadHandle> {
         let replicas = self.shared.replicas.read();
         let found = shards.iter().filter_map(|shard| replicas.get(shard));
-        let serving = found.filter_map(|replica| match replica {
-            Replica::Serving(reader, _) => Some(reader.clone()),
-            Replica::Unserved(_) | Replica::Stopped(_) => None,
-        });
-        serving.collect()
+        found.filter_map(Replica::reader).cloned().collect()
+    }
+
+    /// A replica, if it is readable.
+    pub(crate) fn get(&self, shard: ShardId) -> Option<ReadHandle> {
+        self.shared.replicas.read().get(&shard)?.reader().cloned()
+    }
+
+    pub(crate) fn splits(&self) -> &Arc<Splits> {
+        &self.shared.splits
     }
 
     /// Sets a problem of the node that does not stop it from serving, for operators. An empty text
@@ -374,6 +398,10 @@ pub fn transact_get(machine: &StateMachine, keys: &[(Key, u64)]) -> ShardResult 
 /// Answers a read of a page from the state that the replica had when `items` was created.
 pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
     let items = items.map_err(|error| unreadable(&error))?;
+    let ancestor = match read {
+        Read::ChangesOf { shard, .. } | Read::ProgressOf { shard, .. } => Some(*shard),
+        _ => None,
+    };
     let response = match read {
         Read::Scan { scan, .. } => items.page(scan).map(Response::Page),
         Read::IndexScan { source, scan, .. } => items.index_page(*source, scan).map(Response::Page),
@@ -382,12 +410,20 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
             after,
             limit,
             ..
-        } => (items.stream(*stream, *after, *limit as usize)).map(Response::Changes),
-        Read::Progress { .. } => items.configured().map(|configured| {
-            let answer =
-                |it: shard::Configured| Response::progress((*it.schema).clone(), it.progress);
-            configured.map_or(Response::Progress(None), answer)
-        }),
+        }
+        | Read::ChangesOf {
+            stream,
+            after,
+            limit,
+            ..
+        } => (items.stream(ancestor, *stream, *after, *limit as usize)).map(Response::Changes),
+        Read::Progress { .. } | Read::ProgressOf { .. } => {
+            items.configured_of(ancestor).map(|configured| {
+                let answer =
+                    |it: shard::Configured| Response::progress((*it.schema).clone(), it.progress);
+                configured.map_or(Response::Progress(None), answer)
+            })
+        }
         Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Commits { after } => items.commits(*after),
@@ -402,6 +438,7 @@ fn unreadable(error: &ReadError) -> Error {
     match error {
         ReadError::NotThere(_) => not_hosted(),
         ReadError::NoIndex => Error::new(Reason::NoLeader, format!("{error}: retry")),
+        ReadError::NoAncestor(_) => Error::invalid("shard", error),
         ReadError::TooLarge => Error::invalid("keys", format!("{error}: ask for fewer keys")),
         ReadError::Filter(error) => Error::invalid("filter", error),
         ReadError::Store(error) => {

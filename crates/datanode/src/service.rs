@@ -5,6 +5,7 @@ mod describe;
 mod lanes;
 mod members;
 mod operate;
+mod split;
 mod verify;
 
 use std::pin::{Pin, pin};
@@ -15,8 +16,8 @@ use api::internal::data_node_server::DataNode;
 use api::internal::{
     ChangeMembersRequest, ChangeMembersResponse, DescribeRequest, DescribeResponse, DestroyRequest,
     DestroyResponse, Disk, ExpectRequest, ExpectResponse, OperationBatch, PeerEnd, PeerFrame,
-    ResultBatch, SnapshotAnswer, SnapshotFrame, StoredRequest, StoredResponse, VerifyRequest,
-    VerifyResponse,
+    ResultBatch, SnapshotAnswer, SnapshotFrame, SplitRequest, SplitResponse, StoredRequest,
+    StoredResponse, VerifyRequest, VerifyResponse,
 };
 use environment::{Clock, Network, Offload};
 use futures::{Stream, StreamExt};
@@ -33,6 +34,7 @@ use crate::runtime::Workers;
 use crate::senders::{Senders, Sending};
 use crate::snapshot::Receiver;
 use crate::tasks::Tasks;
+use crate::upkeep::Links;
 use crate::wire;
 use crate::worker::Input;
 
@@ -51,6 +53,7 @@ pub struct Service {
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) receiver: Receiver,
     pub(crate) tasks: Tasks,
+    pub(crate) links: Arc<Links>,
     pub(crate) disk: watch::Receiver<Option<Disk>>,
     /// Counts the messages that this version can't read.
     pub(crate) unknown_messages: Arc<AtomicU64>,
@@ -156,6 +159,13 @@ impl DataNode for Service {
     ) -> Result<Response<ChangeMembersResponse>, Status> {
         let response = self.change_group(request.into_inner()).await?;
         Ok(Response::new(response))
+    }
+
+    async fn split(
+        &self,
+        request: Request<SplitRequest>,
+    ) -> Result<Response<SplitResponse>, Status> {
+        Ok(Response::new(self.split_step(request.into_inner()).await))
     }
 
     async fn stored(

@@ -25,7 +25,7 @@ struct Reported {
 }
 
 impl Settings {
-    pub(crate) fn set(&self, records: Records, listed: &BTreeMap<TableId, Table>) {
+    pub(crate) fn set(&self, records: Records, listed: &crate::upkeep::TableMap) {
         let outdated = records.iter().filter_map(|(id, record)| {
             (listed.get(id)?.settings_version < record.version).then_some(*id)
         });

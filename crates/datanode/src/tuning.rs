@@ -67,6 +67,10 @@ pub struct Tuning {
     pub expiry_pause_millis: u64,
     /// How fast these searches read, for all shards of the node together.
     pub expiry_bytes_per_second: u32,
+    /// One step of the copy for a split writes this many bytes.
+    pub split_step_bytes: usize,
+    /// Such a copy ends if no router has asked for it this long, in milliseconds.
+    pub split_idle_millis: u64,
 }
 
 impl Default for Tuning {
@@ -97,6 +101,8 @@ impl Default for Tuning {
             expiry_delay_millis: 5 * 60_000,
             expiry_pause_millis: 5_000,
             expiry_bytes_per_second: 4 << 20,
+            split_step_bytes: 256 << 10,
+            split_idle_millis: 10 * 60_000,
         }
     }
 }

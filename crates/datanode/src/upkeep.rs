@@ -22,28 +22,24 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use environment::Duties;
 use futures::future::join_all;
-use model::{IndexFault, ShardId, TableId};
+use model::{IndexFault, ShardId};
 use shard::{Configured, ReadHandle};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 
 use self::feed::Feeder;
-pub(crate) use self::links::{Links, Tables};
+pub(crate) use self::links::{Links, TableMap, Tables};
 
 /// How often the node checks which shards it leads. It also checks when a table has changed, so
 /// that a new index gets its first writes at once.
 const TICK: Duration = Duration::from_millis(200);
 
-/// What the tasks of a shard depend on: the schema's version, and the index tables that get
-/// changes.
-type Duties = (u64, Vec<TableId>);
-
 /// Runs until it is dropped.
-pub(crate) async fn run(links: Links) -> Infallible {
-    let links = Arc::new(links);
+pub(crate) async fn run(links: Arc<Links>) -> Infallible {
     let mut tasks = JoinSet::new();
     tasks.spawn(expiry::run(Arc::clone(&links)));
-    let mut running: BTreeMap<ShardId, (Duties, AbortHandle)> = BTreeMap::new();
+    let mut duties = Duties::default();
     let mut tables = links.tables.clone();
     loop {
         tokio::select! {
@@ -51,7 +47,6 @@ pub(crate) async fn run(links: Links) -> Infallible {
             Ok(()) = tables.changed() => {}
             () = tokio::time::sleep(TICK) => {}
         }
-        while tasks.try_join_next().is_some() {}
         let led = links.readers.led_by(links.node);
         let configured = led.iter().filter_map(|reader| {
             let configured = reader.configured().filter(|_| !reader.sealed())?;
@@ -59,37 +54,19 @@ pub(crate) async fn run(links: Links) -> Infallible {
         });
         let configured: BTreeMap<_, _> = configured.collect();
         report(&links, configured.iter().map(|(id, (_, it))| (*id, it)));
-        running.retain(|shard, (known, task)| {
-            let wanted = configured.get(shard).map(|(_, it)| duties(it));
-            let stays = wanted.as_ref() == Some(known) && !task.is_finished();
-            if !stays {
-                task.abort();
-            }
-            stays
+        let wanted = configured.into_iter().map(|(shard, (reader, it))| {
+            let fed: Vec<_> = it.fed_indexes().map(|feed| feed.table).collect();
+            ((shard, it.schema.features.version, fed), (reader, it))
         });
-        for (shard, (reader, configured)) in configured {
-            running.entry(shard).or_insert_with(|| {
-                let duties = duties(&configured);
-                let task = lead(Arc::clone(&links), reader.clone(), configured);
-                (duties, tasks.spawn(task))
-            });
-        }
+        duties.set(wanted, |_, (reader, it)| {
+            lead(Arc::clone(&links), reader.clone(), it)
+        });
     }
 }
 
-fn duties(configured: &Configured) -> Duties {
-    let feeds = configured.index_feeds();
-    let fed = feeds.filter(|feed| feed.fault != Some(IndexFault::Abandoned));
-    let version = configured.schema.features.version;
-    (version, fed.map(|feed| feed.table).collect())
-}
-
 async fn lead(links: Arc<Links>, reader: ReadHandle, configured: Configured) -> Infallible {
-    let feeder = |table| Feeder::new(&links, &reader, &configured, table);
-    let feeders: Vec<_> = duties(&configured)
-        .1
-        .into_iter()
-        .filter_map(feeder)
+    let feeders: Vec<_> = (configured.fed_indexes())
+        .filter_map(|feed| Feeder::new(&links, &reader, &configured, feed.table))
         .collect();
     let feeding = join_all(feeders.iter().map(Feeder::run));
     tokio::join!(feeding, settle::run(&links, &reader, &feeders)).1
@@ -127,7 +104,7 @@ fn report<'a>(links: &Links, shards: impl Iterator<Item = (ShardId, &'a Configur
         .readers
         .all()
         .into_iter()
-        .filter_map(|it| it.configured());
+        .filter_map(|it| it.configured().filter(|_| it.retired().is_none()));
     let (count, bytes) = (logs.filter(has_log)).fold((0, 0), |(count, bytes), it| {
         (count + 1, bytes + it.progress.bytes)
     });

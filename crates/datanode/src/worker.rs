@@ -91,6 +91,7 @@ impl Worker {
         turn.outputs
     }
 
+    #[allow(clippy::too_many_lines)] // One short arm for each input.
     fn take(&mut self, input: Input, turn: &mut Turn) {
         match input {
             Input::Tick => self.tick(turn),
@@ -168,10 +169,11 @@ impl Worker {
                 membership,
                 items,
                 bytes,
+                is_retired,
                 answer,
             } => {
                 self.with_running(shard, turn, |group| {
-                    (group.items, group.bytes) = (items, bytes);
+                    (group.items, group.bytes, group.is_retired) = (items, bytes, is_retired);
                 });
                 self.snapshot_installed(shard, index, term, membership, answer, turn);
             }

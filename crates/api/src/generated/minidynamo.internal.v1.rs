@@ -334,6 +334,9 @@ pub struct DescribeRequest {
     /// that the node leads. 0 for none.
     #[prost(uint32, tag = "3")]
     pub undecided_after_millis: u32,
+    /// Replicas with more bytes count for `splitting_tables`. 0 for none.
+    #[prost(uint64, tag = "4")]
+    pub split_bytes: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {
@@ -403,6 +406,10 @@ pub struct DescribeResponse {
     /// The shards that this node leads and that keep commits. The controller releases them.
     #[prost(message, repeated, tag = "30")]
     pub keeping_commits: ::prost::alloc::vec::Vec<ShardName>,
+    /// Tables with a replica that is too large, copies, is retired and still listed, or is a child
+    /// that is not listed yet.
+    #[prost(fixed64, repeated, tag = "31")]
+    pub splitting_tables: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardName {
@@ -502,6 +509,12 @@ pub struct QuarantinedReplica {
     /// The archives of the features in `schema`: an encoded `model::Backups`. Empty if it has none.
     #[prost(bytes = "bytes", tag = "17")]
     pub backups: ::prost::bytes::Bytes,
+    /// If the shard was split: the first hash of its upper child.
+    #[prost(fixed64, optional, tag = "18")]
+    pub retired_at: ::core::option::Option<u64>,
+    /// The sections of the features in `schema`: an encoded `model::Sections`. Empty if it has none.
+    #[prost(bytes = "bytes", tag = "19")]
+    pub sections: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaStatus {
@@ -544,6 +557,37 @@ pub struct ReplicaStatus {
     /// latest ones, but only while they are changing.
     #[prost(message, optional, tag = "15")]
     pub configuration: ::core::option::Option<Configuration>,
+    /// Absent below level 8.
+    #[prost(message, optional, tag = "16")]
+    pub extent: ::core::option::Option<Extent>,
+    /// The replica copies its state for a split, or has done so and has not started the children.
+    #[prost(message, optional, tag = "17")]
+    pub copy: ::core::option::Option<Cut>,
+    /// If the replica has applied its shard's split: the first hash of the upper child.
+    #[prost(fixed64, optional, tag = "18")]
+    pub retired_at: ::core::option::Option<u64>,
+}
+/// A shard's row, as far as a replica knows it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Extent {
+    #[prost(fixed64, tag = "1")]
+    pub first_hash: u64,
+    #[prost(fixed64, tag = "2")]
+    pub last_hash: u64,
+    /// The latest configuration that the replica knows to be committed, and the nodes of its voters.
+    /// For a stopped replica: those at its creation.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    #[prost(fixed64, repeated, tag = "4")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
+}
+/// See `model::Cut`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Cut {
+    #[prost(fixed64, tag = "1")]
+    pub at: u64,
+    #[prost(uint64, tag = "2")]
+    pub from: u64,
 }
 /// The members of a group.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -646,6 +690,60 @@ pub struct StoredResponse {
     /// The size of the shard's items. Absent if the node has no readable state of the shard.
     #[prost(uint64, optional, tag = "1")]
     pub bytes: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitRequest {
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    #[prost(oneof = "split_request::Step", tags = "3, 4, 5, 6")]
+    pub step: ::core::option::Option<split_request::Step>,
+}
+/// Nested message and enum types in `SplitRequest`.
+pub mod split_request {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Step {
+        /// The leader names a cut. While it has a copy, it names that one's.
+        #[prost(message, tag = "3")]
+        Choose(super::ChooseCut),
+        /// The replica copies its state into the children. That ends a copy for another cut.
+        #[prost(message, tag = "4")]
+        Copy(super::Cut),
+        /// The leader waits until no transaction is prepared, and proposes the split.
+        #[prost(message, tag = "5")]
+        Retire(super::Retire),
+        /// The replica gives its copy for this cut up, unless it is retired.
+        #[prost(message, tag = "6")]
+        Abandon(super::Cut),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChooseCut {
+    /// Absent: the hash that halves the bytes of the items.
+    #[prost(fixed64, optional, tag = "1")]
+    pub at: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Retire {
+    #[prost(message, optional, tag = "1")]
+    pub cut: ::core::option::Option<Cut>,
+    /// The split is refused if the group's configuration has another version.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// For how long the leader may refuse new prepares. At most 5 s.
+    #[prost(uint32, tag = "3")]
+    pub wait_millis: u32,
+}
+/// If neither field is set, the work goes on, and the caller asks again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitResponse {
+    /// Set if the step is complete. A retired replica answers every step with its own cut.
+    #[prost(message, optional, tag = "1")]
+    pub done: ::core::option::Option<Cut>,
+    /// Why the step is refused, as one line for an operator.
+    #[prost(string, tag = "2")]
+    pub refusal: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 pub mod data_node_client {
@@ -953,6 +1051,28 @@ pub mod data_node_client {
                 .insert(GrpcMethod::new("minidynamo.internal.v1.DataNode", "Stored"));
             self.inner.unary(req, path, codec).await
         }
+        /// One step of a shard's split. Each can be repeated. Level 8.
+        pub async fn split(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SplitRequest>,
+        ) -> std::result::Result<tonic::Response<super::SplitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.internal.v1.DataNode/Split",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.internal.v1.DataNode", "Split"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1028,6 +1148,11 @@ pub mod data_node_server {
             &self,
             request: tonic::Request<super::StoredRequest>,
         ) -> std::result::Result<tonic::Response<super::StoredResponse>, tonic::Status>;
+        /// One step of a shard's split. Each can be repeated. Level 8.
+        async fn split(
+            &self,
+            request: tonic::Request<super::SplitRequest>,
+        ) -> std::result::Result<tonic::Response<super::SplitResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct DataNodeServer<T> {
@@ -1490,6 +1615,49 @@ pub mod data_node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StoredSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.internal.v1.DataNode/Split" => {
+                    #[allow(non_camel_case_types)]
+                    struct SplitSvc<T: DataNode>(pub Arc<T>);
+                    impl<T: DataNode> tonic::server::UnaryService<super::SplitRequest>
+                    for SplitSvc<T> {
+                        type Response = super::SplitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SplitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataNode>::split(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SplitSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -87,7 +87,7 @@ impl ClockCheck {
             // Asks for a table that does not exist, so that the node describes no replicas.
             table: u64::MAX,
             totals_only: true,
-            undecided_after_millis: 0,
+            ..DescribeRequest::default()
         };
         let describe = async |mut client: rpc::Client| client.describe(request).await;
         let before = self.clock.now().wall_millis;

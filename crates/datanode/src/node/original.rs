@@ -33,7 +33,7 @@ pub(super) async fn other_process(
         let request = DescribeRequest {
             table: 0,
             totals_only: true,
-            undecided_after_millis: 0,
+            ..DescribeRequest::default()
         };
         let answer = client_of(channel).describe(request).await.ok()?;
         Some(answer.into_inner())

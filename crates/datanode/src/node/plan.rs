@@ -11,7 +11,8 @@
 //! | listed, and this node has had a place in the shard since its creation | create | create | start | nothing: it is never built again |
 //! | listed, and this node has no such place | – | – | start | – |
 //! | listed, and the shard is recovered from this node | seed | seed | start | – |
-//! | listed, but the shard was given up | – | | stop for good; destroy once its successor has all replicas | – |
+//! | listed, and the shard is a descendant or an ancestor of a listed one | – | – | start | – |
+//! | listed, but the shard or an ancestor was given up | – | | stop for good; destroy once its successor has all replicas | – |
 //! | listed as `deleting`, with a place for this node | – | – | start | – |
 //! | listed, but its record is unreadable | – | – | start if not started yet, otherwise unchanged | – |
 //! | tombstoned | confirm | destroy, confirm | destroy, confirm | confirm |
@@ -20,7 +21,8 @@
 //! A shard's log decides who its members are, and the list may be older. So a replica runs as long
 //! as its table is listed. If another replica has taken its place, the members tell it. A replica
 //! that takes a place is created from a snapshot. `replicas` does that, and destroys replicas that
-//! were replaced or are no longer expected.
+//! were replaced or are no longer expected. `splitter` creates the children of a split, and
+//! destroys its parent.
 //!
 //! A node that holds nothing of a table in `deleting` must not create replicas. It may already have
 //! confirmed the deletion, and then there will be no tombstone for it, so new replicas would stay
@@ -31,13 +33,19 @@
 //! quarantined stays so.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use model::{NodeId, Shard, ShardId, Table, TableId, TableState};
+use model::split::{is_within, parent};
+use model::{Fate, NodeId, Shard, ShardId, Table, TableId, TableState};
+
+use crate::upkeep::TableMap;
 
 /// What the coordination store says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Wanted {
-    pub(super) tables: BTreeMap<TableId, Table>,
+    pub(super) tables: TableMap,
+    /// The records whose replicas were all created, so that a plan can skip their rows.
+    pub(super) planned: TableMap,
     /// Listed tables whose records can't be read.
     pub(super) unreadable: BTreeSet<TableId>,
     /// Removed tables for which this node has a tombstone.
@@ -87,12 +95,19 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         confirm: wanted.tombstones.clone(),
         ..Plan::default()
     };
-    let shards = wanted.tables.values().flat_map(Table::shard_ids);
-    let listed: BTreeMap<ShardId, &Shard> = shards.collect();
+    let is_planned = |table: &Arc<Table>| {
+        wanted
+            .planned
+            .get(&table.id)
+            .is_some_and(|it| Arc::ptr_eq(it, table))
+    };
+    let changed = wanted.tables.values().filter(|table| !is_planned(table));
     // An empty replica must not join a group that has data.
     let is_first = |shard: &Shard| shard.version == 0 && shard.nodes.contains(&node);
-    let is_seed = |shard: &Shard| shard.is_recovered() && shard.nodes == [node];
-    for (&shard, placed) in &listed {
+    let is_seed = |shard: &Shard| {
+        shard.is_recovered() && parent(shard.number).is_none() && shard.nodes == [node]
+    };
+    for (shard, placed) in changed.flat_map(|table| table.shard_ids()) {
         let rebuilt =
             mutant!(DestroyedReplicaRebuilt) && held.get(&shard) == Some(&Standing::Destroyed);
         let lacks = rebuilt || matches!(held.get(&shard), None | Some(Standing::HalfMade));
@@ -108,19 +123,19 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
             }
         }
     }
-    for (&shard, &standing) in held {
+    for (&shard, &standing) in held.iter().filter(|(_, it)| **it != Standing::Destroyed) {
         let absent = mutant!(AbsenceDestroys) && !wanted.tables.contains_key(&shard.table);
         let tombstoned = absent || wanted.tombstones.contains(&shard.table);
-        let listed = listed.get(&shard);
-        let table = wanted.tables.get(&shard.table).filter(|_| listed.is_none());
-        let successor =
-            table.and_then(|table| Some((table.successor(shard.number)?.1, table.replicas)));
+        let table = wanted.tables.get(&shard.table);
+        let fate = table.map_or(Fate::Unknown, |table| table.fate(shard.number));
+        let replaces = |new: &&Shard| new.given_up.iter().any(|&old| is_within(shard.number, old));
+        let successor = (table.filter(|_| fate == Fate::GivenUp))
+            .and_then(|table| Some((table.shards.iter().find(replaces)?, table.replicas)));
         // Until then the successor may be lost too, and an operator may need the old replicas
         // again.
         let is_superseded = successor
             .is_some_and(|(new, replicas)| replicas > 1 && new.nodes.len() == replicas as usize);
         match standing {
-            Standing::Destroyed => {}
             Standing::HalfDestroyed => {
                 plan.destroy.insert(shard);
             }
@@ -135,10 +150,10 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
                     plan.start.insert(shard);
                 }
             }
-            Standing::Dormant | Standing::Quarantined if listed.is_some() => {
+            Standing::Dormant | Standing::Quarantined if fate != Fate::Unknown => {
                 plan.start.insert(shard);
             }
-            Standing::Running if listed.is_none() => {
+            Standing::Running if fate == Fate::Unknown => {
                 plan.quarantine.insert(shard);
             }
             Standing::HalfMade if !wanted.tables.contains_key(&shard.table) => {
@@ -148,6 +163,7 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
             | Standing::Dormant
             | Standing::Quarantined
             | Standing::Running
+            | Standing::Destroyed
             | Standing::Expected => {}
         }
     }
@@ -178,7 +194,7 @@ mod tests {
 
     fn listed() -> Wanted {
         Wanted {
-            tables: [(TableId(7), table())].into(),
+            tables: [(TableId(7), table().into())].into(),
             ..Wanted::default()
         }
     }
@@ -206,7 +222,7 @@ mod tests {
     fn nothing_is_made_of_a_table_that_is_being_deleted() {
         let mut deleting = listed();
         for table in deleting.tables.values_mut() {
-            table.state = TableState::Deleting;
+            Arc::make_mut(table).state = TableState::Deleting;
         }
         for held in [BTreeMap::new(), held(Standing::HalfMade)] {
             assert_eq!(plan(ME, &deleting, &held), Plan::default());
@@ -230,6 +246,25 @@ mod tests {
             plan(ME, &listed(), &held(Standing::Running)),
             Plan::default()
         );
+    }
+
+    #[test]
+    fn parents_and_children_run_and_are_never_created_empty() {
+        let mut table = table();
+        assert!(table.split(0, 100));
+        table.place(table.shard(4097).unwrap().recovered(NodeId(2), 0));
+        let wanted = Wanted {
+            tables: [(table.id, table.into())].into(),
+            ..Wanted::default()
+        };
+        let [parent, grandchild, of_given_up] = [0, 12288, 12290].map(shard);
+        let held = [parent, grandchild, of_given_up].map(|it| (it, Standing::Dormant));
+        let expected = Plan {
+            start: [parent, grandchild].into(),
+            give_up: [of_given_up].into(),
+            ..Plan::default()
+        };
+        assert_eq!(plan(ME, &wanted, &held.into()), expected);
     }
 
     #[test]
@@ -307,7 +342,7 @@ mod tests {
     fn a_replica_of_a_shard_that_was_given_up_stays_until_others_have_its_data() {
         for (replicas, nodes, stays) in [(1, 1, true), (3, 1, true), (3, 2, true), (3, 3, false)] {
             let mut wanted = listed();
-            let table = wanted.tables.get_mut(&TableId(7)).unwrap();
+            let table = Arc::make_mut(wanted.tables.get_mut(&TableId(7)).unwrap());
             let mut new = table.shards[0].recovered(ME, 0);
             new.nodes
                 .extend((1..nodes).map(|other| NodeId(100 + other)));

@@ -6,6 +6,9 @@
 //! again. If the node restarts inside its process, the next reconciler continues with what this one
 //! [knew](Known).
 
+mod registration;
+mod requests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::pin::pin;
@@ -17,19 +20,17 @@ use coordination::registry;
 use coordination::tree::Node;
 use coordination::{Change, Connect, Coordination, SharedCoordination, Watch};
 use environment::Network;
-use model::{Level, NodeId, Shard, ShardId, TableId, TableState};
+use model::{Level, NodeId, TableId};
 use parking_lot::Mutex;
-use raft::ReplicaId;
 use storage::Fault;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::claim::Claim;
 use super::data_dir::DataDir;
-use super::epoch::{self, Refusal};
-use super::original::other_process;
+use super::epoch::Refusal;
 use super::plan::{Plan, Wanted, plan};
-use super::replicas::Replicas;
+use super::replicas::SharedReplicas;
 use crate::device::DataDirError;
 use crate::forward::Forwarder;
 use crate::health::Health;
@@ -50,9 +51,6 @@ const CLEAN_UP: Duration = Duration::from_secs(5);
 /// How long to wait for another live process with the same id at another place. Longer than any
 /// session lasts.
 const PATIENCE: Duration = Duration::from_secs(20);
-
-/// A node begins another epoch after this time.
-const LONGEST_EPOCH: Duration = Duration::from_hours(1);
 
 /// After a longer time without serving, a node must ask the store first. An operator may have
 /// taken it for dead, and have moved its directory or recovered its shards.
@@ -105,7 +103,7 @@ pub(super) struct Reconciler {
     pub(super) known: Known,
     pub(super) last_known: LastKnown,
     pub(super) live: LiveNodeRecord,
-    pub(super) replicas: Replicas,
+    pub(super) replicas: SharedReplicas,
     pub(super) network: Arc<dyn Network>,
     pub(super) peers: Arc<Peers>,
     pub(super) forwarder: Forwarder,
@@ -223,13 +221,13 @@ impl Reconciler {
         self.known.is_complete = true;
         self.publish_members();
         self.publish_tables();
+        let mut replicas = self.replicas.lock().await;
+        let held = replicas.standings(&self.known.wanted.tables);
         let plan = Plan {
-            start: self.plan().start,
+            start: plan(self.member.id, &self.known.wanted, &held).start,
             ..Plan::default()
         };
-        self.replicas
-            .carry_out(&plan, &self.known.wanted.tables)
-            .await?;
+        replicas.carry_out(&plan, &self.known.wanted.tables).await?;
         self.health.send_replace(Health::ready(""));
         Ok(())
     }
@@ -340,204 +338,11 @@ impl Reconciler {
                     self.renew_epoch(store).await?;
                 }
                 _ = clean_up.tick() => {
-                    let cleaned = self.replicas.destroy_removed(&self.known.wanted.tables).await;
+                    let mut replicas = self.replicas.lock().await;
+                    let cleaned = replicas.destroy_removed(&self.known.wanted.tables).await;
                     cleaned.map_err(End::Lost)?;
                 }
             }
-        }
-    }
-
-    /// Waits until this process is registered for the first time. Until then, it must not act on
-    /// tables.
-    async fn first_claim(&mut self, claim: &mut Claim) -> Result<(), End> {
-        tokio::select! {
-            biased;
-            claimed = patiently(&self.health, CLAIMING, claim.settled()) => Ok(claimed?),
-            never = refuse(&mut self.tasks) => match never {},
-        }
-    }
-
-    /// Waits until no other live node has this node's address. A killed node stays registered until
-    /// its session ends.
-    async fn free_address(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let (own, health) = (&self.live, &self.health);
-        let free = async {
-            let deadline = Instant::now() + PATIENCE;
-            while let Some(other) = registry::node_at_address(store, own).await? {
-                let taken = format!(
-                    "the address {} is already used by data node {} on host {} (data directory \
-                     {}). If that node has just ended, this passes within seconds. Otherwise give \
-                     each node its own address with --listen or --advertise",
-                    own.address, other.id, other.host, other.data_dir
-                );
-                if Instant::now() >= deadline {
-                    return Err(End::Fatal(taken));
-                }
-                remark(health, &taken);
-                tokio::time::sleep(RETRY).await;
-            }
-            Ok(())
-        };
-        tokio::select! {
-            biased;
-            free = free => free,
-            never = refuse(&mut self.tasks) => match never {},
-        }
-    }
-
-    /// Joins the store's cluster. If the store has lost its cluster id, it gets the id back from
-    /// this node. An empty store gets a new id from a node that has never joined a cluster.
-    ///
-    /// | the store names another cluster than the one this node has joined | result |
-    /// |---|---|
-    /// | this node holds nothing, or holds a table that is listed there | it is the same cluster with a new id, or can be treated as such: the node joins it |
-    /// | a node without data has just generated that id, and there is no table | the older id replaces it |
-    /// | neither | this node belongs to another cluster, and fails |
-    async fn join_cluster(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let own = self.data_dir.cluster();
-        let found = registry::initialise_as(store, own).await?;
-        if let Some(own) = own.filter(|own| *own != found) {
-            let held = self.replicas.tables();
-            let listed = registry::read_tables(store).await?;
-            let is_listed = |&table: &TableId| {
-                listed.entries.contains_key(&table) || listed.is_unreadable(&Node::Table(table))
-            };
-            if held.is_empty() || held.iter().any(is_listed) {
-                tracing::warn!(%own, %found, "ZooKeeper has a new cluster id, adopting it");
-                return Ok(self.data_dir.change_cluster(found)?);
-            }
-            if registry::replace_new_cluster(store, own).await? {
-                tracing::warn!(%own, %found, "ZooKeeper had a new cluster id, restored the old one");
-                return Ok(());
-            }
-        }
-        Ok(self.data_dir.join(found)?)
-    }
-
-    /// Checks whether this process may be the node; see [`epoch`]. An error says why not.
-    async fn look_for_original(&self, store: &dyn Coordination) -> Result<u64, End> {
-        let recorded = registry::read_member(store, self.member.id).await?;
-        // Check for a running process first, because that gives the better error message.
-        if let Some(recorded) = &recorded
-            && let Some(other) = other_process(&self.network, recorded, &self.live).await
-        {
-            return Err(End::Fatal(other.to_string()));
-        }
-        Ok(epoch::begin(self.data_dir.epochs(), recorded.as_ref())?)
-    }
-
-    /// Begins an epoch, which makes this process the node, and publishes its address.
-    async fn begin_epoch(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let recorded = registry::read_member(store, self.member.id).await?;
-        let epoch = Epoch {
-            number: epoch::begin(self.data_dir.epochs(), recorded.as_ref())?,
-            incarnation: self.live.incarnation,
-        };
-        self.data_dir.begin_epoch(epoch)?;
-        let own = MemberRecord {
-            epoch: Some(epoch),
-            draining: recorded.as_ref().is_some_and(|found| found.draining),
-            ..self.member.clone()
-        };
-        let epochs = self.data_dir.epochs();
-        let mut obstacle = None;
-        let begun = registry::change_member(store, own.id, |found| {
-            if found.and_then(|found| found.epoch) == own.epoch {
-                return None;
-            }
-            // The check above is only valid if the record has not changed since.
-            let judged = found == recorded.as_ref();
-            if !judged {
-                obstacle = Some(epoch::begin(epochs, found).err());
-            }
-            judged.then(|| own.clone())
-        });
-        begun.await?;
-        match obstacle {
-            None => {}
-            Some(Some(refusal)) => return Err(refusal.into()),
-            Some(None) => return Err(End::Lost("the record of this node has changed".to_owned())),
-        }
-        self.data_dir.hold_epoch(epoch)?;
-        self.member = own;
-        self.epoch_begun = Some(Instant::now());
-        Ok(())
-    }
-
-    /// Begins another epoch after a while, even if the node was not restarted. That makes older
-    /// copies of the directory detectable. For a copy of a whole disk, there is no other way to
-    /// detect it.
-    async fn renew_epoch(&mut self, store: &dyn Coordination) -> Result<(), End> {
-        let Some((begun, current)) = self.epoch_begun.zip(self.member.epoch) else {
-            return Ok(());
-        };
-        if begun.elapsed() < LONGEST_EPOCH {
-            return Ok(());
-        }
-        self.epoch_begun = Some(Instant::now());
-        // If another process has changed the record, the watch reports it and `keep_place` handles
-        // it.
-        let ours = |found: Option<&MemberRecord>| {
-            found.is_some_and(|found| found.epoch == Some(current) && found.void_to.is_none())
-        };
-        let found = registry::read_member(store, self.member.id).await?;
-        if !ours(found.as_ref()) {
-            return Ok(());
-        }
-        let epoch = Epoch {
-            number: current.number + 1,
-            ..current
-        };
-        self.data_dir.begin_epoch(epoch)?;
-        let next = MemberRecord {
-            epoch: Some(epoch),
-            draining: found.is_some_and(|found| found.draining),
-            ..self.member.clone()
-        };
-        let mut renewed = false;
-        let written = registry::change_member(store, next.id, |found| {
-            renewed = ours(found) || found == Some(&next);
-            ours(found).then(|| next.clone())
-        });
-        written.await?;
-        if renewed {
-            self.data_dir.hold_epoch(epoch)?;
-            self.member = next;
-        }
-        Ok(())
-    }
-
-    /// Ensures that this node's record has its address and names this process. A damaged record
-    /// must be repaired or removed by an operator; the node then notices it here. Meanwhile the
-    /// node keeps serving.
-    async fn keep_place(&self, store: &dyn Coordination) -> Result<(), End> {
-        let own = &self.member;
-        let mut refused = None;
-        let kept = registry::change_member(store, own.id, |found| {
-            let next = epoch::go_on(own, found).unwrap_or_else(|refusal| {
-                refused = Some(refusal);
-                None
-            });
-            if next.as_ref().is_some_and(|next| next.void_to.is_some()) {
-                let other = found.map(|found| found.address.clone());
-                tracing::warn!(
-                    ?other,
-                    "a copy of the data directory was started while this node was running; the \
-                     copy must stop"
-                );
-            }
-            next
-        });
-        match (kept.await, refused) {
-            (_, Some(refusal)) => Err(refusal.into()),
-            (Err(registry::Error::Record(error)), None) => {
-                tracing::warn!(
-                    %error,
-                    "can't update the record of this node, so others may not find it"
-                );
-                Ok(())
-            }
-            (kept, None) => Ok(kept?),
         }
     }
 
@@ -584,7 +389,7 @@ impl Reconciler {
             match registry::read_table(store, table).await {
                 Ok(Some(record)) => {
                     self.known.wanted.unreadable.remove(&table);
-                    self.known.wanted.tables.insert(table, record.value);
+                    self.known.wanted.tables.insert(table, record.value.into());
                 }
                 Ok(None) => {
                     self.known.wanted.unreadable.remove(&table);
@@ -609,7 +414,7 @@ impl Reconciler {
         let tables = listing
             .entries
             .into_iter()
-            .map(|(id, table)| (id, table.value));
+            .map(|(id, table)| (id, table.value.into()));
         self.known.wanted.tables = tables.collect();
         let unreadable =
             listing
@@ -648,94 +453,14 @@ impl Reconciler {
     /// Compares what the node holds with the last known state of the store, and carries out the
     /// differences. Returns the tables to confirm as destroyed.
     async fn compare(&mut self) -> Result<BTreeSet<TableId>, End> {
-        let plan = self.plan();
-        let done = self
-            .replicas
-            .carry_out(&plan, &self.known.wanted.tables)
-            .await;
-        done.map_err(End::Lost)?;
+        let (mut replicas, wanted) = (self.replicas.lock().await, &mut self.known.wanted);
+        let plan = plan(self.member.id, wanted, &replicas.standings(&wanted.tables));
+        replicas
+            .carry_out(&plan, &wanted.tables)
+            .await
+            .map_err(End::Lost)?;
+        wanted.planned.clone_from(&wanted.tables);
         Ok(plan.confirm)
-    }
-
-    fn plan(&self) -> Plan {
-        plan(
-            self.member.id,
-            &self.known.wanted,
-            &self.replicas.standings(&self.known.wanted.tables),
-        )
-    }
-
-    /// Executes a request. The caller may be gone when it is answered.
-    async fn execute(&mut self, store: &dyn Coordination, task: Task) -> Result<(), End> {
-        match task {
-            Task::Destroy(table, answer) => {
-                let _ = answer.send(self.destroy_table(store, table).await?);
-            }
-            Task::Expect(shard, version, answer) => {
-                let _ = answer.send(self.expect(store, shard, version).await?);
-            }
-            Task::Create(snapshot, answer) => {
-                let created = self.replicas.create_from(snapshot).await;
-                let _ = answer.send(created.map_err(End::Lost)?);
-            }
-        }
-        Ok(())
-    }
-
-    /// Prepares for a new replica of a shard if the coordination store wants one here.
-    async fn expect(
-        &mut self,
-        store: &dyn Coordination,
-        shard: ShardId,
-        version: u64,
-    ) -> Result<Option<ReplicaId>, End> {
-        store.sync(&Node::Table(shard.table).path()).await?;
-        let Some(record) = registry::read_table(store, shard.table).await? else {
-            return Ok(None);
-        };
-        let table = record.value;
-        let is_wanted = |placed: &Shard| {
-            (placed.holders().contains(&self.member.id) || mutant!(TargetAfterChange))
-                && placed.version == version
-        };
-        let here = table.shard(shard.number).is_some_and(is_wanted);
-        if !here || table.state != TableState::Available {
-            return Ok(None);
-        }
-        let expected = self.replicas.expect(shard, version, &table).await;
-        // An older copy, without this node, would have the replica destroyed.
-        self.known.wanted.tables.insert(shard.table, table);
-        expected.map_err(End::Lost)
-    }
-
-    /// Destroys a table's replicas if the coordination store says that its deletion was decided.
-    /// Returns true if this node then holds nothing more that could ever serve.
-    async fn destroy_table(
-        &mut self,
-        store: &dyn Coordination,
-        table: TableId,
-    ) -> Result<bool, End> {
-        store.sync(&Node::Table(table).path()).await?;
-        match registry::read_table(store, table).await? {
-            Some(record) if record.value.state == TableState::Deleting => {
-                // Store the record that was just read, because the known one may be older. A
-                // replica that was created later because of the old one might never get a
-                // tombstone.
-                self.known.wanted.unreadable.remove(&table);
-                self.known.wanted.tables.insert(table, record.value);
-            }
-            Some(_) => return Ok(false),
-            None => {
-                let ours = registry::tombstones_of(store, self.member.id).await?;
-                if !ours.contains(&table) {
-                    return Ok(false);
-                }
-                self.known.wanted.tables.remove(&table);
-            }
-        }
-        let rest = self.replicas.of_table(table);
-        self.replicas.destroy(&rest).await.map_err(End::Lost)?;
-        Ok(true)
     }
 }
 

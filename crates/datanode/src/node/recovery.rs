@@ -159,6 +159,9 @@ fn remove_leftovers(
         };
         if record.is_some_and(is_left) {
             destroy_shard(store, shard)?;
+        } else if record.is_none() && model::split::parent(shard.number).is_some() {
+            // The copy for a split ends with its process.
+            storage::snapshot::clean_generations(store, shard)?;
         }
     }
     Ok(())

@@ -11,6 +11,7 @@
 //! | record: hosted | record: hosted, and the state is in use | state: removed |
 //! | added to its worker | added to its worker | record: destroyed, permanently |
 
+mod children;
 mod seed;
 mod settings;
 
@@ -31,10 +32,12 @@ use super::plan::{Plan, Standing};
 use super::recovery::{Found, Ready};
 use crate::failure::Failed;
 use crate::quarantine::{KeptOut, Quarantine};
+use crate::replica_readers::ReplicaReaders;
 use crate::runtime::{Runtime, Workers};
 use crate::settings::{Records, Settings};
 use crate::tasks::{Expected, FirstSnapshot};
 use crate::tuning::Tuning;
+use crate::upkeep::TableMap;
 use crate::wire;
 use crate::worker::{ApplyJob, Held as HeldState, Input, has_seal_to_apply};
 use shard::{Broken, StateMachine};
@@ -42,8 +45,22 @@ use shard::{Broken, StateMachine};
 /// The reported problem of a replica that is still [`ReplicaState::Building`].
 const HALF_MADE: &str = "its creation was never completed, so it has no data";
 
+/// Nobody holds this lock while asking the coordination store.
+pub(super) type SharedReplicas = Arc<tokio::sync::Mutex<Replicas>>;
+
+/// A new replica whose state is stored, but not in use yet.
+struct Complete {
+    record: ReplicaRecord,
+    generation: u32,
+    meta: ShardMeta,
+    /// It starts in this term or later.
+    term: Term,
+}
+
 /// See the [module](self).
 pub(super) struct Replicas {
+    /// The children whose keys the splitter writes.
+    claimed: [Option<ShardId>; 2],
     hands: Hands,
     held: BTreeMap<ShardId, Held>,
     /// The shards whose replica was destroyed. They stay for good, so they keep only their ids.
@@ -74,6 +91,7 @@ pub(super) struct Hands {
     pub(super) runtime: Arc<Runtime>,
     pub(super) log: LogReader,
     pub(super) workers: Workers,
+    pub(super) readers: ReplicaReaders,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) offload: Offload,
     pub(super) quarantined: Arc<Quarantine>,
@@ -87,7 +105,9 @@ impl Replicas {
     pub(super) fn new(hands: Hands, found: BTreeMap<ShardId, Found>) -> Self {
         let mut destroyed = BTreeSet::new();
         let held = found.into_iter().filter_map(|(shard, found)| {
+            let is_child = model::split::parent(shard.number).is_some();
             let standing = match found.record.state {
+                ReplicaState::Hosted if is_child && mutant!(ChildMadeTwice) => Standing::HalfMade,
                 ReplicaState::Building => Standing::HalfMade,
                 ReplicaState::Hosted => Standing::Dormant,
                 ReplicaState::Destroying => Standing::HalfDestroyed,
@@ -109,6 +129,7 @@ impl Replicas {
             held: held.collect(),
             destroyed,
             settings: None,
+            claimed: [None; 2],
             hands,
         };
         replicas.publish_expected();
@@ -129,14 +150,14 @@ impl Replicas {
     }
 
     /// What this node holds, and what it has destroyed of these tables.
-    pub(super) fn standings(
-        &self,
-        tables: &BTreeMap<TableId, Table>,
-    ) -> BTreeMap<ShardId, Standing> {
-        let listed = tables.values().flat_map(Table::shard_ids);
-        let destroyed = listed.filter(|(shard, _)| self.destroyed.contains(shard));
+    pub(super) fn standings(&self, tables: &TableMap) -> BTreeMap<ShardId, Standing> {
+        let of_table = |id: &TableId| {
+            self.destroyed
+                .range(ShardId::new(id.0, 0)..=ShardId::new(id.0, u32::MAX))
+        };
+        let destroyed = tables.keys().flat_map(of_table);
         let mut standings: BTreeMap<_, _> = destroyed
-            .map(|(shard, _)| (shard, Standing::Destroyed))
+            .map(|&shard| (shard, Standing::Destroyed))
             .collect();
         standings.extend(self.held.iter().map(|(&id, held)| (id, held.standing)));
         standings
@@ -154,11 +175,7 @@ impl Replicas {
     }
 
     /// Carries out a plan. After an error, the next plan contains the remaining actions.
-    pub(super) async fn carry_out(
-        &mut self,
-        plan: &Plan,
-        tables: &BTreeMap<TableId, Table>,
-    ) -> Result<(), String> {
+    pub(super) async fn carry_out(&mut self, plan: &Plan, tables: &TableMap) -> Result<(), String> {
         self.destroy(&plan.destroy).await?;
         self.create(&plan.create, tables).await?;
         for &shard in &plan.start {
@@ -212,6 +229,7 @@ impl Replicas {
         let Some(held) = self.held.get_mut(&shard) else {
             return;
         };
+        self.hands.readers.splits().add_replica(shard, &held.record);
         match held.dormant.take() {
             Some(Ok(ready)) => join_worker(&self.hands.workers, shard, ready),
             Some(Err(detail)) => self
@@ -251,7 +269,7 @@ impl Replicas {
     async fn create(
         &mut self,
         shards: &BTreeSet<ShardId>,
-        tables: &BTreeMap<TableId, Table>,
+        tables: &TableMap,
     ) -> Result<(), String> {
         let named = shards.iter().filter_map(|&shard| {
             let record = self.record(shard, tables.get(&shard.table)?)?;
@@ -261,17 +279,7 @@ impl Replicas {
         if records.is_empty() {
             return Ok(());
         }
-        // Add them before they are saved. If saving fails, the records may still exist after the
-        // next start. So their table must not be confirmed as destroyed until then.
-        for (&shard, record) in &records {
-            let held = Held {
-                standing: Standing::HalfMade,
-                record: record.clone(),
-                dormant: None,
-            };
-            self.held.insert(shard, held);
-        }
-        self.save(&records).await?;
+        self.begin(&records).await?;
         let empty_groups = records.keys().flat_map(|&group| {
             // An earlier attempt may have left a group, which was never used.
             [
@@ -293,6 +301,21 @@ impl Replicas {
             self.run(shard, record, machine, Restored::default())?;
         }
         Ok(())
+    }
+
+    /// Records that the creation of replicas has begun.
+    async fn begin(&mut self, records: &BTreeMap<ShardId, ReplicaRecord>) -> Result<(), String> {
+        // Add them before they are saved. If saving fails, the records may still exist after the
+        // next start. So their table must not be confirmed as destroyed until then.
+        for (&shard, record) in records {
+            let held = Held {
+                standing: Standing::HalfMade,
+                record: record.clone(),
+                dormant: None,
+            };
+            self.held.insert(shard, held);
+        }
+        self.save(records).await
     }
 
     /// The record of a replica that is being created.
@@ -330,6 +353,7 @@ impl Replicas {
             machine: Box::new(machine),
             log_bytes: 0,
         };
+        self.hands.readers.splits().add_replica(shard, &record);
         join_worker(&self.hands.workers, shard, ready);
         let held = Held {
             standing: Standing::Running,
@@ -349,6 +373,9 @@ impl Replicas {
         version: u64,
         table: &Table,
     ) -> Result<Option<ReplicaId>, String> {
+        if self.builds(shard) {
+            return Ok(None);
+        }
         let mut condemned = None;
         if let Some(held) = self.held.get(&shard) {
             match held.standing {
@@ -429,56 +456,72 @@ impl Replicas {
         if !membership.contains(replica) && !mutant!(FirstSnapshotBeforeEntry) {
             return Ok(None);
         }
-        self.host(shard, record, generation, &meta, term).await?;
-        Ok(Some(Index(meta.applied_index)))
+        let index = Index(meta.applied_index);
+        self.host(
+            [(
+                shard,
+                Complete {
+                    record,
+                    generation,
+                    meta,
+                    term,
+                },
+            )]
+            .into(),
+        )
+        .await?;
+        Ok(Some(index))
     }
 
-    /// Makes a complete generation the state of a new replica, and starts it in this term or later.
-    async fn host(
-        &mut self,
-        shard: ShardId,
-        mut record: ReplicaRecord,
-        generation: u32,
-        meta: &ShardMeta,
-        term: Term,
-    ) -> Result<(), String> {
-        let (index, applied_term) = (Index(meta.applied_index), Term(meta.applied_term));
-        let term = term.max(applied_term);
-        let log = vec![
-            // An earlier attempt may have left a group, which was never used.
-            Record::Forget { group: shard },
-            Record::HardState {
-                group: shard,
-                term: term.0,
-                vote: None,
-            },
-            Record::Reset {
-                group: shard,
-                index: index.0,
-                term: applied_term.0,
-            },
-        ];
+    /// Puts the states of new replicas into use, all in one batch, and starts them.
+    async fn host(&mut self, mut new: BTreeMap<ShardId, Complete>) -> Result<(), String> {
+        let (mut log, mut batch) = (Vec::new(), Batch::new());
+        for (&group, it) in &mut new {
+            it.term = it.term.max(Term(it.meta.applied_term));
+            log.extend([
+                // An earlier attempt may have left a group, which was never used.
+                Record::Forget { group },
+                Record::HardState {
+                    group,
+                    term: it.term.0,
+                    vote: None,
+                },
+                Record::Reset {
+                    group,
+                    index: it.meta.applied_index,
+                    term: it.meta.applied_term,
+                },
+            ]);
+            (it.record.state, it.record.condemned) = (ReplicaState::Hosted, None);
+            select_generation(&mut batch, group, it.generation);
+            batch.put(Key::Replica(group).encode(), it.record.encode());
+        }
         self.hands.runtime.write_log(log).await?;
-        record.state = ReplicaState::Hosted;
-        record.condemned = None;
-        let encoded = record.encode();
-        let machine = self.blocking(move |store| {
-            let mut batch = Batch::new();
-            select_generation(&mut batch, shard, generation);
-            batch.put(Key::Replica(shard).encode(), encoded);
+        let shards: Vec<_> = new.keys().copied().collect();
+        let machines = self.blocking(move |store| {
             store.write(batch)?;
-            store.persist()?;
-            StateMachine::open(store, shard)?.ok_or(Broken::NotThere(shard))
+            if shards.len() == 1 || !mutant!(ChildRunsBeforeDurable) {
+                store.persist()?;
+            }
+            let open =
+                |shard| StateMachine::open(store.clone(), shard)?.ok_or(Broken::NotThere(shard));
+            shards.into_iter().map(open).collect::<Result<Vec<_>, _>>()
         });
-        let restored = Restored {
-            hard_state: HardState { term, vote: None },
-            snapshot: (index, applied_term),
-            applied: index,
-            applied_term,
-            ..Restored::default()
-        };
-        let machine = machine.await?;
-        self.run(shard, record, machine, restored)?;
+        for (machine, (shard, it)) in machines.await?.into_iter().zip(new) {
+            let (applied, applied_term) =
+                (Index(it.meta.applied_index), Term(it.meta.applied_term));
+            let restored = Restored {
+                hard_state: HardState {
+                    term: it.term,
+                    vote: None,
+                },
+                snapshot: (applied, applied_term),
+                applied,
+                applied_term,
+                ..Restored::default()
+            };
+            self.run(shard, it.record, machine, restored)?;
+        }
         self.publish_expected();
         Ok(())
     }
@@ -486,10 +529,7 @@ impl Replicas {
     /// Destroys the replicas that were replaced by others. The other members of the group have told
     /// them so. A replica that can't ask them is replaced if a later configuration of the group has
     /// no replica on this node. The same applies to a replica that is expected.
-    pub(super) async fn destroy_removed(
-        &mut self,
-        tables: &BTreeMap<TableId, Table>,
-    ) -> Result<(), String> {
+    pub(super) async fn destroy_removed(&mut self, tables: &TableMap) -> Result<(), String> {
         let statuses = self.hands.workers.describe(None).await;
         let told = statuses.into_iter().filter(|status| status.removed);
         let mut removed: BTreeSet<ShardId> = told.map(|status| status.shard).collect();
@@ -524,11 +564,16 @@ impl Replicas {
     /// Destroys replicas with their logs and their state. After a crash, it is repeated until it is
     /// complete.
     pub(super) async fn destroy(&mut self, shards: &BTreeSet<ShardId>) -> Result<(), String> {
-        let held = shards.iter().filter_map(|shard| {
-            let mut record = self.held.get(shard)?.record.clone();
-            record.state = ReplicaState::Destroying;
-            Some((*shard, record))
-        });
+        let unfinished = shards.iter().flat_map(|&it| self.half_made_children(it));
+        let held = shards
+            .iter()
+            .copied()
+            .chain(unfinished)
+            .filter_map(|shard| {
+                let mut record = self.held.get(&shard)?.record.clone();
+                record.state = ReplicaState::Destroying;
+                Some((shard, record))
+            });
         let mut records: BTreeMap<ShardId, ReplicaRecord> = held.collect();
         if records.is_empty() {
             return Ok(());
@@ -557,6 +602,7 @@ impl Replicas {
             tracing::info!(%shard, table = %record.table_name, "a replica was destroyed");
             self.held.remove(&shard);
             self.destroyed.insert(shard);
+            self.hands.readers.splits().remove_replica(shard);
         }
         self.publish_expected();
         Ok(())
@@ -621,6 +667,7 @@ fn join_worker(workers: &Workers, shard: ShardId, ready: Ready) {
     let held = HeldState {
         items: meta.items,
         bytes: meta.bytes,
+        is_retired: machine.retired().is_some(),
         log_bytes,
     };
     workers.apply(shard, ApplyJob::Open { machine });

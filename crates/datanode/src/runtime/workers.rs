@@ -2,6 +2,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use model::{ShardId, TableId};
+use shard::{Broken, StateMachine};
 use tokio::sync::oneshot;
 
 use super::combining::Combining;
@@ -73,6 +74,20 @@ impl Workers {
             statuses.extend(wait.await.unwrap_or_default());
         }
         statuses
+    }
+
+    /// Has a shard's applier call a function. `None` if the replica does not run, or has stopped
+    /// because of the function's error.
+    pub(crate) async fn with_machine<T: Send + 'static>(
+        &self,
+        shard: ShardId,
+        call: impl FnOnce(&mut StateMachine) -> Result<T, Broken> + Send + 'static,
+    ) -> Option<T> {
+        let (answer, wait) = oneshot::channel();
+        let call =
+            Box::new(|machine: &mut StateMachine| call(machine).map(|it| drop(answer.send(it))));
+        self.apply(shard, ApplyJob::Call { shard, call });
+        wait.await.ok()
     }
 
     /// Sends a job to a shard's applier, ahead of all jobs that its worker sends later.

@@ -7,7 +7,7 @@ use api::internal::{
     UndecidedTransaction,
 };
 use api::v1::ReplicaState;
-use model::{ShardId, TableId, Undecided};
+use model::{Fate, ShardId, TableId, Undecided};
 use raft::Role;
 
 use super::Service;
@@ -39,6 +39,15 @@ impl Service {
         } else {
             self.describe_quarantined(kept_out).await
         };
+        let splitting = replicas
+            .iter()
+            .filter(|it| self.is_splitting(it, request.split_bytes));
+        let mut splitting_tables: Vec<_> = splitting.map(|it| it.shard.table.0).collect();
+        splitting_tables.dedup();
+        // The children of such a parent count in its place.
+        let (parents, replicas): (Vec<_>, Vec<_>) = replicas
+            .into_iter()
+            .partition(|it| it.is_retired && self.readers.has_children(it.shard));
         // A leader has applied all decisions, but a follower may not know of them yet.
         let leads = |replica: &&ReplicaStatus| replica.role == Some(Role::Leader);
         let led: Vec<_> = replicas.iter().filter(leads).map(|r| r.shard).collect();
@@ -61,6 +70,7 @@ impl Service {
             security_warnings: protection.warnings,
             undecided,
             keeping_commits,
+            splitting_tables,
             prepared_transactions,
             node: self.node.0,
             incarnation: self.incarnation,
@@ -91,6 +101,7 @@ impl Service {
             } else {
                 replicas
                     .into_iter()
+                    .chain(parents)
                     .map(|status| self.encode(status))
                     .collect()
             },
@@ -137,9 +148,31 @@ impl Service {
         }
     }
 
-    fn encode(&self, status: ReplicaStatus) -> Wire {
+    /// Whether the controller has work with the replica's split.
+    fn is_splitting(&self, status: &ReplicaStatus, split_bytes: u64) -> bool {
+        let (shard, splits) = (status.shard, self.readers.splits());
+        let fate = splits
+            .tables
+            .borrow()
+            .get(&shard.table)
+            .map(|it| it.fate(shard.number));
+        let is_large = split_bytes > 0 && status.bytes > split_bytes;
+        fate == Some(Fate::Unlisted)
+            || fate == Some(Fate::Listed)
+                && (is_large || status.is_retired || splits.cut_of(shard).is_some())
+    }
+
+    fn encode(&self, mut status: ReplicaStatus) -> Wire {
+        let (shard, splits) = (status.shard, self.readers.splits());
+        let mut extent = splits.extent(shard);
+        if let Some((extent, committed)) = extent.as_mut().zip(status.committed.take()) {
+            (extent.version, extent.nodes) = committed;
+        }
         Wire {
-            sealed: self.readers.sealed(status.shard),
+            sealed: self.readers.sealed(shard),
+            extent,
+            copy: splits.cut_of(shard).map(super::split::encode_cut),
+            retired_at: self.readers.retired(shard).map(|it| it.cut.at),
             ..encode(status)
         }
     }
@@ -175,8 +208,8 @@ fn encode(status: ReplicaStatus) -> Wire {
         no_quorum: status.no_quorum,
         detail: status.detail,
         first_index: status.first_index,
-        sealed: false,
         behind: status.behind,
         configuration: status.membership.map(crate::wire::encode_configuration),
+        ..Wire::default()
     }
 }

@@ -317,6 +317,10 @@ impl Intake {
         if let Operation::Read(read) = &mut decoded {
             self.readers.require_backfill(shard, read);
         }
+        if let Some(answer) = self.readers.answer_for_split(shard, &decoded, now) {
+            self.sink.answer(correlation, None, answer);
+            return Ok(());
+        }
         let board = self.readers.board();
         let is_behind = || {
             let behind = board.most_behind(self.clock.now().wall_millis);

@@ -3,6 +3,7 @@
 //! The leader works in *rounds*. It reads the next changes, sends each shard of the index table the
 //! writes that concern it, and waits until all of them have confirmed. A new leader begins at the
 //! last position that the shard's log has recorded. The index's cursors skip what is sent twice.
+//! If a shard of the index was split or recovered, the round fails, and is repeated by the new rows.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -14,7 +15,7 @@ use futures::future::join_all;
 use items::{EncodedItem, Projection};
 use model::{
     Backfill, Cause, Change, Cursor, Feed, HashRange, Index, IndexWrite, NodeId, Response, Scan,
-    Select, Shard, ShardId, TableId, TableState, Upkeep,
+    Select, Shard, ShardId, TableId, TableState, Upkeep, split,
 };
 use parking_lot::Mutex;
 use shard::{Configured, IndexSum, ReadHandle};
@@ -180,10 +181,15 @@ impl<'a> Feeder<'a> {
         // Another leader may have been further, and its changes may be trimmed.
         let after = self.sent().max(self.state()?.0.settled);
         self.sent.send_replace(after);
-        let most = usize::try_from(last.saturating_sub(after)).unwrap_or(usize::MAX);
         let reader = self.reader.clone();
-        let read = move || reader.items()?.changes(after, most.min(ROUND_CHANGES));
-        let changes = self.links.read(read).await?;
+        let read = move || {
+            let items = reader.items()?;
+            // A round has only one source.
+            let (source, end) = items.lineage()?.source_at(reader.shard().number, after + 1);
+            let most = usize::try_from(last.min(end).saturating_sub(after)).unwrap_or(usize::MAX);
+            Ok((source, items.changes(after, most.min(ROUND_CHANGES))?))
+        };
+        let (source, changes) = self.links.read(read).await?;
         let (_, first) = changes
             .first()
             .filter(|(position, _)| *position == after + 1)?;
@@ -206,8 +212,12 @@ impl<'a> Feeder<'a> {
                 by_shard.entry(shard).or_default().push(write);
             }
         }
-        let (source, sends) = (self.reader.shard().number, by_shard.into_iter());
-        join_all(sends.map(|(shard, writes)| self.send(source, shard, writes, last))).await;
+        let sends = by_shard
+            .into_iter()
+            .map(|(shard, writes)| self.send(source, shard, writes, last));
+        if join_all(sends).await.contains(&None) {
+            return None;
+        }
         self.sent.send_replace(last);
         *self.waiting_since.lock() = None;
         board.set_sent(self.reader.shard(), self.table, last);
@@ -255,7 +265,7 @@ impl<'a> Feeder<'a> {
             writes,
             last,
         };
-        let response = self.links.send(shard, index, &mut leader).await;
+        let response = self.links.send(shard, index, &mut leader).await?;
         self.leaders
             .lock()
             .extend(leader.map(|leader| (shard, leader)));
@@ -325,7 +335,7 @@ impl<'a> Feeder<'a> {
             sleep(COMPARISON_PATIENCE.min(Duration::from_millis(interval))).await;
             let (own, tables) = (self.reader.shard(), self.links.tables.borrow().clone());
             let both = [own.table, self.table].map(|id| tables.get(&id));
-            let shards = both.into_iter().flatten().flat_map(model::Table::shard_ids);
+            let shards = both.into_iter().flatten().flat_map(|it| it.shard_ids());
             let counts = |&(id, shard): &(ShardId, &Shard)| {
                 shard.is_recovered() && (id == own || id.table == self.table)
             };
@@ -396,15 +406,18 @@ impl<'a> Feeder<'a> {
         }
         let tables = self.links.tables.borrow().clone();
         let own = self.reader.shard();
-        // The entries from before a recovery are counted under the numbers of the earlier shards.
+        // The entries from before a recovery are counted under the sources of the earlier shards,
+        // and of the children that these may have had.
         let earlier = tables.get(&own.table)?.shard(own.number)?.given_up.iter();
-        let sources = earlier.map(|&number| (number, 0));
-        let mut sum = 0_u128;
-        for (source, last) in sources.chain([(own.number, items.position)]) {
+        let earlier = earlier.flat_map(|&it| split::children(it).into_iter().flatten().chain([it]));
+        let mut sources: BTreeMap<_, _> = earlier.map(|it| (split::source(it), 0)).collect();
+        let (own, mut sum) = (split::source(own.number), 0_u128);
+        sources.insert(own, items.position);
+        for (source, last) in sources {
             let shards = tables.get(&table)?.shard_ids();
             let cursors = shards.map(|(shard, _)| self.send(source, shard, Vec::new(), last));
             for cursor in join_all(cursors).await {
-                let cursor = cursor.filter(|it| source != own.number || it.position == last)?;
+                let cursor = cursor.filter(|it| source != own || it.position == last)?;
                 sum = sum.wrapping_add(cursor.sum);
             }
         }

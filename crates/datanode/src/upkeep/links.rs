@@ -28,7 +28,9 @@ const CLOCKS_AGREE_MILLIS: u64 = 60_000;
 const CLOCK_KNOWN: Duration = Duration::from_secs(5);
 
 /// The tables in ZooKeeper, as the node has last read them.
-pub(crate) type Tables = Arc<BTreeMap<TableId, Table>>;
+pub(crate) type Tables = Arc<TableMap>;
+/// A record is shared until it changes.
+pub(crate) type TableMap = BTreeMap<TableId, Arc<Table>>;
 
 /// See the [module](self).
 pub(crate) struct Links {
@@ -59,39 +61,40 @@ impl Links {
         bytes / logs.max(1)
     }
 
-    /// The nodes of a shard. A shard of an index that was given up has a successor, which needs the
-    /// same writes. No other command may go to a successor, because its log is another one.
-    fn place(&self, shard: ShardId, or_successor: bool) -> Option<(ShardId, Vec<NodeId>)> {
+    /// The nodes of a listed shard.
+    fn place(&self, shard: ShardId) -> Option<Vec<NodeId>> {
         let tables = self.tables.borrow();
-        let (id, placed) = tables.get(&shard.table)?.successor(shard.number)?;
-        (id == shard || or_successor).then(|| (id, placed.nodes.clone()))
+        Some(tables.get(&shard.table)?.shard(shard.number)?.nodes.clone())
     }
 
-    /// Sends a command to a shard until it is applied. Asks `leader` first, and updates it.
+    /// Sends a command to a shard until it is applied. Asks `leader` first, and updates it. `None`
+    /// if the shard was split, or is one of an index and not listed.
     pub(super) async fn send(
         &self,
         shard: ShardId,
         upkeep: Upkeep,
         leader: &mut Option<NodeId>,
-    ) -> Response {
-        let is_for_index = matches!(upkeep, Upkeep::Index { .. });
+    ) -> Option<Response> {
+        let is_own = !matches!(upkeep, Upkeep::Index { .. });
         let operation = Operation::from(Command::from(upkeep));
         let (mut pause, mut attempts) = (BACKOFF.0, 0);
         loop {
-            if let Some((shard, mut nodes)) = self.place(shard, is_for_index) {
-                let turn = attempts % nodes.len().max(1);
-                nodes.rotate_left(turn);
-                nodes.sort_by_key(|&node| {
-                    (Some(node) != *leader, self.pool.is_suspect(node, ATTEMPT))
-                });
-                *leader = None;
-                if let Some(&node) = nodes.first()
-                    && let Some(answer) = self.attempt(node, shard, operation.clone()).await
-                    && let Ok(response) = answer.result
-                    && !matches!(response, Response::Refused(_))
-                {
-                    *leader = answer.leader;
-                    return response;
+            let own = || is_own.then(|| vec![self.node]);
+            let mut nodes = self.place(shard).or_else(own)?;
+            let (turn, known) = (attempts % nodes.len().max(1), leader.take());
+            nodes.rotate_left(turn);
+            nodes.sort_by_key(|&node| (Some(node) != known, self.pool.is_suspect(node, ATTEMPT)));
+            if let Some(answer) = self
+                .attempt(*nodes.first()?, shard, operation.clone())
+                .await
+            {
+                match answer.result {
+                    Err(error) if error.moved_at().is_some() => return None,
+                    Ok(Response::Refused(_)) | Err(_) => {}
+                    Ok(response) => {
+                        *leader = answer.leader;
+                        return Some(response);
+                    }
                 }
             }
             sleep(pause).await;
@@ -107,9 +110,9 @@ impl Links {
 
     /// Sends a command once to a shard that this node leads. It may be lost, or be refused because
     /// a member is too old for it.
-    pub(super) async fn try_propose(&self, shard: ShardId, upkeep: Upkeep) {
+    pub(crate) async fn try_propose(&self, shard: ShardId, upkeep: Upkeep) -> Option<Answer> {
         let operation = Operation::from(Command::from(upkeep));
-        self.attempt(self.node, shard, operation).await;
+        self.attempt(self.node, shard, operation).await
     }
 
     async fn attempt(&self, node: NodeId, shard: ShardId, operation: Operation) -> Option<Answer> {
@@ -144,10 +147,7 @@ impl Links {
     /// Whether the clocks of a majority of the shard's nodes agree with this time. Nothing is
     /// deleted because of a time that only one clock shows.
     pub(super) async fn clocks_agree(&self, shard: ShardId, wall_millis: u64) -> bool {
-        let nodes = self
-            .place(shard, false)
-            .map(|(_, nodes)| nodes)
-            .unwrap_or_default();
+        let nodes = self.place(shard).unwrap_or_default();
         let clocks = join_all(nodes.iter().map(|&node| self.clock_of(node, shard))).await;
         let close = |clock: &u64| clock.abs_diff(wall_millis) < CLOCKS_AGREE_MILLIS;
         clocks.into_iter().filter(close).count() > nodes.len() / 2 || mutant!(ClocksUnasked)
@@ -164,7 +164,7 @@ impl Links {
         let request = DescribeRequest {
             table: shard.table.0,
             totals_only: true,
-            undecided_after_millis: 0,
+            ..DescribeRequest::default()
         };
         let describe = async |mut client: rpc::Client| client.describe(request).await;
         let answer = self.pool.call(node, ATTEMPT, describe).await;

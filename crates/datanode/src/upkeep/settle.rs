@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use model::{Progress, Upkeep};
+use model::{Consumer, Progress, Upkeep};
 use shard::ReadHandle;
 use tokio::time::{Instant, sleep};
 
@@ -38,6 +38,86 @@ const LEAST_BYTES: u64 = 256 << 10;
 /// before the command.
 const INDEX_MARGIN_BYTES: u64 = 16 << 20;
 
+/// What a consumer asks of a change log.
+#[derive(Clone, Copy)]
+enum Demand {
+    /// It keeps changes for their age, in all the space that it gets.
+    Age,
+    /// It must not throttle writes, and loses changes instead.
+    Margin,
+    /// It lacks this many bytes. While it is available, it throttles writes.
+    Backlog { bytes: u64, throttles: bool },
+}
+
+/// What all consumers of a change log ask.
+struct Demands(Vec<Demand>);
+
+impl Demands {
+    fn of(reader: &ReadHandle, feeders: &[Feeder<'_>]) -> Self {
+        let demand = |consumer| match consumer {
+            Consumer::Stream(_) => Some(Demand::Age),
+            Consumer::Archive(_) => Some(Demand::Margin),
+            Consumer::Index(table) => {
+                let feeder = feeders.iter().find(|it| it.table == table)?;
+                Some(Demand::Backlog {
+                    bytes: feeder.backlog_bytes(),
+                    throttles: feeder.is_available(),
+                })
+            }
+        };
+        let all = reader
+            .configured()
+            .map(|it| it.consumers().filter_map(demand).collect());
+        Self(all.unwrap_or_default())
+    }
+
+    fn has_age(&self) -> bool {
+        self.0.iter().any(|it| matches!(it, Demand::Age))
+    }
+
+    fn has_outage(&self) -> bool {
+        self.0.iter().any(|it| {
+            matches!(
+                it,
+                Demand::Backlog {
+                    throttles: false,
+                    ..
+                }
+            )
+        })
+    }
+
+    /// Whether the change log stays small by itself.
+    fn all_throttle(&self) -> bool {
+        self.0.iter().all(|it| {
+            matches!(
+                it,
+                Demand::Backlog {
+                    throttles: true,
+                    ..
+                }
+            )
+        })
+    }
+
+    fn backlog(&self) -> Option<u64> {
+        let bytes = self.0.iter().filter_map(|it| match it {
+            Demand::Backlog { bytes, .. } => Some(*bytes),
+            Demand::Age | Demand::Margin => None,
+        });
+        bytes.max()
+    }
+
+    /// The size limit while the disk has space.
+    fn limit(&self, share: u64) -> u64 {
+        size_limit(
+            share,
+            self.backlog().filter(|_| !self.has_outage()),
+            self.has_age(),
+        )
+    }
+}
+
 /// Limits a change log while the disk is short of space. Only new changes lower the limit, so a
 /// stream without writes loses nothing.
 struct Shortage {
@@ -58,6 +138,19 @@ impl Shortage {
             first_bytes: bytes,
             shrinks: false,
         }
+    }
+
+    /// The size limit for a change log that now has `bytes`.
+    fn limit_for(&mut self, demands: &Demands, bytes: u64, allowance: u64) -> u64 {
+        let most = match (demands.has_outage(), demands.has_age()) {
+            (true, _) => self.outage_limit(),
+            (false, true) => u64::MAX,
+            (false, false) => with_margin(demands.backlog().unwrap_or_default()),
+        };
+        if demands.has_age() && self.must_shrink(bytes, allowance) {
+            return most.min(self.lower(bytes, demands.backlog()));
+        }
+        most
     }
 
     /// Whether a change log that now has `bytes` must shrink. It may first grow by `allowance`, so
@@ -134,17 +227,10 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
         if !depends_on_clock || !links.clocks_agree(shard, now).await {
             keep_from_millis = 0;
         }
-        let backlog = if feeders.iter().all(Feeder::is_available) {
-            feeders.iter().map(Feeder::backlog_bytes).max()
-        } else {
-            None
-        };
-        let has_stream = !before.streams.is_empty();
-        let mut max_bytes = size_limit(links.change_log_share(), backlog, has_stream);
+        let demands = Demands::of(reader, feeders);
+        let mut max_bytes = demands.limit(links.change_log_share());
         let is_short = links.readers.board().space_is_short.load(Ordering::Relaxed);
-        let has_outage = backlog.is_none() && !feeders.is_empty();
-        let has_archive = reader.configured().is_some_and(|it| it.feeds_archive());
-        if !is_short || !(has_stream || has_outage || has_archive) || mutant!(StreamFillsDisk) {
+        if !is_short || demands.all_throttle() || mutant!(StreamFillsDisk) {
             short_since = None;
             shortage = None;
         } else if short_since.get_or_insert_with(Instant::now).elapsed() >= SHORTAGE_GRACE {
@@ -154,19 +240,12 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
                 .board()
                 .stream_allowance
                 .load(Ordering::Relaxed);
-            let shrinks =
-                has_stream && shortage.must_shrink(before.bytes, links.share_of(allowance));
-            if has_outage {
-                max_bytes = max_bytes.min(shortage.outage_limit());
-            }
-            if has_archive && !has_stream && !has_outage {
-                max_bytes = max_bytes.min(with_margin(backlog.unwrap_or_default()));
-            }
-            if shrinks {
-                let lacking = feeders.iter().map(Feeder::backlog_bytes).max();
-                max_bytes = max_bytes.min(shortage.lower(before.bytes, lacking));
-            }
-            if shrinks && !feeders.is_empty() {
+            max_bytes = max_bytes.min(shortage.limit_for(
+                &demands,
+                before.bytes,
+                links.share_of(allowance),
+            ));
+            if shortage.shrinks && !feeders.is_empty() {
                 let after = time_after(links, reader, &before, shortage.excess(&before)).await;
                 keep_from_millis = keep_from_millis.max(after);
             }

@@ -77,6 +77,8 @@ pub(super) struct Running {
     pub(super) next_checkpoint_millis: u64,
     pub(super) items: u64,
     pub(super) bytes: u64,
+    /// Whether the shard was split.
+    pub(super) is_retired: bool,
     pub(super) clock: ShardClock,
     /// The number of waiting operations at the last visit, plus those that arrived since.
     in_flight: usize,
@@ -156,6 +158,8 @@ impl Group {
                 seal_in_log: false,
                 removed: false,
                 membership: None,
+                is_retired: false,
+                committed: None,
             },
             Self::Running(group) => ReplicaStatus {
                 shard,
@@ -177,6 +181,13 @@ impl Group {
                 behind: group.freshness.is_behind(group.is_quiesced),
                 seal_in_log: group.quarantined && has_seal_to_apply(&group.replica),
                 removed: group.removed,
+                is_retired: group.is_retired,
+                committed: Some(group.replica.committed_membership()).map(|it| {
+                    (
+                        it.version,
+                        it.voters.iter().map(|voter| voter.node).collect(),
+                    )
+                }),
                 membership: if group.is_leader() {
                     Some(group.replica.committed_membership().clone())
                 } else {
@@ -232,6 +243,7 @@ impl Running {
             next_checkpoint_millis: 0,
             items: held.items,
             bytes: held.bytes,
+            is_retired: held.is_retired,
             clock: ShardClock::default(),
             in_flight: 0,
         }
@@ -319,6 +331,7 @@ impl Running {
         self.replica.applied(applied.index);
         self.items = applied.items;
         self.bytes = applied.bytes;
+        self.is_retired = applied.is_retired;
         self.changed |= applied.changed;
     }
 }

@@ -89,6 +89,8 @@ pub enum Input {
         items: u64,
         /// Bytes of keys and values in the new state.
         bytes: u64,
+        /// Whether the shard was split.
+        is_retired: bool,
         /// Passed on from [`Input::SnapshotReceived`].
         answer: Callback<Option<Index>>,
     },
@@ -166,6 +168,8 @@ pub struct Held {
     pub items: u64,
     /// Bytes of keys and values in its state.
     pub bytes: u64,
+    /// Whether the shard was split.
+    pub is_retired: bool,
     /// The approximate size of its log in bytes. It includes applied entries, because the entries
     /// of earlier processes are compacted like all others.
     pub log_bytes: u64,
@@ -184,6 +188,8 @@ pub struct Applied {
     pub items: u64,
     /// Bytes of keys and values in the state.
     pub bytes: u64,
+    /// Whether the shard was split.
+    pub is_retired: bool,
     /// The checkpoints among the applied entries, with index and content hash.
     pub checkpoints: Vec<(u64, u128)>,
     /// Whether anything other than a checkpoint was applied.

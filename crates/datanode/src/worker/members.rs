@@ -1,11 +1,12 @@
 //! The members of a group: changing them, and on which nodes they are.
 
-use model::{NodeId, ShardId};
+use model::{Command, NodeId, ShardId, Upkeep};
 use raft::{Refusal, ReplicaId};
 
 use super::group::{Group, Running};
 use super::input::{Callback, MemberChange};
 use super::state::{Turn, Worker};
+use super::status::has_to_apply;
 use super::throttle::Throttle;
 use shard::ContentComparison;
 
@@ -26,6 +27,14 @@ impl Worker {
             && let Err(reason) = self.levels.admit(learner, group.replica.membership())
         {
             return answer(Err(reason));
+        }
+        // The children get the members that the parent has when they are built.
+        let is_split = |command: &Command| matches!(command, Command::Upkeep(it) if matches!(**it, Upkeep::Split { .. }));
+        if let Some(Group::Running(group)) = self.groups.get(&shard)
+            && (group.is_retired || has_to_apply(&group.replica, is_split))
+            && !mutant!(MembersChangeAfterSplit)
+        {
+            return answer(Err("the shard is being split".to_owned()));
         }
         let mut changed = Err(Refusal::NotLeader { leader: None });
         self.with_running(shard, turn, |group| {

@@ -9,7 +9,7 @@ use storage::log::Record;
 use super::input::Callback;
 use crate::operation::{Reply, Request};
 use crate::wire::PeerMessage;
-use shard::StateMachine;
+use shard::{Broken, StateMachine};
 
 /// The results of one turn. Different fields may be carried out in any order and concurrently.
 /// Within a field, the order matters.
@@ -63,6 +63,9 @@ pub struct LogWrite {
     pub records: Vec<Record>,
 }
 
+/// A function that must not wait for long. An error stops the state machine.
+pub(crate) type MachineCall = Box<dyn FnOnce(&mut StateMachine) -> Result<(), Broken> + Send>;
+
 /// A job for the applier.
 pub enum ApplyJob {
     /// Starts to manage a group's state. The node sends it directly, before the worker knows the
@@ -100,6 +103,8 @@ pub enum ApplyJob {
     },
     /// Makes the group's state readable for eventual reads, or stops that.
     Serve { shard: ShardId, serving: bool },
+    /// Calls a function between two entries. The node sends it directly.
+    Call { shard: ShardId, call: MachineCall },
     /// Drops the group's state machine, and records that its content is wrong.
     Condemn { shard: ShardId, detail: String },
     /// Drops the group's state machine.
@@ -118,6 +123,7 @@ impl ApplyJob {
             Self::Entries { shard, .. }
             | Self::Reads { shard, .. }
             | Self::Install { shard, .. }
+            | Self::Call { shard, .. }
             | Self::Serve { shard, .. }
             | Self::Condemn { shard, .. }
             | Self::Close { shard, .. } => *shard,

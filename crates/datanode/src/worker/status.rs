@@ -46,12 +46,21 @@ pub struct ReplicaStatus {
     /// If it leads: the members of the group, as far as they are committed. Otherwise the latest
     /// ones, but only while they are changing.
     pub membership: Option<Membership>,
+    /// The version of the latest committed configuration, and the nodes of its voters.
+    pub committed: Option<(u64, Vec<u64>)>,
+    /// Whether the shard was split.
+    pub is_retired: bool,
 }
 
 /// Whether the part of a replica's log that is not applied contains a seal. The seal may be
 /// committed although this replica does not know it. In that case, at least one replica of every
 /// majority has it in its log.
 pub(crate) fn has_seal_to_apply(replica: &Replica) -> bool {
+    has_to_apply(replica, |command| *command == Command::Seal)
+}
+
+/// Whether the part of a replica's log that is not applied contains such a command.
+pub(super) fn has_to_apply(replica: &Replica, is_it: fn(&Command) -> bool) -> bool {
     let applied = replica.applied_index();
     let ahead = replica.in_memory().rev();
     ahead
@@ -59,7 +68,7 @@ pub(crate) fn has_seal_to_apply(replica: &Replica) -> bool {
         .any(|entry| {
             entry.kind == EntryKind::Commands
                 && CommandBatch::decode(&entry.payload)
-                    .is_ok_and(|batch| batch.commands.contains(&Command::Seal))
+                    .is_ok_and(|batch| batch.commands.iter().any(is_it))
         })
 }
 

@@ -571,6 +571,7 @@ fn what_a_snapshot_has_brought_is_shown_before_anything_is_written() {
     let status = harness.status(follower);
     assert_eq!((status.items, status.bytes), (0, 0));
     let installed = Input::SnapshotInstalled {
+        is_retired: false,
         shard: harness::SHARD,
         index: Index(status.applied_index + 10),
         term: Term(status.term),

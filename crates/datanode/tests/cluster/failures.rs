@@ -16,7 +16,7 @@ use environment::{Incoming, Listen, Network, Socket, Tcp};
 use futures::future::BoxFuture;
 use model::{Consistency, Response};
 use parking_lot::Mutex;
-use storage::disk::{Disk, RealDisk};
+use storage::disk::{Disk, RealDisk, Space};
 use storage::state::{MemoryStore, StateStore, StoreError};
 
 use crate::support::{Cluster, get, is_found, listen_anywhere, put};
@@ -105,8 +105,10 @@ async fn a_node_that_cannot_serve_any_more_ends() {
 /// The machine's file system, with a state store that fails on demand. It works again after it was
 /// opened again.
 #[derive(Clone, Default)]
-struct Unreliable {
-    store: MemoryStore,
+pub(crate) struct Unreliable {
+    pub(crate) store: MemoryStore,
+    /// The disk has space for writes, but none for further replicas.
+    pub(crate) is_short: Arc<AtomicBool>,
     /// Errors to return first when the store is opened.
     refusals: Arc<Mutex<VecDeque<StoreError>>>,
     /// Like the real store, it can't be opened while anything still holds it.
@@ -114,6 +116,16 @@ struct Unreliable {
 }
 
 impl Storage for Unreliable {
+    fn space(&self, _: &Path) -> io::Result<Space> {
+        let total = 100 << 30;
+        let free = if self.is_short.load(Ordering::Relaxed) {
+            3 << 29
+        } else {
+            total
+        };
+        Ok(Space { total, free })
+    }
+
     fn disk(&self) -> Arc<dyn Disk> {
         Arc::new(RealDisk)
     }

@@ -375,6 +375,30 @@ impl Cluster {
         }
     }
 
+    /// Asks a node for a step of a split until it is complete or refused.
+    pub(crate) async fn split_step(
+        &self,
+        number: usize,
+        shard: ShardId,
+        step: internal::split_request::Step,
+    ) -> Result<internal::Cut, String> {
+        let mut client = client(self.running[number].address()).await;
+        let request = internal::SplitRequest {
+            table: shard.table.0,
+            shard: shard.number,
+            step: Some(step),
+        };
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let answer = client.split(request).await.unwrap().into_inner();
+            if answer.done.is_some() || !answer.refusal.is_empty() {
+                return answer.done.ok_or(answer.refusal);
+            }
+            assert!(Instant::now() < deadline, "{step:?} does not end");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     pub(crate) async fn wait_for_leaders(&self, table: &TestTable) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -384,7 +408,7 @@ impl Cluster {
                 let request = DescribeRequest {
                     table: table.table.id.0,
                     totals_only: true,
-                    undecided_after_millis: 0,
+                    ..DescribeRequest::default()
                 };
                 leaders += client
                     .describe(request)

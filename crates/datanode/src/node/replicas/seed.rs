@@ -21,7 +21,7 @@ use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
 use storage::snapshot::copy_shard;
 use storage::state::{Batch, StateStore, StoreError};
 
-use super::{Held, Replicas};
+use super::{Complete, Held, Replicas};
 use crate::node::plan::Standing;
 use crate::runtime::raft_entry;
 use crate::wire;
@@ -46,20 +46,16 @@ impl Replicas {
             return Ok(());
         };
         record.version = placed.version;
-        let held = Held {
-            standing: Standing::HalfMade,
-            record: record.clone(),
-            dormant: None,
-        };
-        self.held.insert(shard, held);
-        self.save(&[(shard, record.clone())].into()).await?;
+        self.begin(&[(shard, record.clone())].into()).await?;
         let old = placed
             .given_up
             .iter()
             .rev()
             .map(|&number| ShardId { number, ..shard });
+        // A shard from before a split has other keys too.
+        let fits = |old: &Held| is_given_up(old) && old.record.hashes == record.hashes;
         let sources: Vec<_> = old
-            .filter(|old| self.held.get(old).is_some_and(is_given_up))
+            .filter(|old| self.held.get(old).is_some_and(fits))
             .collect();
         let membership = Membership {
             version: placed.version,
@@ -77,7 +73,19 @@ impl Replicas {
         match built.await.map_err(|error| error.to_string())? {
             Ok((generation, meta)) => {
                 tracing::warn!(%shard, items = meta.items, "recovered a shard from this node's replica");
-                self.host(shard, record, generation, &meta, Term(0)).await?;
+                self.host(
+                    [(
+                        shard,
+                        Complete {
+                            record,
+                            generation,
+                            meta,
+                            term: Term(0),
+                        },
+                    )]
+                    .into(),
+                )
+                .await?;
                 if table.replicas == 1 {
                     // No other node will get a copy.
                     self.destroy(&sources.into_iter().collect()).await?;
@@ -153,6 +161,7 @@ fn build(
         meta.last_lsn.0 = meta.last_lsn.0.saturating_add(membership.version);
         meta.configuration = membership.encode();
         let mut batch = Batch::new();
+        machine.clear_retirement(&mut meta, &mut batch);
         machine.doubt_commits(&mut meta, &mut batch);
         batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
         store.write(batch)?;

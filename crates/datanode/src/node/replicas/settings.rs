@@ -1,14 +1,13 @@
 //! Stores the [settings](crate::settings) of the tables that have replicas on this node.
 
-use std::collections::BTreeMap;
-
-use model::{Table, TableId};
+use model::TableId;
 use storage::keys::{self, Key};
 use storage::meta::SettingsRecord;
 use storage::state::Batch;
 
 use super::Replicas;
 use crate::settings::{Records, is_news};
+use crate::upkeep::TableMap;
 
 impl Replicas {
     pub(super) fn settings_of(&self, table: TableId) -> Option<&SettingsRecord> {
@@ -38,10 +37,7 @@ impl Replicas {
     }
 
     /// Stores newer settings, and removes those of tables that have left this node.
-    pub(super) async fn record_settings(
-        &mut self,
-        tables: &BTreeMap<TableId, Table>,
-    ) -> Result<(), String> {
+    pub(super) async fn record_settings(&mut self, tables: &TableMap) -> Result<(), String> {
         let mut news = Records::new();
         for (shard, held) in &self.held {
             if let Some(table) = tables.get(&shard.table)

@@ -49,6 +49,7 @@ fn replicas(store: &MemoryStore) -> Replicas {
     let transport: Arc<dyn Transport> = Arc::new(Nowhere);
     let runtime = Runtime::start(parts, workers.clone(), &transport).unwrap();
     let hands = Hands {
+        readers: ReplicaReaders::default(),
         node: OWN,
         tuning,
         store,
@@ -69,7 +70,7 @@ fn listed() -> Wanted {
     let nodes = vec![OWN, NodeId(2), NodeId(3)];
     let table = Table::new(TABLE, "people".parse().unwrap(), vec![nodes]);
     Wanted {
-        tables: [(TABLE, table)].into(),
+        tables: [(TABLE, table.into())].into(),
         ..Wanted::default()
     }
 }
@@ -105,7 +106,7 @@ async fn the_newest_settings_are_stored_as_long_as_their_table() {
     let mut listed = listed();
     // The version in ZooKeeper, and the newer one that the node reports.
     for (version, newer) in [(0, None), (5, None), (0, Some(5)), (6, None), (5, Some(6))] {
-        listed.tables.get_mut(&TABLE).unwrap().settings_version = version;
+        Arc::make_mut(listed.tables.get_mut(&TABLE).unwrap()).settings_version = version;
         let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
         // As after a restart.
         replicas.settings = None;

@@ -123,3 +123,27 @@ pub(super) fn writers_wait_for_a_learner_that_the_log_has_outrun_twice() {
     harness.input(leader, sent());
     assert_eq!(accepted(&mut harness), 10);
 }
+
+#[test]
+pub(super) fn no_member_changes_during_or_after_a_split() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    harness.input(
+        leader,
+        Input::Levels((1..5).map(|id| (NodeId(id), Level::SPLITS)).collect()),
+    );
+    let cut = model::Cut { at: 1, from: 0 };
+    let asked = harness.ask(
+        leader,
+        model::Command::from(model::Upkeep::Split { version: 0, cut }).into(),
+    );
+    for _ in 0..2 {
+        assert!(
+            change(&mut harness, add(3), 0)
+                .unwrap_err()
+                .contains("split")
+        );
+        harness.settle();
+    }
+    assert_eq!(harness.reason(asked), Some(Reason::ShardNotHosted));
+}

@@ -23,6 +23,7 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
+(Mutant::MembersChangeAfterSplit, members::no_member_changes_during_or_after_a_split),
         (
             Mutant::LevelUnchecked,
             members::a_leader_uses_only_what_all_members_know,

@@ -1,0 +1,379 @@
+//! Creates the parts of a node whose directory is open, connects them, and starts their tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use coordination::records::{LiveNodeRecord, MemberRecord};
+use environment::{Incoming, Offload, Vital};
+use model::{NodeId, ShardId};
+use storage::log::{Log, LogReader};
+use storage::state::StateStore;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+
+use super::clock_check::ClockCheck;
+use super::data_dir::DataDir;
+use super::reconciler::{LastKnown, Reconciler};
+use super::replicas::{Hands, Replicas, SharedReplicas};
+use super::server::serve;
+use super::space::{Limits, Watcher};
+use super::splitter::Splitter;
+use super::{Instance, Opened, StartError, parents};
+use crate::admission::Admission;
+use crate::device::{Storage, mark};
+use crate::failure::Failed;
+use crate::forward::Forwarder;
+use crate::health::Health;
+use crate::metrics::MetricsSource;
+use crate::operation::Request;
+use crate::options::Options;
+use crate::peers::Peers;
+use crate::replica_readers::ReplicaReaders;
+use crate::runtime::{Parts, Runtime, Transport, Workers};
+use crate::senders::Senders;
+use crate::service::Service;
+use crate::snapshot::{Receiver, Sender};
+use crate::tasks::{Task, Tasks};
+use crate::upkeep::{self, Links};
+use crate::wire::PeerMessage;
+use crate::worker::SendSnapshot;
+
+/// What several parts need.
+struct Common {
+    node: NodeId,
+    incarnation: u64,
+    advertised: String,
+    dir: PathBuf,
+    options: Options,
+    store: Arc<dyn StateStore>,
+    failed: Failed,
+    readers: ReplicaReaders,
+    workers: Workers,
+    peers: Arc<Peers>,
+    forwarder: Forwarder,
+    tasks: Tasks,
+    health: watch::Sender<Health>,
+    stopping: watch::Receiver<bool>,
+}
+
+impl Opened {
+    pub(super) fn start(
+        self,
+        listener: Incoming,
+        address: SocketAddr,
+        health: watch::Sender<Health>,
+        admission: Admission,
+        last_known: LastKnown,
+    ) -> Result<Instance, StartError> {
+        let (options, node, incarnation) = (self.options, self.data_dir.node(), rand::random());
+        let (environment, local) = (options.environment.clone(), options.local_nodes.clone());
+        let peers = Peers::new(
+            node,
+            incarnation,
+            Handle::current(),
+            environment.network.clone(),
+        );
+        let ((stop, stopping), (tasks, requests)) = (watch::channel(false), Tasks::new());
+        let common = Common {
+            node,
+            incarnation,
+            advertised: (options.advertise.clone()).unwrap_or_else(|| address.to_string()),
+            dir: self.data_dir.path().to_owned(),
+            store: self.store,
+            failed: self.failed,
+            readers: ReplicaReaders::of_workers(options.tuning.workers),
+            workers: Workers::new(&options.tuning),
+            peers: Arc::new(peers.with_local(local.clone())),
+            forwarder: Forwarder::with_local(environment.clock, environment.network, local.clone()),
+            options,
+            tasks,
+            health,
+            stopping: stopping.clone(),
+        };
+        let (log_reader, lock) = (self.log.reader(), self.data_dir.lock());
+        let (runtime, metrics) = common.start_stages(self.log)?;
+        let replicas = Replicas::new(common.hands(runtime.clone(), log_reader), self.found);
+        let replicas = SharedReplicas::new(replicas.into());
+        let watcher = common.watcher(self.limits);
+        let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
+        let offer = local.offer(node, common.advertised.clone(), service.clone());
+        common.start_background(watcher, service.links.clone(), replicas.clone());
+
+        let reconciler = common.reconciler(self.data_dir, replicas, last_known, requests);
+        let marking = keep_marked(common.options.storage, common.dir, environment.offload);
+        let keeping = async {
+            tokio::select! {
+                kept = reconciler.run() => kept,
+                never = marking => match never {},
+            }
+        };
+        let (fail, broken) = watch::channel(None);
+        let serving = serve(service, listener, stopping.clone());
+        Ok(Instance {
+            node,
+            address,
+            failed: common.failed,
+            broken,
+            stop,
+            runtime,
+            workers: common.workers,
+            store: common.store,
+            peers: common.peers,
+            admission,
+            server: tokio::spawn(Vital::new(SERVER, &stopping, &fail).watch(serving)),
+            reconciler: tokio::spawn(Vital::new(RECONCILER, &stopping, &fail).watch(keeping)),
+            offload: environment.offload,
+            metrics,
+            offer: Some(offer),
+            _lock: lock,
+        })
+    }
+}
+
+impl Common {
+    fn start_stages(&self, log: Log) -> Result<(Arc<Runtime>, MetricsSource), StartError> {
+        let Options {
+            tuning,
+            environment,
+            storage,
+            ..
+        } = &self.options;
+        let snapshots = Sender::new(
+            self.node,
+            self.store.clone(),
+            self.peers.clone(),
+            self.workers.clone(),
+            tuning,
+            environment.offload,
+            self.stopping.clone(),
+        );
+        let metrics = MetricsSource {
+            workers: self.workers.clone(),
+            quarantined: self.tasks.quarantined.clone(),
+            snapshots: snapshots.counters.clone(),
+            unknown_messages: Arc::default(),
+            board: self.readers.board().clone(),
+            clock: environment.clock.clone(),
+            storage: storage.clone(),
+            dir: self.dir.clone(),
+            offload: environment.offload,
+        };
+        let transport: Arc<dyn Transport> = Arc::new(Network {
+            peers: self.peers.clone(),
+            snapshots,
+            forwarder: self.forwarder.clone(),
+            runtime: Handle::current(),
+        });
+        let parts = Parts {
+            node: self.node,
+            tuning: tuning.clone(),
+            environment: environment.clone(),
+            log,
+            store: self.store.clone(),
+            readers: self.readers.clone(),
+            failed: self.failed.clone(),
+            probe: self.options.probe.clone(),
+        };
+        let runtime = Runtime::start(parts, self.workers.clone(), &transport);
+        Ok((Arc::new(runtime.map_err(StartError::Threads)?), metrics))
+    }
+
+    fn hands(&self, runtime: Arc<Runtime>, log: LogReader) -> Hands {
+        Hands {
+            node: self.node,
+            tuning: self.options.tuning.clone(),
+            store: self.store.clone(),
+            runtime,
+            log,
+            workers: self.workers.clone(),
+            readers: self.readers.clone(),
+            clock: self.options.environment.clock.clone(),
+            offload: self.options.environment.offload,
+            quarantined: self.tasks.quarantined.clone(),
+            expected: self.tasks.expected.clone(),
+            settings: self.tasks.settings.clone(),
+            failed: self.failed.clone(),
+        }
+    }
+
+    fn watcher(&self, limits: Limits) -> Watcher {
+        Watcher {
+            storage: self.options.storage.clone(),
+            store: self.store.clone(),
+            dir: self.dir.clone(),
+            limits,
+            offload: self.options.environment.offload,
+            workers: self.workers.clone(),
+            readers: self.readers.clone(),
+            quarantined: self.tasks.quarantined.clone(),
+            health: self.health.clone(),
+            takes_snapshots: Arc::new(AtomicBool::new(true)),
+            disk: watch::Sender::new(None),
+        }
+    }
+
+    fn service(&self, admission: Admission, watcher: &Watcher, metrics: &MetricsSource) -> Service {
+        let environment = &self.options.environment;
+        let links = Links {
+            node: self.node,
+            tuning: self.options.tuning.clone(),
+            readers: self.readers.clone(),
+            tables: self.readers.splits().tables.subscribe(),
+            pool: self.forwarder.pool(),
+            clock: environment.clock.clone(),
+            offload: environment.offload,
+            clocks: parking_lot::Mutex::default(),
+            comparing: tokio::sync::Mutex::default(),
+            backfilling: tokio::sync::Mutex::default(),
+        };
+        Service {
+            node: self.node,
+            incarnation: self.incarnation,
+            place: self.options.storage.place(&self.dir),
+            senders: Senders::default(),
+            disk: watcher.disk.subscribe(),
+            unknown_messages: metrics.unknown_messages.clone(),
+            clock: environment.clock.clone(),
+            network: environment.network.clone(),
+            offload: environment.offload,
+            admission,
+            readers: self.readers.clone(),
+            workers: self.workers.clone(),
+            store: self.store.clone(),
+            links: Arc::new(links),
+            receiver: Receiver::new(
+                self.node,
+                self.store.clone(),
+                self.workers.clone(),
+                self.tasks.clone(),
+                environment.offload,
+                self.failed.clone(),
+                watcher.takes_snapshots.clone(),
+            ),
+            tasks: self.tasks.clone(),
+            stop: self.stopping.clone(),
+        }
+    }
+
+    /// Starts the work that just ends when the node stops.
+    fn start_background(&self, watcher: Watcher, links: Arc<Links>, replicas: SharedReplicas) {
+        let clock_check = ClockCheck {
+            node: self.node,
+            clock: links.clock.clone(),
+            tables: links.tables.clone(),
+            pool: self.forwarder.pool(),
+            workers: self.workers.clone(),
+            readers: self.readers.clone(),
+        };
+        let (found, unneeded) = watch::channel(BTreeSet::new());
+        let splitter = Splitter {
+            links: links.clone(),
+            replicas: replicas.clone(),
+            workers: self.workers.clone(),
+            store: self.store.clone(),
+            disk: watcher.disk.subscribe(),
+            failed: self.failed.clone(),
+            unneeded,
+            resting: BTreeMap::new(),
+        };
+        let mut until = self.stopping.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = until.wait_for(|stop| *stop) => {}
+                never = watcher.run() => match never {},
+                never = upkeep::run(links.clone()) => match never {},
+                never = clock_check.run() => match never {},
+                never = parents::run(links, replicas, found) => match never {},
+                never = splitter.run() => match never {},
+            }
+        });
+    }
+
+    fn reconciler(
+        &self,
+        data_dir: DataDir,
+        replicas: SharedReplicas,
+        last_known: LastKnown,
+        tasks: mpsc::Receiver<Task>,
+    ) -> Reconciler {
+        let (options, place) = (&self.options, self.options.storage.place(&self.dir));
+        Reconciler {
+            coordination: options.coordination.clone(),
+            member: MemberRecord {
+                id: self.node,
+                address: self.advertised.clone(),
+                zone: options.zone.clone(),
+                epoch: None,
+                void_to: None,
+                draining: false,
+                level: model::Level::CURRENT,
+            },
+            known: last_known.take_for(&data_dir),
+            last_known,
+            live: LiveNodeRecord {
+                id: self.node,
+                address: self.advertised.clone(),
+                incarnation: self.incarnation,
+                started_millis: options.environment.clock.now().wall_millis,
+                host: place.host,
+                data_dir: place.dir,
+            },
+            data_dir,
+            replicas,
+            network: options.environment.network.clone(),
+            peers: self.peers.clone(),
+            forwarder: self.forwarder.clone(),
+            workers: self.workers.clone(),
+            health: self.health.clone(),
+            tasks,
+            stop: self.stopping.clone(),
+            tables: self.readers.splits().tables.clone(),
+            epoch_begun: None,
+        }
+    }
+}
+
+/// The task that serves other nodes and routers.
+const SERVER: &str = "the gRPC server of the node";
+/// The task that follows the coordination store.
+const RECONCILER: &str = "the node's reconciler";
+
+/// Renews the data directory's mark regularly; see [`mark`].
+async fn keep_marked(storage: Arc<dyn Storage>, dir: PathBuf, offload: Offload) -> Infallible {
+    loop {
+        tokio::time::sleep(mark::RENEWAL).await;
+        let (storage, dir) = (Arc::clone(&storage), dir.clone());
+        // If the disk is full, the old mark stays.
+        let _ = offload.run(move || storage.renew_mark(&dir)).await;
+    }
+}
+
+/// The workers' access to the network.
+struct Network {
+    peers: Arc<Peers>,
+    snapshots: Sender,
+    forwarder: Forwarder,
+    runtime: Handle,
+}
+
+impl Transport for Network {
+    fn send(&self, to: NodeId, messages: Vec<(ShardId, PeerMessage)>) {
+        self.peers.send(to, messages);
+    }
+
+    fn forward(&self, to: NodeId, request: Request) {
+        // This runs on a worker's thread, which needs the runtime's context. Deadlines use the
+        // runtime's time, which can differ from the machine's.
+        let _runtime = self.runtime.enter();
+        self.forwarder.forward(&self.runtime, to, request);
+    }
+
+    fn send_snapshot(&self, snapshot: SendSnapshot) {
+        self.runtime.spawn(self.snapshots.clone().send(snapshot));
+    }
+}
