@@ -185,6 +185,22 @@ impl Client {
         answer.await.map(drop)
     }
 
+    /// Replaces a shard by two, and waits for them. The upper one begins at the hash `at`, or else
+    /// gets half of the bytes. Safe to repeat.
+    pub async fn split_shard(
+        &self,
+        table: &str,
+        shard: u32,
+        at: Option<u64>,
+    ) -> Result<v1::SplitShardResponse, Error> {
+        self.admin(Kind::Once, |attempt| {
+            let table = table.to_owned();
+            let request = attempt.request(v1::SplitShardRequest { table, shard, at });
+            async move { attempt.cluster().split_shard(request).await }
+        })
+        .await
+    }
+
     /// The id under which the cluster writes its backups.
     pub async fn backup_cluster(&self) -> Result<String, Error> {
         match self.empty_page().await?.backup_cluster_id {

@@ -228,6 +228,18 @@ pub struct BackupsRecord {
     /// Why other work waits, by its description.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub waits: BTreeMap<String, String>,
+    /// The largest of the shards that can't split.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub oversized: Vec<OversizedShard>,
+}
+
+/// A shard that is too large and can't split.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OversizedShard {
+    /// The shard.
+    pub shard: model::ShardId,
+    /// Why it can't split.
+    pub reason: String,
 }
 
 /// At `/backup-store`: how routers recognise the cluster's backup store.

@@ -13,7 +13,7 @@
  *   backups?: {table: string, trouble: string | null}[]}} Status
  * @typedef {{name: string, id: string, state: string, shards: number, replicas: number}} TableSummary
  * @typedef {{node: string, address: string, state: string, applied_index: number, detail?: string}} Replica
- * @typedef {{index: number, leader: string | null, replicas: Replica[], incoming?: string, leaving?: string}} Shard
+ * @typedef {{index: number, leader: string | null, replicas: Replica[], incoming?: string, leaving?: string, splitting?: boolean, split_obstacle?: string}} Shard
  * @typedef {{name: string, state: string, replicas: number, shards: Shard[], outdated?: string}} Placement
  */
 

@@ -157,6 +157,8 @@ pub enum Command {
     ForgetNode(commands::forget_node::Args),
     /// Move one replica to another data node
     MoveReplica(commands::move_replica::Args),
+    /// Split one shard into two
+    SplitShard(commands::split_shard::Args),
     /// Rebuild a shard from its last replica; this can lose writes
     RecoverShard(commands::recover_shard::Args),
     /// Show an unfinished transaction on each shard, or decide it

@@ -27,6 +27,7 @@ pub mod quarantined;
 pub mod recover_shard;
 pub mod restore;
 pub mod scan;
+pub mod split_shard;
 pub mod sql;
 pub mod status;
 pub mod transact_get;

@@ -143,6 +143,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::MoveReplica(args) => Context::run(&cli.client, async |context| {
             commands::move_replica::run(&args, &context).await
         }),
+        Command::SplitShard(args) => Context::run(&cli.client, async |context| {
+            commands::split_shard::run(&args, &context).await
+        }),
         Command::ListQuarantined => Context::run(&cli.client, async |context| {
             commands::quarantined::list(&context).await
         }),

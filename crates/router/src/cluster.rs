@@ -6,4 +6,5 @@ pub(crate) mod forget_node;
 pub(crate) mod list_nodes;
 mod security;
 mod shards;
+mod splits;
 pub(crate) mod status;

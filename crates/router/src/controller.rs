@@ -6,9 +6,9 @@
 //! gone. [`machine`] decides, as a pure state machine. [`driver`] stands for election, feeds the
 //! state machine and executes its effects.
 //!
-//! The controller also replaces lost replicas, see [`repair`], lists tables again that ZooKeeper
-//! has lost, see [`relist`], sets up indexes, see [`features`], writes backups, see [`backups`], runs
-//! exports and imports, see [`jobs`], and removes leftovers of
+//! The controller also replaces lost replicas, see [`repair`], splits shards, see [`splits`], lists
+//! tables again that ZooKeeper has lost, see [`relist`], sets up indexes, see [`features`], writes
+//! backups, see [`backups`], runs exports and imports, see [`jobs`], and removes leftovers of
 //! transactions, see [`crate::transaction::sweep`].
 //!
 //! # Caveats
@@ -27,3 +27,4 @@ pub(crate) mod machine;
 mod pace;
 mod relist;
 pub(crate) mod repair;
+mod splits;

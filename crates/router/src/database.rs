@@ -122,7 +122,13 @@ impl Database {
         let tables = snapshot.tables().map(|entry| &entry.value);
         let available = tables.filter(|table| table.state == TableState::Available);
         let shards: Vec<_> = available.flat_map(|table| &table.shards).collect();
+        let (splitting_shards, oversized_shards) = {
+            let splits = self.admin.reports.splits.lock();
+            (splits.splitting, splits.oversized.len())
+        };
         Metrics {
+            splitting_shards,
+            oversized_shards,
             requests: self.requests.show(),
             in_flight: self.data_nodes.pool.operations(),
             request_bytes: self.memory.used(),

@@ -26,6 +26,10 @@ pub struct Metrics {
     pub replicas: usize,
     /// Shards that are getting a new replica.
     pub moving_shards: usize,
+    /// Shards that are splitting. 0 unless this router is the controller.
+    pub splitting_shards: usize,
+    /// Shards that are too large and can't split. 0 unless this router is the controller.
+    pub oversized_shards: usize,
     /// Data nodes that don't answer this router.
     pub unreachable_nodes: usize,
     /// Servers of ZooKeeper that don't serve this router.

@@ -85,7 +85,7 @@ pub struct Options {
     pub recent_writes: usize,
     /// Limit in bytes for all requests and responses together. Requests beyond it get `OVERLOADED`.
     pub request_memory: usize,
-    /// The controller splits a shard when its items have this many bytes. 0: never.
+    /// The controller splits a shard when its items have more bytes. 0: never.
     pub split_bytes: u64,
     /// Holds the backups. All routers of a cluster need the same. `None`: there are no backups.
     pub backup_store: Option<Arc<dyn backup::Store>>,
@@ -170,6 +170,9 @@ pub struct Timing {
     pub replace_stopped_after: Duration,
     /// How often the controller checks whether replicas and leaders are spread evenly.
     pub balance_every: Duration,
+    /// How long a shard that splits may hold up new transactions: at first, and at most. A slow
+    /// participant keeps a transaction prepared for 4 s.
+    pub split_wait: (Duration, Duration),
     /// Pause between attempts to connect to the coordination store: initial and maximum.
     pub coordination_backoff: (Duration, Duration),
     /// How often the router tells the others what has changed in its record, for `status`.
@@ -282,6 +285,7 @@ impl Default for Timing {
             replace_after: Duration::from_mins(10),
             replace_stopped_after: Duration::from_mins(1),
             balance_every: Duration::from_mins(1),
+            split_wait: (millis(500), millis(5000)),
             coordination_backoff: (millis(100), millis(2000)),
             announce_every: millis(2000),
             transactions: TransactionTiming::default(),

@@ -1,10 +1,11 @@
-//! Creates, changes, describes, verifies and deletes tables. Also moves replicas and recovers
-//! shards.
+//! Creates, changes, describes, verifies and deletes tables. Also moves replicas, and splits and
+//! recovers shards.
 //!
 //! These operations write and read the records in the coordination store. The
 //! [controller](crate::controller) does the rest. They need the [`Admin`](crate::admin::Admin),
 //! which the [gate](crate::database::gate) hands out.
 
+pub(crate) mod cover;
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod describe;
@@ -14,6 +15,7 @@ pub(crate) mod progress;
 pub(crate) mod quarantined;
 pub(crate) mod settings;
 pub(crate) mod shards;
+pub(crate) mod split;
 pub(crate) mod verify;
 
 use std::time::Duration;

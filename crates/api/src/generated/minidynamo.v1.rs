@@ -510,6 +510,12 @@ pub struct ShardDescription {
     /// The id of the node whose replica the new one will replace. Empty if it replaces a lost one.
     #[prost(string, tag = "9")]
     pub leaving: ::prost::alloc::string::String,
+    /// The shard is being split. It serves meanwhile.
+    #[prost(bool, tag = "10")]
+    pub splitting: bool,
+    /// Why the shard can't split although it is too large. Empty for all other shards.
+    #[prost(string, tag = "11")]
+    pub split_obstacle: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicaDescription {
@@ -610,6 +616,12 @@ pub struct StatusResponse {
     pub undecidable_transactions: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,
     >,
+    /// The number of shards that are being split.
+    #[prost(uint32, tag = "20")]
+    pub splitting_shards: u32,
+    /// The number of shards that are too large and can't split, up to 100. `notices` has the reasons.
+    #[prost(uint32, tag = "21")]
+    pub oversized_shards: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ZookeeperServer {
@@ -811,6 +823,28 @@ pub struct MoveReplicaRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MoveReplicaResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitShardRequest {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// The shard's `index` in the table's description.
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    /// The first hash of the upper shard. Absent: the hash that halves the bytes of the items.
+    #[prost(fixed64, optional, tag = "3")]
+    pub at: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitShardResponse {
+    /// The `index` of the two new shards.
+    #[prost(uint32, tag = "1")]
+    pub lower: u32,
+    #[prost(uint32, tag = "2")]
+    pub upper: u32,
+    /// The first hash of the upper one.
+    #[prost(fixed64, tag = "3")]
+    pub at: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecoverShardRequest {
     #[prost(string, tag = "1")]
@@ -2839,6 +2873,33 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "MoveReplica"));
             self.inner.unary(req, path, codec).await
         }
+        /// Replaces a shard by two shards, each with a part of its hashes. Returns once the table's
+        /// description has them. Fails with CONDITION_FAILED if the shard can't split now. After
+        /// TABLE_NOT_READY at the deadline, a split that has begun continues. Safe to repeat.
+        pub async fn split_shard(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SplitShardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SplitShardResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/SplitShard",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "SplitShard"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Replaces a shard that has lost its majority for good by a new shard with the data of one
         /// replica. Confirmed writes that this replica lacks are lost. Returns once the new shard serves.
         /// Fails with CONDITION_FAILED while a majority may work. Safe to repeat.
@@ -3035,6 +3096,16 @@ pub mod cluster_server {
             request: tonic::Request<super::MoveReplicaRequest>,
         ) -> std::result::Result<
             tonic::Response<super::MoveReplicaResponse>,
+            tonic::Status,
+        >;
+        /// Replaces a shard by two shards, each with a part of its hashes. Returns once the table's
+        /// description has them. Fails with CONDITION_FAILED if the shard can't split now. After
+        /// TABLE_NOT_READY at the deadline, a split that has begun continues. Safe to repeat.
+        async fn split_shard(
+            &self,
+            request: tonic::Request<super::SplitShardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SplitShardResponse>,
             tonic::Status,
         >;
         /// Replaces a shard that has lost its majority for good by a new shard with the data of one
@@ -3409,6 +3480,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MoveReplicaSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/SplitShard" => {
+                    #[allow(non_camel_case_types)]
+                    struct SplitShardSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SplitShardRequest>
+                    for SplitShardSvc<T> {
+                        type Response = super::SplitShardResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SplitShardRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::split_shard(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SplitShardSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,7 +1,7 @@
 //! Changes of a table's settings and placement, and of its state:
 //! `creating → available → deleting`, or `creating → deleting`.
 
-use model::{Table, TableState};
+use model::{Fate, Table, TableState};
 
 use super::Error;
 use super::attempts::Attempts;
@@ -58,8 +58,14 @@ pub async fn set_table_placement(
     table: &Versioned<Table>,
     next: Table,
 ) -> Result<Versioned<Table>, Error> {
-    // A recovered shard may come from a replica that has missed the latest features.
-    let has_new = (next.shards.iter()).any(|shard| table.value.shard(shard.number).is_none());
+    // A recovered shard may come from a replica that has missed the latest features. Children have
+    // those of their parent.
+    let has_new = (next.shards.iter()).any(|shard| {
+        !matches!(
+            table.value.fate(shard.number),
+            Fate::Listed | Fate::Unlisted
+        )
+    });
     let value = Table {
         configured: if has_new { 0 } else { table.value.configured },
         shards: next.shards,

@@ -31,7 +31,7 @@ function keyFields() {
 export function createTable() {
   const [name, keys] = [nameInput(), keyFields()];
   const shards = input({ type: "number", min: 1, max: 4096, placeholder: "the cluster's default" });
-  const hint = h("p", { class: "hint" }, "Shards don't split, so give more to a table that will grow large.");
+  const hint = h("p", { class: "hint" }, "Shards split as they grow. Give more to a table that is small and busy.");
   ask({ title: "Create a table", submit: "Create" }, [field("Name", name), keys.elements, field("Shards", shards), hint], async () => {
     await dynamodb("CreateTable", {
       TableName: name.value,

@@ -54,7 +54,17 @@ function isWell(shard, node) {
 
 /** @param {Shard} shard */
 function isCalm(shard) {
-  return shard.leader !== null && nodesOf(shard).every((node) => isWell(shard, node));
+  return shard.leader !== null && !splitOf(shard) && nodesOf(shard).every((node) => isWell(shard, node));
+}
+
+/**
+ * Whether a shard splits, or should and can't.
+ * @param {Shard} shard
+ * @returns {{kind: string, text: string} | undefined}
+ */
+function splitOf(shard) {
+  if (shard.splitting) return { kind: "splitting", text: "Splitting" };
+  return shard.split_obstacle ? { kind: "oversized", text: `Too large, and can't split: ${shard.split_obstacle}` } : undefined;
 }
 
 /**
@@ -73,12 +83,12 @@ function grid(shards, addresses) {
     });
     return h("tr", {}, h("th", { scope: "row" }, label(node)), cells);
   });
-  const head = shards.map((shard) => h("th", { scope: "col", class: shard.leader ? "" : "leaderless" }, shard.index));
+  const head = shards.map((shard) => h("th", { scope: "col", class: shard.leader ? (splitOf(shard)?.kind ?? "") : "leaderless" }, shard.index));
   return h("table", { class: "map" }, h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Node \\ shard"), head)), h("tbody", {}, rows));
 }
 
 /**
- * The details of the cells that are not well, for those who can't point at them.
+ * The details of splits, and of the cells that are not well, for those who can't point at them.
  * @param {Shard[]} shards
  * @param {Map<string, string>} addresses
  */
@@ -86,8 +96,9 @@ function remarks(shards, addresses) {
   /** @type {Map<string, number[]>} */
   const found = new Map();
   for (const shard of shards) {
-    for (const node of nodesOf(shard).filter((node) => !isWell(shard, node))) {
-      const text = `${addresses.get(node) || node}: ${roleOf(shard, node)?.text}`;
+    const unwell = nodesOf(shard).filter((node) => !isWell(shard, node));
+    const texts = unwell.map((node) => `${addresses.get(node) || node}: ${roleOf(shard, node)?.text}`);
+    for (const text of texts.concat(splitOf(shard)?.text ?? [])) {
       found.set(text, [...(found.get(text) ?? []), shard.index]);
     }
   }
@@ -118,10 +129,13 @@ export class ShardMap {
     const position = (this.#position = this.#position < chosen.length ? this.#position : 0);
     const addresses = new Map(all.flatMap((shard) => shard.replicas.map((it) => [it.node, it.address])));
     const [leaderless, moving] = [all.filter((shard) => !shard.leader).length, all.filter((shard) => shard.incoming).length];
+    const [splitting, oversized] = [all.filter((shard) => shard.splitting).length, all.filter((shard) => shard.split_obstacle).length];
     const summary = [
       `${count(all.length, "shard")} with ${count(placement.replicas, "replica")} each.`,
       leaderless > 0 ? `Without a leader: ${number(leaderless)}.` : "Every shard has a leader.",
       moving > 0 ? `Moves in progress: ${number(moving)}.` : "",
+      splitting > 0 ? `Splits in progress: ${number(splitting)}.` : "",
+      oversized > 0 ? `Too large: ${number(oversized)}.` : "",
       placement.outdated ?? "",
     ];
     const legend = Object.entries(KINDS).map(([kind, [sign, meaning]]) => h("li", {}, h("span", { class: `cell ${kind}` }, sign), meaning));
@@ -131,7 +145,7 @@ export class ShardMap {
     ];
     patch(
       this.element,
-      h("p", { role: "status" }, summary.join(" ").trim()),
+      h("p", { role: "status" }, summary.filter(Boolean).join(" ")),
       chosen.length > 0
         ? scrolling("Shards by nodes", grid(chosen.slice(position, position + PAGE), addresses))
         : h("p", { class: "hint" }, "No shard needs attention."),

@@ -21,7 +21,7 @@ Examples:
   minidynamo create-table people 12 5                 12 shards, 5 replicas of each
   minidynamo create-table orders --key customer:S --sort-key at:N
 
-The number of shards can't be changed later. More shards spread a table's load over more data nodes.";
+Shards split as they grow, and never merge. More shards spread a table's load over more data nodes.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]

@@ -115,6 +115,10 @@ fn row(shard: &ShardDescription, verified: bool, wide: bool) -> Vec<Cell> {
         alarm("NO LEADER")
     } else if whole < all {
         alarm("UNDER-REPLICATED")
+    } else if shard.splitting {
+        cell("splitting")
+    } else if !shard.split_obstacle.is_empty() {
+        alarm("TOO LARGE")
     } else {
         cell("ok")
     };
@@ -166,7 +170,7 @@ fn place(replica: &ReplicaDescription) -> &str {
     }
 }
 
-/// One line for each problem of a data node's replicas, however many shards have it.
+/// One line for each problem of a data node's replicas or of splits, however many shards have it.
 fn troubles(table: &TableDescription) -> String {
     let replicas = table.shards.iter().flat_map(|shard| {
         let replicas = shard.replicas.iter();
@@ -180,6 +184,18 @@ fn troubles(table: &TableDescription) -> String {
         let because = if detail.is_empty() { "" } else { ": " };
         format!("data node {place} {word} in {shards}{because}{detail}\n")
     });
+    let oversized = table
+        .shards
+        .iter()
+        .filter(|it| !it.split_obstacle.is_empty());
+    let obstacles = oversized.map(|it| (&it.split_obstacle, it.index));
+    let lines = lines
+        + &super::by_reason(obstacles, |reason, shards| {
+            format!(
+                "{shards} can't split: {reason}
+"
+            )
+        });
     if lines.is_empty() {
         return lines;
     }
@@ -288,6 +304,22 @@ pub(super) mod tests {
             progress: None,
             under_replicated_shards: 1,
             outdated: String::new(),
+        }
+    }
+
+    #[test]
+    fn a_split_and_its_obstacle_are_shown() {
+        let mut description = example();
+        description.shards[0].replicas.pop();
+        description.shards[1] = ShardDescription {
+            index: 1,
+            splitting: true,
+            ..description.shards[0].clone()
+        };
+        description.shards[0].split_obstacle = "no room".to_owned();
+        let text = table(&description, false);
+        for part in ["splitting", "TOO LARGE", "shard 0 can't split: no room"] {
+            assert!(text.contains(part), "{text}");
         }
     }
 

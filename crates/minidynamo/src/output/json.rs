@@ -162,6 +162,7 @@ pub fn table(table: &v1::TableDescription) -> String {
     })
 }
 
+#[allow(clippy::too_many_lines)] // Half of it declares the document.
 pub fn status(status: &v1::StatusResponse) -> String {
     #[derive(Serialize)]
     struct Document<'a> {
@@ -178,6 +179,10 @@ pub fn status(status: &v1::StatusResponse) -> String {
         /// Null if the router does not know.
         transactions: Option<Transactions<'a>>,
         behind_replicas: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        splitting_shards: Option<std::num::NonZeroU32>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        oversized_shards: Option<std::num::NonZeroU32>,
         #[serde(skip_serializing_if = "<[String]>::is_empty")]
         notices: &'a [String],
         #[serde(skip_serializing_if = "str::is_empty")]
@@ -263,6 +268,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         down_nodes: status.down_nodes,
         transactions: status.transactions.as_ref().map(Transactions::from),
         behind_replicas: status.behind_replicas,
+        splitting_shards: status.splitting_shards.try_into().ok(),
+        oversized_shards: status.oversized_shards.try_into().ok(),
         notices: &status.notices,
         outdated: &status.outdated,
         backups: status
@@ -372,6 +379,10 @@ struct Shard<'a> {
     incoming: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     leaving: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    splitting: bool,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    split_obstacle: &'a str,
 }
 
 #[derive(Serialize)]
@@ -395,6 +406,8 @@ impl<'a> From<&'a v1::ShardDescription> for Shard<'a> {
             }),
             incoming: &shard.incoming,
             leaving: &shard.leaving,
+            splitting: shard.splitting,
+            split_obstacle: &shard.split_obstacle,
         }
     }
 }

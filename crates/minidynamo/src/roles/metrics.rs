@@ -155,6 +155,16 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
             metrics.moving_shards,
         ),
         (
+            "minidynamo_splitting_shards",
+            "Shards that are splitting. Only the controller counts them.",
+            metrics.splitting_shards,
+        ),
+        (
+            "minidynamo_oversized_shards",
+            "Shards that are too large and can't split. Only the controller counts them.",
+            metrics.oversized_shards,
+        ),
+        (
             "minidynamo_unreachable_nodes",
             "Data nodes that don't answer this router.",
             metrics.unreachable_nodes,

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use coordination::records::BackupsRecord;
+use coordination::records::{BackupsRecord, OversizedShard};
 use model::TableId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -39,11 +39,19 @@ enum Subject {
 /// A subject, and the number of one of its reporters.
 type Key = (Subject, u64);
 
+/// What the controller has seen at its last look for splits.
+#[derive(Default)]
+pub(crate) struct Splits {
+    pub(crate) splitting: usize,
+    pub(crate) oversized: Vec<OversizedShard>,
+}
+
 #[derive(Default)]
 pub(crate) struct Reports {
     /// What this router knows as the controller.
     pub(super) restorable: Mutex<BTreeMap<TableId, u64>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
+    pub(crate) splits: Mutex<Splits>,
     reporters: AtomicU64,
     /// The record as it was last read.
     pub(super) published: Mutex<BackupsRecord>,
@@ -95,7 +103,25 @@ impl Reports {
                 _ => {}
             }
         }
+        for OversizedShard { shard, reason } in
+            self.splits.lock().oversized.iter().take(MAX_TROUBLES.0)
+        {
+            let reason = reason
+                .chars()
+                .filter(|it| !it.is_control())
+                .take(MAX_TROUBLES.1)
+                .collect();
+            record.oversized.push(OversizedShard {
+                shard: *shard,
+                reason,
+            });
+        }
         record
+    }
+
+    /// The shards that can't split, as the record was last read.
+    pub(crate) fn oversized(&self) -> Vec<OversizedShard> {
+        self.published.lock().oversized.clone()
     }
 }
 

@@ -6,6 +6,9 @@
 //!   leader says who the members are.
 //! * While a leader hands over, no replica leads, and the followers take their data for old. Both
 //!   count only if they last. If a node of the shard is silent, a missing leader counts at once.
+//!
+//! Neither must a split. The children of a retired shard are judged in its place, and a node that
+//! has yet to build a child from its parent does not lack that replica.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use std::time::Duration;
 
 use api::Reason;
 use api::internal::{ReplicaState, ReplicaStatus};
-use model::{NodeId, Shard, ShardId, TableName};
+use model::{NodeId, Shard, ShardId, TableName, split};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::admin::Admin;
@@ -76,14 +79,21 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
 fn judge(cluster: &Cluster<'_>) -> Shards {
     let mut shards = Shards::default();
     for table in cluster.tables() {
-        for (id, shard) in table.shard_ids() {
+        for shard in table
+            .shard_ids()
+            .flat_map(|(id, row)| serving(cluster, id, row))
+        {
+            let (id, shard) = (ShardId::new(table.id.0, shard.number), &shard);
             let led = members_by_leader(cluster, id, shard);
             let nodes = led.as_ref().unwrap_or(&shard.nodes);
             let replicas: Vec<_> = nodes.iter().map(|it| cluster.replica(id, *it)).collect();
             let staying = nodes.iter().filter(|it| shard.nodes.contains(it));
             let behind = staying.filter(|it| cluster.replica(id, **it).is_some_and(|it| it.behind));
             shards.behind.extend(behind.map(|node| (id, *node)));
-            let answering = replicas.iter().flatten();
+            let answering = nodes.iter().filter_map(|&node| {
+                let mut family = [id.number].into_iter().chain(split::ancestors(id.number));
+                family.find_map(|number| cluster.replica(ShardId { number, ..id }, node))
+            });
             let whole = answering.filter(|it| is_whole(it.state())).count();
             if led.is_none()
                 && let Some((reason, detail)) = problem(&replicas)
@@ -103,6 +113,16 @@ fn judge(cluster: &Cluster<'_>) -> Shards {
     }
     shards.problems.sort_by(|a, b| a.table.cmp(&b.table));
     shards
+}
+
+/// The shards that serve a row's hashes: its children if it is retired, or else itself.
+fn serving(cluster: &Cluster<'_>, id: ShardId, row: &Shard) -> Vec<Shard> {
+    let at = row
+        .nodes
+        .iter()
+        .find_map(|node| cluster.replica(id, *node)?.retired_at);
+    at.and_then(|at| row.children(at))
+        .map_or_else(|| vec![row.clone()], Vec::from)
 }
 
 /// The nodes of a shard's voters, if it has a leader that serves and knows as much as ZooKeeper.
@@ -143,6 +163,31 @@ fn problem(replicas: &[Option<&ReplicaStatus>]) -> Option<(Reason, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tables::split::testing::World;
+
+    #[test]
+    fn a_split_raises_no_alarm_while_its_children_serve() {
+        let alarms = |world: &mut World| {
+            let found = judge(&world.cluster());
+            (
+                found.problems.len(),
+                found.under_replicated,
+                found.behind.len(),
+            )
+        };
+        let world = &mut World::new(&[[1, 2, 3]]);
+        world.replica(0, 3).retired_at = Some(100);
+        world.replica(0, 3).behind = true;
+        assert_eq!(alarms(world), (2, 0, 0));
+        for child in world.table.shards[0].children(100).unwrap() {
+            world.host(&child, &[1, 2]);
+        }
+        assert_eq!(alarms(world), (0, 0, 0));
+        world.table.split(0, 100);
+        assert_eq!(alarms(world), (0, 0, 0));
+        world.replica(0, 3).set_state(ReplicaState::Stopped);
+        assert_eq!(alarms(world), (0, 2, 0));
+    }
 
     fn replica(state: ReplicaState, no_quorum: bool) -> ReplicaStatus {
         ReplicaStatus {

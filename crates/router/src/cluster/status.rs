@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::list_nodes::NodeReport;
 use super::security;
 use super::shards::{self, Shards};
+use super::splits::{self, SplitCounts};
 use crate::admin::Admin;
 use crate::background::report::{self, TableBackups};
 use crate::data_nodes::describe::Answers;
@@ -35,6 +36,7 @@ pub(crate) struct Status {
     /// Has the tables.
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) shards: Shards,
+    pub(crate) splits: SplitCounts,
     /// This router's transactions.
     pub(crate) transactions: Counts,
     /// The ages of all routers' pending transactions.
@@ -95,6 +97,8 @@ pub(crate) async fn status(
     notices.extend(held_back(&tables, &cluster));
     notices.extend(upgrade(&cluster));
     notices.extend(repairs(&placed));
+    let (splits, about_splits) = splits::examine(&placed, &admin.reports.oversized());
+    notices.extend(about_splits);
     notices.extend(without_room(&placed));
     notices.extend(unreadable_indexes(&tables));
     notices.extend(report::notices(admin));
@@ -113,6 +117,7 @@ pub(crate) async fn status(
         zookeeper,
         snapshot,
         shards,
+        splits,
         transactions: counters.show(),
         in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
         backups: report::tables(admin),

@@ -13,6 +13,9 @@
 //! another router, which is cut off from the coordination store, may reach nodes that this
 //! controller can't reach. The deletion continues, and its caller gets no answer, until every shard
 //! is finished.
+//!
+//! A shard that has split can't be sealed. Its children stay on its nodes until they are listed, so
+//! the second rule holds for them too. Listing them changes the record, which restarts the deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

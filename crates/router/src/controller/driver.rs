@@ -15,13 +15,14 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
-use super::{backups, features, index_marks, jobs, relist, repair};
+use super::{backups, features, index_marks, jobs, relist, repair, splits};
 use crate::background::report;
 use crate::data_nodes::policy::Limits;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::database::Database;
 use crate::directory::TableEntry;
 use crate::session::Session;
+use crate::tables::split;
 use crate::transaction::sweep;
 
 /// Limit on concurrent polls, destroys and writes. Seals have a limit of their own.
@@ -65,6 +66,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = Box::pin(features::run(database, session, &doubted)) => {}
             () = Box::pin(index_marks::run(database, session)) => {}
             () = Box::pin(repair::run(database, session)) => {}
+            () = Box::pin(splits::run(admin)) => {}
             () = Box::pin(backups::run(admin)) => {}
             () = Box::pin(backups::collect(admin)) => {}
             () = Box::pin(jobs::run(admin, &*session.store)) => {}
@@ -292,6 +294,18 @@ impl Hands {
             .run_within(limits, request, destroyed);
         match sealed.await {
             End::Answer(Ok(_)) => true,
+            // The children serve. Once they are listed, the deletion begins again and seals them.
+            End::Answer(Err(error)) if error.moved_at().is_some() => {
+                if mutant!(DeletionMissesChildren) {
+                    return true;
+                }
+                if let Err(error) =
+                    split::list_children(self.database.own_admin(), shard.table).await
+                {
+                    debug!(%shard, %error, "can't list the shard's children now");
+                }
+                false
+            }
             End::Answer(Err(error)) => {
                 debug!(%shard, reason = %error, "the shard can't be sealed now");
                 false

@@ -14,7 +14,7 @@
 //! orphan. If no table names it for ten minutes, it is listed for that purpose. A table waits a
 //! moment for the nodes of its index tables, because a missing index table is built again.
 //!
-//! A backup may also be from before a shard was recovered. The new shard is listed again likewise.
+//! A backup may also be from before a shard was recovered or split: see [`cover`].
 //! Or it is from before a table's features changed: see [`super::features`]. The same
 //! goes for its settings: see [`lost_settings`].
 //!
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::registry::{self, Restoration};
-use model::{KeyHash, Shard, Table, TableId, TableName, limits};
+use model::{Table, TableId, TableName, limits};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
@@ -35,8 +35,8 @@ use super::pace::Pace;
 use crate::database::Database;
 use crate::directory::read;
 use crate::session::Session;
-use crate::tables::lost_settings;
-use crate::tables::quarantined::{by_table, is_held, shards_of, table_of};
+use crate::tables::quarantined::{by_table, is_held, table_of};
+use crate::tables::{cover, lost_settings};
 
 /// Maximum pause between two checks.
 const LAST_LOOK: Duration = Duration::from_mins(1);
@@ -55,6 +55,7 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         if let Err(error) = look(database, session, doubted, &mut waiting).await {
             debug!(%error, "can't list lost tables again now");
         }
+        pace.looked_at(&database.directory.snapshot());
         pace.rest(false);
     }
 }
@@ -93,10 +94,9 @@ async fn look(
     for (id, replicas) in by_table(&answers) {
         let listed = database.directory.snapshot().by_id(id).cloned();
         if let Some(listed) = listed {
-            let next = with_recovered(listed.value.clone(), shards_of(&replicas, &live).flatten());
-            if next != listed.value {
+            if let Some(next) = cover::updated(&listed.value, &answers) {
                 registry::set_table_placement(store, &listed, next).await?;
-                warn!(table = %listed.value.name, "ZooKeeper had lost a recovered shard: listed it again");
+                warn!(table = %listed.value.name, "ZooKeeper lacked shards that the data nodes have: listed them");
             }
             continue;
         }
@@ -151,20 +151,6 @@ async fn look(
         }
     }
     Ok(())
-}
-
-/// The table with those of the `found` shards that have taken the places of its own.
-fn with_recovered(mut table: Table, found: impl Iterator<Item = Shard>) -> Table {
-    for mut shard in found.filter(Shard::is_recovered) {
-        if let Some((_, old)) = table.shard_of(KeyHash(shard.range.first))
-            && old.number != shard.number
-            && old.version < shard.version
-        {
-            shard.given_up = [&old.given_up[..], &[old.number]].concat();
-            table.place(shard);
-        }
-    }
-    table
 }
 
 /// Another name for a table whose name is taken.

@@ -73,6 +73,25 @@ impl DataNodes {
         found
     }
 
+    /// The tables in which one of these nodes has a replica that is too large, or splits.
+    pub(crate) async fn splitting_tables(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+        split_bytes: u64,
+    ) -> BTreeSet<TableId> {
+        let request = DescribeRequest {
+            totals_only: true,
+            split_bytes,
+            ..DescribeRequest::default()
+        };
+        let answers = join_all(nodes.iter().map(|&node| self.ask_node(node, request))).await;
+        let tables = answers
+            .into_iter()
+            .flatten()
+            .flat_map(|it| it.splitting_tables);
+        tables.map(TableId).collect()
+    }
+
     /// The totals of those of these nodes that answer.
     pub(crate) async fn totals(&self, nodes: &BTreeSet<NodeId>) -> Vec<DescribeResponse> {
         let totals = nodes.iter().map(|&node| self.describe(node, None, true));

@@ -19,10 +19,23 @@ pub(crate) async fn describe_table(
     call: Call<'_>,
 ) -> Result<TableDescription, Error> {
     let name = convert::table_name("name", &request.name)?;
-    let (entry, outdated) = database.open_latest(call, &name, Right::Read).await?;
-    let admin = database.admin_of(call, &entry)?;
-    let report = admin.describe_table(&entry.value, request.verify, call.deadline);
-    Ok(description(&entry.value, report.await, outdated))
+    // Nodes remove a parent as soon as its children are listed, which would look like a loss.
+    let mut may_repeat = !request.verify;
+    loop {
+        let (entry, outdated) = database.open_latest(call, &name, Right::Read).await?;
+        let (admin, table) = (database.admin_of(call, &entry)?, &entry.value);
+        let report = admin
+            .describe_table(table, request.verify, call.deadline)
+            .await;
+        let shards = admin
+            .directory
+            .snapshot()
+            .by_id(table.id)
+            .map(|it| it.value.shards.len());
+        if shards <= Some(table.shards.len()) || !std::mem::take(&mut may_repeat) {
+            return Ok(description(table, report, outdated));
+        }
+    }
 }
 
 pub(super) fn description(
@@ -55,8 +68,8 @@ fn shard((shard, report): (&Shard, ShardReport)) -> ShardDescription {
         replicas: report.replicas.into_iter().map(replica).collect(),
         leader,
         term,
-        splitting: false,
-        split_obstacle: String::new(),
+        splitting: report.is_splitting,
+        split_obstacle: report.split_obstacle,
         verification: report.verification.map(|it| v1::Verification {
             index: it.index,
             equal: it.equal,

@@ -13,7 +13,7 @@ use api::v1::{
     TableDescription,
 };
 use api::{Error, Reason};
-use model::{NodeId, Table, TableId};
+use model::{NodeId, Table, TableId, split};
 use tokio::time::{Instant, sleep};
 
 use super::describe_table::description;
@@ -125,11 +125,19 @@ fn summary(admin: &Admin, id: TableId, replicas: &Replicas) -> QuarantinedTable 
         let size = largest.entry(replica.shard).or_default();
         *size = (*size).max((replica.items, replica.bytes));
     }
+    for parent in replicas
+        .iter()
+        .flat_map(|(_, it)| split::ancestors(it.shard))
+    {
+        largest.remove(&parent);
+    }
     let first = replicas.first().map(|(_, replica)| replica);
     QuarantinedTable {
         id: id.to_string(),
         name: first.map(|it| it.table_name.clone()).unwrap_or_default(),
-        shards: first.map_or(0, |it| it.table_shards),
+        shards: first
+            .map_or(0, |it| it.table_shards)
+            .max(largest.len() as u32),
         found_shards: largest.len() as u32,
         nodes: nodes.into_values().collect(),
         items: largest.values().map(|size| size.0).sum(),

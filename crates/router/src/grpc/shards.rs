@@ -10,7 +10,7 @@ use api::{Error, convert};
 use super::ids;
 use crate::database::Database;
 use crate::database::call::Call;
-use crate::tables::shards;
+use crate::tables::{shards, split};
 
 pub(crate) async fn move_replica(
     database: &Database,
@@ -32,7 +32,8 @@ pub(crate) async fn split_shard(
 ) -> Result<SplitShardResponse, Error> {
     let table = convert::table_name("table", &request.table)?;
     let admin = database.admin(call, Some(&table), Right::Operator)?;
-    let ([lower, upper], at) = ([0, 0], admin.now_millis());
+    let ([lower, upper], at) =
+        split::by_hand(admin, &table, request.shard, request.at, call.deadline).await?;
     Ok(SplitShardResponse { lower, upper, at })
 }
 

@@ -4,7 +4,7 @@
 use api::Error;
 use api::internal::{ReplicaState, ReplicaStatus};
 use futures::future::join_all;
-use model::{Features, NodeId, Progress, Shard, Table, TableId, TableName};
+use model::{Fate, Features, NodeId, Progress, Shard, Table, TableId, TableName, split};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
@@ -14,6 +14,7 @@ use coordination::tree::Node;
 
 use super::progress::{self, Statuses, TableProgress, is_whole};
 use crate::admin::Admin;
+use crate::background::report;
 use crate::data_nodes::describe::Answers;
 use crate::directory::{Found, TableEntry, nodes_of, not_found};
 
@@ -32,6 +33,9 @@ pub(crate) struct ShardReport {
     pub(crate) leader: Option<(NodeId, u64)>,
     /// `None` until the table is [verified](super::verify).
     pub(crate) verification: Option<Verification>,
+    pub(crate) is_splitting: bool,
+    /// Why the shard can't split although it is too large, or empty.
+    pub(crate) split_obstacle: String,
 }
 
 pub(crate) struct ReplicaReport {
@@ -85,11 +89,22 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
         .await;
     let statuses = by_replica(&answers, table.id);
     let lost = lost(admin, nodes_of(table)).await;
+    let obstacles = split_obstacles(admin, table.id, &statuses).await;
+    let unbuilt = ReplicaStatus {
+        state: ReplicaState::Follower.into(),
+        behind: true,
+        detail: "it is completing a split".to_owned(),
+        ..ReplicaStatus::default()
+    };
     let snapshot = admin.directory.snapshot();
     let shards = table.shard_ids().map(|(id, shard)| {
         let replicas = shard.nodes.iter().map(|&node| {
             let member = snapshot.members.get(&node);
             let status = statuses.get(&(node, id.number)).copied();
+            let mut parents =
+                split::ancestors(id.number).filter_map(|it| statuses.get(&(node, it)));
+            let status =
+                status.or_else(|| parents.any(|it| is_whole(it.state())).then_some(&unbuilt));
             let answer = answers.get(&node);
             let detail = match (status, answer) {
                 _ if lost.contains(&node) => "its data node was forgotten",
@@ -107,7 +122,12 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
             }
         });
         let replicas: Vec<_> = replicas.collect();
+        let mut reported = replicas.iter().filter_map(|it| it.status.as_ref());
+        let is_splitting = reported.any(|it| it.copy.is_some() || it.retired_at.is_some());
+        let obstacle = obstacles.get(&id.number).filter(|_| !is_splitting);
         ShardReport {
+            is_splitting,
+            split_obstacle: obstacle.cloned().unwrap_or_default(),
             leader: leader(&replicas),
             replicas,
             verification: None,
@@ -132,12 +152,34 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
     }
 }
 
+/// Why shards can't split, by their numbers. Asks ZooKeeper only if one is too large.
+async fn split_obstacles(
+    admin: &Admin,
+    table: TableId,
+    statuses: &Statuses<'_>,
+) -> BTreeMap<u32, String> {
+    let limit = admin.options.split_bytes;
+    if limit == 0 || statuses.values().all(|it| it.bytes <= limit) {
+        return BTreeMap::new();
+    }
+    if let Ok(session) = admin.sessions.connected() {
+        let refresh = report::refresh(admin, &*session.store);
+        let _ = timeout(admin.options.timing.attempt_timeout, refresh).await;
+    }
+    let own = admin
+        .reports
+        .oversized()
+        .into_iter()
+        .filter(|it| it.shard.table == table);
+    own.map(|it| (it.shard.number, it.reason)).collect()
+}
+
 /// The number of items and their size, by the replica of each shard that has applied most.
 pub(crate) async fn size(admin: &Admin, table: &Table) -> (u64, u64) {
     let answers = admin
         .data_nodes
         .describe_all(nodes_of(table), Some(table.id));
-    size_in(&answers.await, table.id)
+    size_in(&answers.await, table)
 }
 
 /// The same for several tables. It asks each node once.
@@ -150,26 +192,29 @@ pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableI
     let answers = admin.data_nodes.describe_all(nodes, only).await;
     tables
         .iter()
-        .map(|table| (table.id, size_in(&answers, table.id)))
+        .map(|table| (table.id, size_in(&answers, table)))
         .collect()
 }
 
-fn size_in(answers: &Answers, table: TableId) -> (u64, u64) {
+fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
     let mut shards: BTreeMap<u32, &ReplicaStatus> = BTreeMap::new();
-    for ((_, shard), replica) in by_replica(answers, table) {
+    for ((_, shard), replica) in by_replica(answers, table.id) {
         let newest = shards.entry(shard).or_insert(replica);
         if replica.applied_index > newest.applied_index {
             *newest = replica;
         }
     }
+    // A parent still has the items of its children.
+    let parents: BTreeSet<_> = shards.keys().flat_map(|&it| split::ancestors(it)).collect();
+    shards.retain(|&number, _| !parents.contains(&number) && table.fate(number) != Fate::GivenUp);
     let shards = shards.into_values();
     shards.fold((0, 0), |(items, bytes), shard| {
         (items + shard.items, bytes + shard.bytes)
     })
 }
 
-/// The same for each of a table's indexes, by name. Shards that don't answer soon don't count.
-/// `progress` reads the progress of a shard by a deadline.
+/// The same for each of a table's indexes, by name. Shards that don't answer soon, or have just
+/// split, don't count. `progress` reads the progress of a shard by a deadline.
 pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), Error>>>(
     admin: &Admin,
     table: &Table,
@@ -251,4 +296,25 @@ fn leader(replicas: &[ReplicaReport]) -> Option<(NodeId, u64)> {
         _ => None,
     });
     known.max().map(|(term, _, node)| (node, term))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tables::split::testing::World;
+
+    #[test]
+    fn a_split_counts_no_item_twice() {
+        let mut world = World::new(&[[1, 2, 3]]);
+        world.remove(0, &[2, 3]);
+        world.replica(0, 1).items = 10;
+        assert_eq!(size_in(&world.answers, &world.table).0, 10);
+        for child in world.table.shards[0].children(100).unwrap() {
+            world.host(&child, &[2]);
+            world.replica(child.number, 2).items = 6;
+        }
+        assert_eq!(size_in(&world.answers, &world.table).0, 12);
+        world.table.split(0, 100);
+        assert_eq!(size_in(&world.answers, &world.table).0, 12);
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! | found | can the table be listed again? |
 //! |---|---|
-//! | for each shard, a working replica on a majority of its nodes, and these nodes are alive | yes |
+//! | shards that [cover] all hashes, each with a working replica on a majority of live nodes | yes |
 //! | fewer replicas of some shard | no: the missing replicas may have writes that these don't have |
 //! | a sealed replica | no: the table was being deleted |
 //! | replicas that contradict each other | no |
@@ -14,7 +14,8 @@ use model::{
     Features, HashRange, NodeId, Schema, Shard, Table, TableId, TableSettings, TableState, codec,
 };
 
-use crate::data_nodes::describe::{Answers, placed};
+use super::cover::{Found, candidates, contradiction, cover};
+use crate::data_nodes::describe::Answers;
 
 /// Quarantined replicas with their nodes.
 pub(crate) type Replicas = Vec<(NodeId, QuarantinedReplica)>;
@@ -44,21 +45,17 @@ pub(crate) fn table_of(
 ) -> Result<Table, String> {
     let (_, first) = replicas.first().ok_or("it has no replicas")?;
     for (node, replica) in replicas {
-        if (&replica.table_name, replica.table_shards) != (&first.table_name, first.table_shards) {
+        if replica.table_name != first.table_name {
             return Err(contradiction(*node));
         }
         if replica.sealed {
             return Err("it was being deleted".to_owned());
         }
     }
-    let shards: Vec<Shard> = shards_of(replicas, live).collect::<Result<_, _>>()?;
-    if shards.len() < first.table_shards as usize {
-        return Err(too_few(&format!(
-            "only {} of {} shards have a replica",
-            shards.len(),
-            first.table_shards
-        )));
-    }
+    let found = replicas
+        .iter()
+        .map(|(node, it)| Found::quarantined(*node, it, live.contains(node)));
+    let shards = cover(HashRange::ALL, &candidates(found))?;
     let created = replicas.iter().map(|(_, replica)| replica.created_millis);
     let configured = shards.iter().map(|shard| {
         let own = replicas.iter().filter(|(_, it)| it.shard == shard.number);
@@ -103,7 +100,8 @@ fn newest_features<'a>(
             Some(
                 schema
                     .features
-                    .with_backups(codec::decode(&replica.backups).unwrap_or_default()),
+                    .with_backups(codec::decode(&replica.backups).unwrap_or_default())
+                    .with_sections(codec::decode(&replica.sections).unwrap_or_default()),
             )
         })
         .max_by_key(|features| features.version)
@@ -150,87 +148,12 @@ fn newest_settings(replicas: &Replicas) -> Result<(u64, TableSettings), String> 
         .ok_or_else(|| "it has no replicas".to_owned())
 }
 
-/// Reconstructs the shard of each hash range that has replicas, in the order of the ranges.
-pub(crate) fn shards_of(
-    replicas: &Replicas,
-    live: &BTreeSet<NodeId>,
-) -> impl Iterator<Item = Result<Shard, String>> {
-    let mut ranges: BTreeMap<u64, Vec<Found>> = BTreeMap::new();
-    for (node, replica) in replicas {
-        ranges.entry(replica.first_hash).or_default().push(Found {
-            node: *node,
-            works: replica.fault.is_empty() && live.contains(node),
-            shard: known_to(replica),
-        });
-    }
-    ranges.into_values().map(|found| latest(&found))
-}
-
-/// A replica, and its shard as far as it knows.
-struct Found {
-    node: NodeId,
-    works: bool,
-    shard: Shard,
-}
-
-fn known_to(replica: &QuarantinedReplica) -> Shard {
-    let range = HashRange {
-        first: replica.first_hash,
-        last: replica.last_hash,
-    };
-    let nodes = replica.voters.iter().copied().map(NodeId).collect();
-    let shard = Shard::new(replica.shard, range, nodes);
-    match &replica.configuration {
-        Some(group) => placed(&shard, group),
-        None => shard,
-    }
-}
-
 /// A recovered shard may not have all of its 3 or 5 replicas yet.
 fn intended_replicas(shard: &Shard) -> u32 {
     match shard.nodes.len() as u32 {
         present if shard.is_recovered() => (present | 1).max(3),
         all => all,
     }
-}
-
-/// The shard with its latest members. A replica that was away does not know them.
-fn latest(found: &[Found]) -> Result<Shard, String> {
-    let shards = found.iter().map(|one| &one.shard);
-    let latest = shards
-        .clone()
-        .max_by_key(|shard| shard.version)
-        .ok_or("a shard has no replicas")?;
-    let contradicts = |shard: &Shard| {
-        shard.range != latest.range || shard.version == latest.version && shard != latest
-    };
-    if let Some(other) = found.iter().find(|one| contradicts(&one.shard)) {
-        return Err(contradiction(other.node));
-    }
-    let (number, all) = (latest.number, latest.nodes.len());
-    let counts =
-        |one: &&Found| one.works && one.shard.number == number && latest.nodes.contains(&one.node);
-    let working = found.iter().filter(counts).count();
-    if working < latest.majority() {
-        return Err(too_few(&format!(
-            "shard {number} has only {working} of {all} replicas"
-        )));
-    }
-    let others = shards
-        .map(|shard| shard.number)
-        .filter(|other| *other != number);
-    Ok(Shard {
-        given_up: others.collect::<BTreeSet<_>>().into_iter().collect(),
-        ..latest.clone()
-    })
-}
-
-fn contradiction(node: NodeId) -> String {
-    format!("the replicas on data node {node} contradict the others")
-}
-
-fn too_few(found: &str) -> String {
-    format!("{found}; start the data nodes that have the others")
 }
 
 #[cfg(test)]
@@ -313,6 +236,30 @@ mod tests {
     }
 
     #[test]
+    fn children_take_their_parent_s_place_once_they_have_a_majority() {
+        let mut found = found();
+        let children = judge(&found).unwrap().shards[0].children(100).unwrap();
+        for (node, expected) in [(1, vec![0, 1]), (2, vec![4096, 4097, 1])] {
+            for child in &children {
+                let replica = QuarantinedReplica {
+                    shard: child.number,
+                    first_hash: child.range.first,
+                    last_hash: child.range.last,
+                    table_shards: 0,
+                    ..replica(0)
+                };
+                found.push((NodeId(node), replica));
+            }
+            let shards = judge(&found).unwrap().shards;
+            assert_eq!(
+                shards.iter().map(|it| it.number).collect::<Vec<_>>(),
+                expected
+            );
+            assert!(shards.iter().all(|it| it.given_up.is_empty()));
+        }
+    }
+
+    #[test]
     fn a_table_is_held_until_a_replica_is_sealed() {
         let answers = |sealed| -> Answers {
             let replica = QuarantinedReplica {
@@ -388,7 +335,10 @@ mod tests {
         let error = refused(|found| drop(found.pop()));
         assert!(error.contains("shard 1 has only 1 of 3"), "{error}");
         let error = refused(|found| found.retain(|(_, r)| r.shard == 0));
-        assert!(error.contains("only 1 of 2 shards"), "{error}");
+        assert!(
+            error.contains("hash 8000000000000000 has no replica"),
+            "{error}"
+        );
         let error = refused(|found| found[0].1.fault = "no state".to_owned());
         assert!(error.contains("shard 0 has only 1 of 3"), "{error}");
         // A node that answers but is not registered does not count as alive.
@@ -402,10 +352,10 @@ mod tests {
         assert!(sealed.contains("being deleted"), "{sealed}");
         let changes: [fn(&mut Replicas); 6] = [
             |found| found[3].1.table_name = "others".to_owned(),
-            |found| found[3].1.table_shards = 3,
+            |found| found[3].1.shard = 2,
             |found| found[3].1.voters = vec![1, 2, 4],
             |found| found[3].1.first_hash += 1,
-            |found| all(found, |r| r.table_shards = u32::MAX),
+            |found| all(found, |r| r.last_hash = u64::MAX),
             |found| all(found, |r| r.first_hash = 1),
         ];
         for change in changes {

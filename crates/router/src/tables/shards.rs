@@ -7,10 +7,12 @@ use std::time::Duration;
 use api::internal::ReplicaState;
 use api::{Error, Reason};
 use coordination::registry;
-use model::{Level, NodeId, Shard, ShardId, Table, TableName, TableState};
+use model::{Fate, Level, NodeId, Shard, ShardId, Table, TableName, TableState, split};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::cover;
 use crate::admin::Admin;
+use crate::data_nodes::describe::Answers;
 use crate::directory::{TableEntry, not_found, unavailable};
 use crate::placement::Cluster;
 
@@ -26,7 +28,7 @@ pub(crate) async fn move_replica(
     deadline: Instant,
 ) -> Result<(), Error> {
     loop {
-        let entry = available(admin, name, deadline).await?;
+        let entry = available(admin, name, Level::GROWING_GROUPS, deadline).await?;
         let (id, shard) = find(&entry.value, number)?;
         let snapshot = Arc::clone(&admin.directory.snapshot());
         let answers = admin
@@ -52,6 +54,9 @@ fn check_move(
     from: NodeId,
     to: NodeId,
 ) -> Result<(), String> {
+    if cluster.is_splitting(id) {
+        return Err("the shard is splitting: move its children when that is done".to_owned());
+    }
     let Some((_, group)) = cluster.group(id) else {
         return Err("the shard has no leader: see status".to_owned());
     };
@@ -87,17 +92,38 @@ pub(crate) async fn recover(
     deadline: Instant,
 ) -> Result<(u32, u64), Error> {
     loop {
-        let entry = available(admin, name, deadline).await?;
+        let entry = available(admin, name, Level::GROWING_GROUPS, deadline).await?;
         if let Some((id, shard)) = entry.value.successor(number)
             && id.number != number
             && shard.nodes.contains(&seed)
         {
             return Ok((id.number, serving(admin, id, seed, deadline).await?));
         }
-        let (id, shard) = find(&entry.value, number)?;
-        check_recovery(admin, id, shard, seed).await?;
+        // `status` also names children that are not listed yet.
+        let listed = split::ancestors(number).find(|it| entry.value.shard(*it).is_some());
+        let (id, shard) = find(&entry.value, listed.unwrap_or(number))?;
+        // Nodes without a session in ZooKeeper may still serve.
+        let members = admin.directory.snapshot().members.keys().copied().collect();
+        let answers = admin.data_nodes.describe_all(members, Some(id.table)).await;
+        let outdated = |rest: &str| {
+            refused(format!(
+                "newer shards have replaced shard {}{rest}",
+                id.number
+            ))
+        };
+        let newer = cover::before_recovery(&entry.value, shard, &answers);
+        if let Some(next) = newer.map_err(|reason| outdated(&format!(", but {reason}")))? {
+            if record_rows(admin, &entry, next, deadline).await? && listed.is_none() {
+                return Err(outdated(
+                    ", and are listed now: recover those that status names",
+                ));
+            }
+            continue;
+        }
+        find(&entry.value, number)?;
+        check_recovery(admin, &answers, id, shard, seed).await?;
         let new = shard.recovered(seed, rand::random());
-        if entry.value.successor(new.number).is_none()
+        if entry.value.fate(new.number) == Fate::Unknown
             && record(admin, &entry, new.clone(), deadline).await?
         {
             let id = ShardId {
@@ -111,15 +137,13 @@ pub(crate) async fn recover(
 
 async fn check_recovery(
     admin: &Admin,
+    answers: &Answers,
     id: ShardId,
     shard: &Shard,
     seed: NodeId,
 ) -> Result<(), Error> {
     let snapshot = Arc::clone(&admin.directory.snapshot());
-    // Nodes without a session in ZooKeeper may still serve.
-    let members = snapshot.members.keys().copied().collect();
-    let answers = admin.data_nodes.describe_all(members, Some(id.table)).await;
-    let cluster = Cluster::new(&snapshot, &answers);
+    let cluster = Cluster::new(&snapshot, answers);
     if cluster.may_have_majority(id, shard) {
         return Err(refused(
             "a majority of the shard's replicas is alive, so the shard needs no recovery. If a node has \
@@ -131,7 +155,20 @@ async fn check_recovery(
             "data node {seed} is not up: see list-nodes"
         )));
     }
-    for &number in [id.number].iter().chain(shard.given_up.iter().rev()) {
+    if let Some(silent) = snapshot
+        .live
+        .iter()
+        .find(|it| cluster.answer(**it).is_none())
+    {
+        return Err(refused(format!(
+            "data node {silent} is alive and may have newer data, but does not answer: try again in some seconds, or stop it"
+        )));
+    }
+    // A lower child inherits `given_up`. Those shards had more hashes, and are no seed for it.
+    let is_child = |number: &u32| split::parent(*number).is_some();
+    let mut numbers = [&shard.given_up[..], &[id.number]].concat();
+    numbers.drain(..numbers.iter().rposition(is_child).unwrap_or(0));
+    for number in numbers.into_iter().rev() {
         let stored = admin
             .data_nodes
             .stored(seed, ShardId { number, ..id })
@@ -188,19 +225,16 @@ async fn serving(
     })
 }
 
-async fn available(
+/// The record of an available table, if all live processes know the `level`.
+pub(super) async fn available(
     admin: &Admin,
     name: &TableName,
+    level: Level,
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
     let entry = admin.directory.look_up(name.clone(), deadline).await?;
     let entry = entry.ok_or_else(|| not_found(name))?;
-    timeout_at(
-        deadline,
-        super::settings::check_level(admin, Level::GROWING_GROUPS),
-    )
-    .await
-    .map_err(unavailable)??;
+    admin.check_level(level, deadline).await?;
     match entry.value.state {
         TableState::Available => Ok(entry),
         state => Err(Error::new(
@@ -210,13 +244,16 @@ async fn available(
     }
 }
 
-fn find(table: &Table, number: u32) -> Result<(ShardId, &Shard), Error> {
+pub(super) fn find(table: &Table, number: u32) -> Result<(ShardId, &Shard), Error> {
     let problem = match table.successor(number) {
         Some(found) if found.0.number == number => return Ok(found),
         Some((new, _)) => format!(
             "shard {number} was recovered, and is shard {} now",
             new.number
         ),
+        None if table.fate(number) == Fate::Split => {
+            format!("shard {number} was split: see describe-table")
+        }
         None => format!(
             "table {} has no shard {number}: see describe-table",
             table.name
@@ -232,9 +269,19 @@ async fn record(
     shard: Shard,
     deadline: Instant,
 ) -> Result<bool, Error> {
-    let session = admin.sessions.connected()?;
     let mut next = entry.value.clone();
     next.place(shard);
+    record_rows(admin, entry, next, deadline).await
+}
+
+/// The same for all rows of `next`.
+pub(super) async fn record_rows(
+    admin: &Admin,
+    entry: &TableEntry,
+    next: Table,
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let session = admin.sessions.connected()?;
     match timeout_at(
         deadline,
         registry::set_table_placement(&*session.store, entry, next),
@@ -250,6 +297,6 @@ async fn record(
     }
 }
 
-fn refused(reason: impl Into<String>) -> Error {
+pub(super) fn refused(reason: impl Into<String>) -> Error {
     Error::new(Reason::ConditionFailed, reason)
 }

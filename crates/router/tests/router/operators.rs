@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::Reason;
 use api::v1::{
     DrainNodeRequest, ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest, NodeDescription,
-    TableState,
+    SplitShardRequest, TableState,
 };
 use coordination::ANY_VERSION;
 use coordination::registry;
@@ -331,4 +331,40 @@ async fn a_planned_move_raises_no_alarm() {
         status.notices.concat().contains("is empty")
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_split_by_hand_is_safe_to_repeat_and_bad_input_changes_nothing() {
+    let mut cluster = Cluster::start(3).await;
+    let client = cluster.router().await;
+    client.create("people", 2).await.unwrap();
+    client.put("people", "ada", "1815").await.unwrap();
+    let split = async |shard, at| {
+        let table = "people".to_owned();
+        let request = within(DEADLINE, SplitShardRequest { table, shard, at });
+        let answer = client.operator().split_shard(request).await;
+        answer.map(Response::into_inner).map_err(|it| error(&it))
+    };
+    let done = split(0, Some(100)).await.unwrap();
+    assert_eq!((done.lower, done.upper, done.at), (4096, 4097, 100));
+    assert_eq!(split(0, None).await.unwrap(), done);
+    assert_eq!(client.get("people", "ada").await.unwrap().unwrap(), "1815");
+
+    cluster.nodes[2].stop().await;
+    for (shard, at, reason, text) in [
+        (2, None, Reason::InvalidRequest, "has no shard 2"),
+        (1, Some(100), Reason::InvalidRequest, "does not divide"),
+        (4097, Some(100), Reason::InvalidRequest, "does not divide"),
+        (0, Some(200), Reason::ConditionFailed, "was split at"),
+        (1, None, Reason::ConditionFailed, "is down"),
+    ] {
+        let refusal = split(shard, at).await.unwrap_err();
+        assert!(
+            refusal.reason == reason && refusal.message.contains(text),
+            "{refusal}"
+        );
+    }
+    let shards = client.describe("people", false).await.unwrap().shards;
+    let shards: Vec<_> = shards.iter().map(|it| (it.index, it.splitting)).collect();
+    assert_eq!(shards, [(4096, false), (4097, false), (1, false)]);
 }
