@@ -1494,13 +1494,13 @@ catalogue! {
         mistake: "A shard applies writes that follow its split in the log.",
         violates: "no hash is served by two shards",
         needs: "writes during a split",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     RetiredParentReads "retired-parent-reads" {
         mistake: "A shard answers consistent reads after its split.",
         violates: "linearizability",
         needs: "a router that does not know the children",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     RetiredParentTrims "retired-parent-trims" {
         mistake: "Entries after a split still move the clock and drop old requests.",
@@ -1512,13 +1512,13 @@ catalogue! {
         mistake: "A shard says after its split that it has no prepared transaction.",
         violates: "a commit is kept while a participant is prepared",
         needs: "a controller that does not know the children",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     MembersChangeAfterSplit "members-change-after-split" {
         mistake: "A leader changes the members of a shard that was split.",
         violates: "the replicas of a child agree on its members",
         needs: "a repair that meets a split",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     WriteNotRepeated "write-not-repeated" {
         mistake: "A write of a record that is already copied does not reach the children.",
@@ -1530,7 +1530,7 @@ catalogue! {
         mistake: "A copy takes a record as it was read, although it has changed since.",
         violates: "the children together hold what the parent held",
         needs: "a write during a step of a copy",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     LocalTotalsCopied "local-totals-copied" {
         mistake: "Both children get the totals of their parent's local indexes.",
@@ -1566,19 +1566,19 @@ catalogue! {
         mistake: "A shard splits although a transaction is prepared.",
         violates: "transactions are whole",
         needs: "transactions during a split",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     StartNeedsZookeeper "start-needs-zookeeper" {
         mistake: "A node starts children only after it has heard from ZooKeeper.",
         violates: "writes go on",
         needs: "a split while no record changes",
-        caught_by: Soak("splits"),
+        caught_by: Soak("calm-splits"),
     }
     SnapshotSkipsChildren "snapshot-skips-children" {
         mistake: "A replica that gets its retired state as a snapshot does not notice the split.",
         violates: "redundancy returns",
         needs: "a replica that is far behind during a split",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-races"),
     }
     ParentRemovedEarly "parent-removed-early" {
         mistake: "A node destroys a parent as soon as the children are listed.",

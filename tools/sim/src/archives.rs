@@ -11,8 +11,7 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | `shadow` | applies each shard's committed log once more, to see every single write |
-//! | `journal` | keeps these writes |
+//! | `journal` | applies each shard's committed log once more, and keeps every single write |
 //! | `cut` | says what a restore must have |
 //! | `audit` | restores from the store's files, and compares |
 //! | `twin` | writes to an archive as a copy of the cluster does |
@@ -20,7 +19,6 @@
 mod audit;
 mod cut;
 mod journal;
-mod shadow;
 mod twin;
 
 pub use self::audit::{Auditor, Calls, Promise};

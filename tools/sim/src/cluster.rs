@@ -58,8 +58,9 @@ pub enum Command {
     Forget,
     /// Moves some replicas to other nodes.
     Move,
-    /// Recovers a shard of the bank as soon as it has lost its majority.
-    Recover,
+    /// Recovers a shard of the bank as soon as it has lost its majority. If it `restores`, the
+    /// table first gets the shards of its kept record.
+    Recover { shard: u32, restores: bool },
 }
 
 /// For each process, a function that returns its number of unanswered operations.
@@ -76,6 +77,7 @@ pub struct Cluster {
     /// `None` unless the scenario has backups.
     pub backup_store: Option<Arc<SimulatedStore>>,
     has_jobs: bool,
+    split_bytes: u64,
     journal: Option<SharedJournal>,
     /// Faults of the messages between replicas.
     pub tamper: Tamper,
@@ -88,7 +90,7 @@ pub struct Cluster {
     /// Replicas whose node has lost its log. They may no longer take part in their groups.
     without_log: BTreeSet<(HostId, ShardId)>,
     has_harmed_log: bool,
-    /// The first table's record before an operator first changed anything.
+    /// A table's record before an operator first changed anything.
     backup: Option<Table>,
     processes: BTreeMap<HostId, u64>,
     last_process: u64,
@@ -117,6 +119,10 @@ impl Cluster {
         let store = |_| SimulatedStore::new(Rng::new(seed, "backup store"), now.clone());
         let journal = backups.map(|_| SharedJournal::new(now.clone()));
         let invariants = Invariants::new(bounds(scenario), scenario.clients_only);
+        let splits = scenario.workload.splits;
+        if splits.is_some() {
+            invariants.check_splits();
+        }
         if let Some(journal) = &journal {
             invariants.add(journal.clone());
         }
@@ -124,6 +130,7 @@ impl Cluster {
             seed,
             backup_store: backups.map(store).map(Arc::new),
             has_jobs: scenario.workload.jobs,
+            split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
             journal,
             tuning: tuning(scenario),
             timing: timing(scenario),
@@ -268,9 +275,11 @@ impl Cluster {
         };
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
         let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
+        let split_bytes = self.split_bytes;
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
+            options.split_bytes = split_bytes;
             options.backup_store = backup_store.map(|store| store as _);
             options.environment = environment;
             options.fresh_index_reads = true;
@@ -369,7 +378,25 @@ impl Cluster {
         })
     }
 
-    /// Restores the first table's record from before all moves. Returns false as `hide_table` does.
+    /// Keeps a table's present record for later restores.
+    pub fn keep_record(&mut self, name: &str) {
+        let tables = tables_of(&self.ensemble.tree()).unwrap_or_default();
+        self.backup = tables.into_iter().find(|it| it.name.as_str() == name);
+    }
+
+    /// Starts [`Command::Recover`]. Returns false unless the shard is of the kept record's table.
+    pub fn recover_in_split(&mut self, shard: ShardId, restores: bool) -> bool {
+        let is_kept = self.backup.as_ref().is_some_and(|it| it.id == shard.table);
+        let shard = shard.number;
+        let has_begun = is_kept && self.command(Command::Recover { shard, restores }, 0);
+        if has_begun {
+            // Like a restore, it may list shards that can't serve.
+            self.invariants.restored();
+        }
+        has_begun
+    }
+
+    /// Restores the record from before all moves and splits. Returns false as `hide_table` does.
     pub fn restore_table(&mut self) -> bool {
         let backup = self.backup.clone();
         backup.is_some_and(|backup| {
@@ -454,7 +481,7 @@ impl Cluster {
         };
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
-        self.backup.get_or_insert_with(|| table.clone());
+        let kept = self.backup.get_or_insert_with(|| table.clone()).clone();
         if matches!(
             command,
             Command::Lose | Command::LoseAndDelete | Command::LoseIndexed
@@ -482,7 +509,10 @@ impl Cluster {
                     Command::Move => {
                         commands::move_replicas(operator, table, members, rng, exit).await;
                     }
-                    Command::Recover => commands::recover(operator, members, exit).await,
+                    Command::Recover { shard, restores } => {
+                        let old = restores.then_some(kept.shards);
+                        commands::recover(operator, shard, old, members, exit).await;
+                    }
                     Command::Forget => commands::forget(operator, node, exit).await,
                 }
             });

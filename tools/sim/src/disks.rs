@@ -9,12 +9,13 @@ use datanode::{Lock, Place, Storage};
 use model::{Progress, ShardId, codec};
 use parking_lot::Mutex;
 use storage::disk::{Disk, SimDisk, Space};
-use storage::keys::Derived;
+use storage::keys::{self, Derived};
 use storage::meta::ReplicaState;
 use storage::snapshot::current_generation;
 use storage::state::{MemoryStore, StateStore, StoreError};
 
 use crate::invariants::records;
+use crate::lineage::children;
 use crate::network::HostId;
 use crate::rng::Rng;
 
@@ -139,6 +140,15 @@ impl NodeDisks {
         let records = records(&*self.store.view())?.into_iter();
         let hosted = records.filter(|(_, state)| *state == ReplicaState::Hosted);
         Ok(hosted.map(|(shard, _)| shard).collect())
+    }
+
+    /// Whether the node has keys of a child of this shard that it has not started.
+    pub(crate) fn has_copy_of(&self, shard: ShardId) -> bool {
+        let view = self.store.view();
+        children(shard).any(|child| {
+            matches!(current_generation(&*view, child), Ok(None))
+                && view.scan(&keys::shard(child)).next().is_some()
+        })
     }
 
     /// Deletes the log permanently.

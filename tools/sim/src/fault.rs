@@ -200,4 +200,18 @@ kinds! {
     /// Two nodes are down, and an operator recovers a shard with archives from the third. At most
     /// once per run.
     RecoverShard = "shard recovered",
+    /// Routers get no answers to their writes while a shard copies itself. So they repeat them in
+    /// its children.
+    LoseAnswersInSplit = "answers lost in splits",
+    /// One or all nodes of the next split lose power, about when they start the children.
+    PowerInSplit = "power in a split",
+    /// A follower misses the next split, sometimes until it is replaced.
+    NodeMissesSplit = "node misses a split",
+    /// All routers are killed when the next split is proposed, so its driver dies.
+    RoutersDieInSplit = "routers killed in a split",
+    /// ZooKeeper loses its majority when the next split is proposed.
+    OutageInSplit = "coordination stopped in a split",
+    /// Two nodes go down in a split, and an operator recovers the shard from the third. Sometimes
+    /// ZooKeeper first gets the shards from before all splits. At most once per run.
+    RecoverInSplit = "shard recovered in a split",
 }

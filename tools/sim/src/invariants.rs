@@ -22,6 +22,8 @@
 //! | `indexes` | global indexes | every crash, every five seconds |
 //! | `timestamps` | transactions, ATC 2023 §4.2 | every crash, every five seconds |
 //! | `placeholders` | transactions | every crash, every five seconds |
+//! | `one_owner` | splits | every applied entry; the hashes of items every five seconds |
+//! | `children_equal_parent` | splits | every start of a child, every crash |
 //!
 //! A cluster has settled when all faults are over and all work is done.
 //!
@@ -32,6 +34,7 @@ mod acknowledged_is_durable;
 mod applied_with_data;
 mod available_has_led;
 mod bounded;
+mod children_equal_parent;
 mod decided_once;
 mod deletion_is_final;
 mod election_safety;
@@ -44,6 +47,7 @@ mod members;
 mod no_intents;
 mod no_orphans;
 mod no_residue;
+mod one_owner;
 mod one_vote;
 mod placeholders;
 mod quiesced_level;
@@ -57,7 +61,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datanode::worker::{Outputs, Worker};
-use model::{NodeId, ShardId};
+use model::{NodeId, ShardId, Table};
 use parking_lot::Mutex;
 use storage::disk::SimDisk;
 use storage::state::MemoryStore;
@@ -69,6 +73,7 @@ pub(crate) use self::found::{records, records_at_rest};
 pub(crate) use self::no_intents::{intents, ledger_entries};
 pub(crate) use self::stored::name_of;
 use crate::network::HostId;
+use crate::znodes::tables_of;
 
 /// One turn of a node's worker, before the node carries out its outputs.
 pub struct Turn<'a> {
@@ -133,8 +138,8 @@ pub trait Invariant: Send {
     /// ZooKeeper loses records, or gets older ones.
     fn restored(&mut self) {}
 
-    /// Checks the content of ZooKeeper, several times per second.
-    fn tables(&mut self, _tree: &BTreeMap<String, coordination::Znode>) -> Result<(), String> {
+    /// Checks the tables in ZooKeeper, several times per second.
+    fn tables(&mut self, _tables: &[Table]) -> Result<(), String> {
         Ok(())
     }
 
@@ -214,6 +219,13 @@ impl Invariants {
         self.state.lock().all.push(Box::new(invariant));
     }
 
+    /// Adds the invariants of splits.
+    pub fn check_splits(&self) {
+        let parents = one_owner::Parents::default();
+        self.add(one_owner::OneOwner::new(Arc::clone(&parents)));
+        self.add(children_equal_parent::ChildrenEqualParent::new(parents));
+    }
+
     /// The first violation.
     pub fn broken(&self) -> Option<Broken> {
         self.state.lock().broken.clone()
@@ -268,7 +280,10 @@ impl Invariants {
 
     /// See [`Invariant::tables`].
     pub fn tables(&self, tree: &BTreeMap<String, coordination::Znode>) {
-        self.each(|invariant| invariant.tables(tree));
+        match tables_of(tree) {
+            Ok(tables) => self.each(|invariant| invariant.tables(&tables)),
+            Err(error) => self.complain("records-can-be-read", error),
+        }
     }
 
     /// See [`Invariant::at_rest`].

@@ -10,6 +10,7 @@ mod deletion;
 mod end;
 mod hunt;
 mod ledger;
+mod splits;
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ use self::coordinators::Coordinators;
 use self::deletion::Deletion;
 use self::hunt::Hunt;
 use self::ledger::Losses;
+use self::splits::Waiting;
 use crate::cluster::{CLIENTS, Cluster};
 use crate::fault::Kind;
 use crate::network::{HostId, Quality};
@@ -42,6 +44,7 @@ pub struct Nemesis {
     coordinators: Option<Coordinators>,
     losses: Option<Losses>,
     deletion: Option<Deletion>,
+    waiting: Option<Waiting>,
     counts: BTreeMap<&'static str, u64>,
 }
 
@@ -85,6 +88,7 @@ impl Nemesis {
             coordinators: None,
             losses: None,
             deletion: None,
+            waiting: None,
             counts: BTreeMap::new(),
         }
     }
@@ -121,6 +125,7 @@ impl Nemesis {
         if let Some(deletion) = &mut self.deletion {
             deletion.go_on(cluster, &mut self.rng);
         }
+        self.watch_splits(cluster);
         if self.alone && !self.running.is_empty() {
             self.next = now + RECOVERY;
         }

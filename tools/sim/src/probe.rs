@@ -2,17 +2,18 @@
 //! and loses, duplicates and reorders single messages between replicas. It also delays and
 //! duplicates the requests of routers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use datanode::operation::{Reply, ReplySink, Request, ShardResult};
 use datanode::wire::PeerMessage;
 use datanode::worker::{Input, Outputs, Worker};
-use model::{Command, NodeId, Operation, Refusal, Response, ShardId};
+use model::{Command, NodeId, Operation, Refusal, Response, ShardId, Upkeep};
 use parking_lot::Mutex;
 
 use crate::disks::NodeDisks;
 use crate::invariants::{Invariants, Turn};
+use crate::lineage::parent;
 use crate::network::HostId;
 use crate::rng::Rng;
 
@@ -32,6 +33,8 @@ pub struct Tampering {
     pub delay_requests: f64,
     /// A prepare or a commit is delayed for long enough that a backup can pass it.
     pub delay_phases: f64,
+    /// A shard that copies itself applies a write, but its router hears that the outcome is unknown.
+    pub lose_answers: f64,
     /// All messages of this shard are lost.
     pub silence: Option<ShardId>,
 }
@@ -72,7 +75,7 @@ impl Tamper {
     }
 }
 
-/// The last elected leader of each shard, and the number of lease reads. Clones share their state.
+/// The last elected leader of each shard, and what leaders have done. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Leaders(Arc<Mutex<Seen>>);
 
@@ -81,6 +84,7 @@ struct Seen {
     elected: BTreeMap<ShardId, (u64, HostId)>,
     lease_reads: BTreeMap<(HostId, ShardId), u64>,
     lease_reads_in_all: u64,
+    proposed_split: Option<(HostId, ShardId)>,
 }
 
 impl Seen {
@@ -99,6 +103,17 @@ impl Leaders {
     /// The latest leader of a shard, with its term.
     pub fn of(&self, shard: ShardId) -> Option<(u64, HostId)> {
         self.0.lock().elected.get(&shard).copied()
+    }
+
+    /// The number of shards of which a child has had a leader.
+    pub fn splits(&self) -> u64 {
+        let parents = self.shards().into_iter().filter_map(parent);
+        parents.collect::<BTreeSet<_>>().len() as u64
+    }
+
+    /// A leader that has proposed to split its shard since the last call.
+    pub fn take_proposed_split(&self) -> Option<(HostId, ShardId)> {
+        self.0.lock().proposed_split.take()
     }
 
     /// The number of turns in which a leader answered reads because of its lease. Empty without
@@ -233,6 +248,31 @@ impl Probe {
         }
     }
 
+    /// Notes the proposal of a split, and loses the answers before it.
+    fn watch_splits(&self, request: &mut Request) {
+        let Operation::Command(command) = &request.operation else {
+            return;
+        };
+        match &**command {
+            Command::Upkeep(upkeep) if matches!(**upkeep, Upkeep::Split { .. }) => {
+                self.leaders.0.lock().proposed_split = Some((self.host, request.shard));
+            }
+            Command::Write { .. }
+            | Command::TransactWrite { .. }
+            | Command::CommitTransaction { .. } => {
+                let mut state = self.tamper.state.lock();
+                let State { rng, now, counts } = &mut *state;
+                if rng.chance(now.lose_answers) && self.disks.has_copy_of(request.shard) {
+                    *counts.entry("answer lost before a split").or_default() += 1;
+                    drop(state);
+                    // A reply that is dropped says that the outcome is unknown.
+                    request.reply = Reply::new(Arc::new(Nobody), 0, true, None);
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn tamper(&self, outputs: &mut Outputs) {
         let mut held = self.held.lock();
         held.turn += 1;
@@ -279,6 +319,13 @@ impl datanode::Probe for Probe {
     }
 
     fn receives(&self, inputs: &mut Vec<Input>) {
+        for input in &mut *inputs {
+            if let Input::Requests(requests) = input {
+                for request in requests {
+                    self.watch_splits(request);
+                }
+            }
+        }
         let mut held = self.held.lock();
         let Held { turn, requests, .. } = &mut *held;
         let due = requests.extract_if(.., |(later, _)| *later <= *turn);

@@ -31,6 +31,8 @@ pub struct Report {
     pub faults: BTreeMap<String, u64>,
     /// The number of faults that were started.
     pub begun: u64,
+    /// The number of shards that were split.
+    pub splits: u64,
     /// The digest of the trace, equal for identical runs, and the number of events in it.
     pub digest: (u64, u64),
     /// The time from the end of the last fault until every router had served every key, in
@@ -128,6 +130,15 @@ impl<'a> Run<'a> {
         }
         self.start_clients();
         self.wait("setup", SETUP, |run| run.phase() >= READY)?;
+        if let Some(splits) = self.scenario.workload.splits {
+            if let Some(table) = splits.tables.first() {
+                self.cluster.keep_record(table);
+            }
+            // Faults may keep all shards from splitting, so the first split has none.
+            self.wait("shards-split", SETUP, |run| {
+                run.cluster.leaders.splits() > 0
+            })?;
+        }
         let end = self.cluster.now_micros() + self.scenario.seconds * 1_000_000;
         while self.cluster.now_micros() < end {
             self.step(true)?;
@@ -277,7 +288,7 @@ impl<'a> Run<'a> {
         let record = self.record.clone();
         let phase = self.phase.clone();
         let mut rng = Rng::new(self.cluster.seed(), "clients");
-        let seed = self.cluster.seed();
+        let (seed, ensemble) = (self.cluster.seed(), self.cluster.ensemble.clone());
         let mut auditor = self.cluster.auditor();
         let bucket = self.cluster.backup_store.clone().filter(|_| workload.jobs);
         self.cluster.start_clients(move |environment| async move {
@@ -325,6 +336,8 @@ impl<'a> Run<'a> {
             let things = use_things(things.collect(), &workload);
             let purger = (workload.purged_items > 0).then(|| worker(6000)).flatten();
             let purge = purger.map(|purger| purger.purge(workload.purged_items));
+            let split = |splits| Some(worker(9000)?.split_shards(splits, ensemble));
+            let splits = workload.splits.and_then(split);
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
             let serve = async {
@@ -339,6 +352,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(keepers),
                 futures::future::join_all(pulses),
                 futures::future::join_all(purge),
+                futures::future::join_all(splits),
                 futures::future::join_all(backups),
                 futures::future::join_all(jobs.map(Jobs::work)),
                 serve,
@@ -379,6 +393,7 @@ impl<'a> Run<'a> {
             operations: self.record.operations() as u64,
             confirmed: self.record.successes(),
             begun: begun.values().sum(),
+            splits: self.cluster.leaders.splits(),
             faults,
             digest: self.cluster.trace.digest(),
             served_after: self.served_after,
@@ -393,7 +408,14 @@ async fn use_things(mut clients: Vec<Worker>, workload: &Workload) -> Option<Rep
     let (consumer, owner) = (clients.pop()?, clients.pop()?);
     let writers = clients.into_iter().map(|it| it.write_things(workload));
     let writers = futures::future::join_all(writers);
-    Some(futures::join!(consumer.consume_things(), owner.own_things(), writers).0)
+    Some(
+        futures::join!(
+            consumer.consume_things(workload),
+            owner.own_things(),
+            writers
+        )
+        .0,
+    )
 }
 
 async fn until(phase: &AtomicU8, reached: u8) {

@@ -5,6 +5,7 @@ mod disks;
 mod features;
 mod jobs;
 mod replication;
+mod splits;
 mod tables;
 mod transactions;
 
@@ -130,6 +131,11 @@ pub fn all() -> Vec<Scenario> {
         backups::forks(),
         backups::old_archives(),
         backups::recovered_archives(),
+        splits::splits(),
+        splits::split_races(),
+        splits::calm_splits(),
+        splits::lost_splits(),
+        splits::split_recovery(),
     ]
 }
 
@@ -168,6 +174,8 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             thing_writers: 0,
             thing_millis: 150,
             index_lookups: 0.0,
+            early_expiry_seconds: 0,
+            splits: None,
             purged_items: 0,
             backups: None,
             jobs: false,
@@ -231,6 +239,13 @@ fn everything() -> Scenario {
         | Kind::DelayPhases
         | Kind::RestoreArchives
         | Kind::RecoverShard
+        // Only for splits.
+        | Kind::LoseAnswersInSplit
+        | Kind::PowerInSplit
+        | Kind::NodeMissesSplit
+        | Kind::RoutersDieInSplit
+        | Kind::OutageInSplit
+        | Kind::RecoverInSplit
         // Only for nodes with leases.
         | Kind::SlightDrift
         | Kind::PauseBehindCut

@@ -32,6 +32,7 @@ pub(crate) struct Summary {
     operations: u64,
     confirmed: u64,
     begun: u64,
+    splits: u64,
     /// The longest times until everything was served again after the last fault, and until the
     /// cluster had settled, each with its seed.
     worst_served: (u64, u64),
@@ -52,6 +53,7 @@ impl Summary {
             operations: 0,
             confirmed: 0,
             begun: 0,
+            splits: 0,
             worst_served: (0, 0),
             worst_rested: (0, 0),
             // Faults that never occurred are listed too.
@@ -71,6 +73,7 @@ impl Summary {
         self.operations += report.operations;
         self.confirmed += report.confirmed;
         self.begun += report.begun;
+        self.splits += report.splits;
         let worse = |worst: &mut (u64, u64), micros| *worst = (*worst).max((micros, outcome.seed));
         worse(&mut self.worst_served, report.served_after);
         worse(&mut self.worst_rested, report.rested_after);
@@ -114,12 +117,13 @@ impl Summary {
         let per_minute = seconds / self.took.as_secs_f64().max(0.001) * 60.0;
         format!(
             "{} seeds from {}, {:.2} simulated hours ({per_minute:.0} simulated seconds a minute), {} operations, \
-             {} faults, {} failures, serving again after {:.1} s at the most (seed {}), at rest after {:.1} s (seed {})",
+             {} faults, {} splits, {} failures, serving again after {:.1} s at the most (seed {}), at rest after {:.1} s (seed {})",
             self.runs,
             self.from,
             seconds / 3600.0,
             self.operations,
             self.begun,
+            self.splits,
             self.failed.len(),
             self.worst_served.0 as f64 / 1e6,
             self.worst_served.1,

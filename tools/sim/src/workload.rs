@@ -17,6 +17,7 @@ mod pulse;
 mod purge;
 mod scan;
 mod sdk;
+mod splits;
 mod transact;
 
 use std::collections::BTreeMap;
@@ -40,6 +41,7 @@ pub use self::items::TABLE as ITEM_TABLE;
 pub use self::jobs::{BUCKET, Jobs};
 pub use self::purge::SHARDS as PURGE_SHARDS;
 use self::sdk::Sdk;
+pub use self::splits::Splits;
 pub use self::transact::Transactions;
 use crate::addresses::grpc_address;
 use crate::network::{HostId, SimulatedNetwork};
@@ -92,6 +94,10 @@ pub struct Workload {
     /// The share of their writes that they look up in the global index at once. The faults must
     /// leave the routers alive, which remember these writes.
     pub index_lookups: f64,
+    /// How far a majority of the clocks may be ahead, so that items expire early, in seconds.
+    pub early_expiry_seconds: u64,
+    /// `None`: no shard splits.
+    pub splits: Option<Splits>,
     /// The number of large items that a client deletes from each of two tables with streams (see
     /// `workload::purge`).
     pub purged_items: u64,

@@ -50,6 +50,7 @@ fn the_same_seed_gives_the_same_trace() {
         "absences",
         "indexes",
         "backup-races",
+        "splits",
     ];
     each(&scenarios, |scenario| {
         let (first, second) = (report("7", scenario), report("7", scenario));

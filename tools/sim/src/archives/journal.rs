@@ -2,15 +2,17 @@
 //!
 //! In a shard, an archive covers the writes from the command that added it to the last `Close` that
 //! found it intact. So a shard that wrongly continues an archive answers for all writes in between.
+//!
+//! A split divides the writes of a shard between its children, as if these had always existed.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use coordination::Znode;
 use datanode::worker::ApplyJob;
 use model::{
-    ArchiveId, Backups, Closed, Command, Key, LoadFrom, Loading, Response, ShardId, TableId,
+    ArchiveId, Backups, Closed, Command, Key, LoadFrom, Loading, Response, ShardId, Table, TableId,
     Timestamp, TransactionId, Upkeep,
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -19,10 +21,10 @@ use shard::CommandBatch;
 use storage::state::MemoryStore;
 
 use super::FINAL;
-use super::shadow::{AnyError, Changed, Shadow};
 use crate::invariants::{Invariant, Turn};
+use crate::lineage::{children, recovered_root};
+use crate::shadow::{AnyError, Changed, Shadow};
 use crate::true_time::TrueTime;
-use crate::znodes::tables_of;
 
 /// The content of a table.
 pub(super) type Items = BTreeMap<Key, Bytes>;
@@ -33,6 +35,9 @@ pub struct SharedJournal(Arc<Mutex<Journal>>);
 
 pub(super) struct Journal {
     time: TrueTime,
+    /// Each has the index of the last entry that it has got.
+    shadows: BTreeMap<ShardId, (Shadow, u64)>,
+    /// The shards that were not split.
     shards: BTreeMap<ShardId, Shard>,
     /// The archives, by table and number, that a shard or a recovery has broken.
     pub(super) broken: BTreeSet<(TableId, u64)>,
@@ -46,9 +51,6 @@ pub(super) struct Journal {
 }
 
 struct Shard {
-    shadow: Shadow,
-    /// The index of the last entry that the shadow has got.
-    applied: u64,
     writes: Vec<Write>,
     /// When each transaction was prepared, in microseconds.
     prepared: BTreeMap<TransactionId, u64>,
@@ -69,6 +71,7 @@ struct Covered {
     resolved: Timestamp,
 }
 
+#[derive(Clone)]
 pub(super) struct Write {
     pub(super) key: Key,
     pub(super) item: Option<Bytes>,
@@ -99,6 +102,7 @@ impl SharedJournal {
     pub fn new(time: TrueTime) -> Self {
         Self(Arc::new(Mutex::new(Journal {
             time,
+            shadows: BTreeMap::new(),
             shards: BTreeMap::new(),
             broken: BTreeSet::new(),
             names: BTreeMap::new(),
@@ -130,16 +134,16 @@ impl Invariant for SharedJournal {
         Ok(())
     }
 
-    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
+    fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
         let mut journal = self.lock();
         journal.continuous.clear();
-        for table in tables_of(tree)? {
+        for table in tables {
             let archive = table.features.backups.continuous();
             journal
                 .continuous
                 .extend(archive.map(|it| (table.id, it.id)));
             journal.names.insert(table.id, table.name.to_string());
-            let loading = table.features.backups.loading;
+            let loading = table.features.backups.loading.clone();
             let failed = loading.filter(|it| it.failure.is_some());
             journal.failed.extend(failed.map(|it| (table.id, it)));
         }
@@ -148,10 +152,11 @@ impl Invariant for SharedJournal {
 }
 
 impl Journal {
-    /// Whether a table has a shard that is newer than these, which only a recovery makes.
+    /// Whether a table has a shard from a recovery that happened after it had these shards.
     pub(super) fn has_newer_shard(&self, table: TableId, numbers: &[u32]) -> bool {
-        let mut shards = self.shards.keys();
-        shards.any(|shard| shard.table == table && numbers.iter().all(|it| *it < shard.number))
+        let shards = self.shards.keys().filter(|it| it.table == table);
+        let mut roots = shards.filter_map(|it| recovered_root(it.number));
+        roots.any(|root| numbers.iter().all(|it| recovered_root(*it) != Some(root)))
     }
 
     /// The writes of an archive's table. Those of each key are in their order.
@@ -176,7 +181,8 @@ impl Journal {
 
     /// Whether a shard of the table has a time from a clock that was far ahead.
     pub(super) fn is_ahead(&self, table: TableId) -> bool {
-        let mut clocks = self.shards_of(table).map(|it| it.shadow.clock_millis());
+        let shards = self.shards.keys().filter(|it| it.table == table);
+        let mut clocks = shards.filter_map(|it| Some(self.shadows.get(it)?.0.clock_millis()));
         clocks.any(|millis| shard::clock::is_ahead(millis, self.time.wall_millis()))
     }
 
@@ -187,32 +193,43 @@ impl Journal {
 
     /// Takes a committed entry, if no other replica has applied it before.
     fn follow(&mut self, id: ShardId, entry: &Entry, store: &MemoryStore) -> Result<(), AnyError> {
-        let shard = match self.shards.entry(id) {
+        let (shadow, applied) = match self.shadows.entry(id) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
-            btree_map::Entry::Vacant(new) => new.insert(Shard::new(id, store)?),
+            btree_map::Entry::Vacant(new) => {
+                let shadow = Shadow::new(id, store)?;
+                if model::split::parent(id.number).is_none() {
+                    self.shards.insert(id, Shard::new(&shadow)?);
+                } else if !self.shards.contains_key(&id) {
+                    return Err("its parent was not split".into());
+                }
+                let applied = shadow.applied_index();
+                new.insert((shadow, applied))
+            }
         };
-        if entry.index.0 <= shard.applied {
+        if entry.index.0 <= *applied {
             return Ok(());
         }
-        if entry.index.0 > shard.applied + 1 {
+        if entry.index.0 > *applied + 1 {
             return Err(
                 format!("no replica has applied the entry before {}", entry.index.0).into(),
             );
         }
-        shard.applied = entry.index.0;
+        *applied = entry.index.0;
         if entry.kind != EntryKind::Commands {
-            return Ok(());
+            // A split depends on the members.
+            return shadow.apply_entry(entry).map(drop);
         }
         let batch = CommandBatch::decode(&entry.payload)?;
         for command in batch.commands {
-            let Some(shard) = self.shards.get_mut(&id) else {
+            let Some((shard, (shadow, _))) =
+                self.shards.get_mut(&id).zip(self.shadows.get_mut(&id))
+            else {
                 break;
             };
-            let clock_millis = shard.shadow.clock_millis();
-            let (response, changed) = shard
-                .shadow
-                .apply((batch.level, batch.now_millis), command.clone())?;
-            if shard.shadow.clock_millis() < clock_millis {
+            let clock_millis = shadow.clock_millis();
+            let (response, changed) =
+                shadow.apply((batch.level, batch.now_millis), command.clone())?;
+            if shadow.clock_millis() < clock_millis {
                 shard.reset();
             }
             for (key, _, timestamp) in &changed {
@@ -232,8 +249,18 @@ impl Journal {
                     Closed::Broken(_) => self.broken.extend([(id.table, archive)]),
                     Closed::NotYet => {}
                 },
-                (Upkeep::Configure(_) | Upkeep::ConfigureWithBackups(..), _) => {
-                    if let Some(from) = shard.configured()? {
+                (Upkeep::Split { .. }, Some(Response::Moved(at))) => {
+                    let parts = [shard.part(..at), shard.part(at..)];
+                    self.shards.remove(&id);
+                    self.shards.extend(children(id).zip(parts));
+                }
+                (
+                    Upkeep::Configure(_)
+                    | Upkeep::ConfigureWithBackups(..)
+                    | Upkeep::ConfigureWithSections(..),
+                    _,
+                ) => {
+                    if let Some(from) = shard.configured(shadow.backups()?) {
                         let items = content(self.shards_of(id.table).flat_map(|it| &it.writes));
                         self.loaded.push((id.table, from, items));
                     }
@@ -246,21 +273,41 @@ impl Journal {
 }
 
 impl Shard {
-    fn new(id: ShardId, store: &MemoryStore) -> Result<Self, AnyError> {
-        let shadow = Shadow::new(id, store)?;
+    fn new(shadow: &Shadow) -> Result<Self, AnyError> {
         let items = shadow.items()?;
         let mut shard = Self {
-            applied: shadow.applied_index(),
             writes: Vec::new(),
             prepared: BTreeMap::new(),
             archives: BTreeMap::new(),
             resolved: Timestamp::ZERO,
             inherited: shadow.backups()?,
             loading: None,
-            shadow,
         };
         shard.add(items, (None, 0));
         Ok(shard)
+    }
+
+    /// The history of a child with these hashes.
+    fn part(&self, hashes: impl RangeBounds<u64>) -> Self {
+        let is_own = move |write: &&Write| hashes.contains(&write.key.hash().0);
+        let renumber = |number: usize| self.writes[..number].iter().filter(&is_own).count();
+        let archives = self.archives.iter().map(|(&id, it)| {
+            let covered = Covered {
+                start: renumber(it.start),
+                end: renumber(it.end),
+                reset: it.reset.map(renumber),
+                resolved: it.resolved,
+            };
+            (id, covered)
+        });
+        Self {
+            writes: self.writes.iter().filter(&is_own).cloned().collect(),
+            prepared: BTreeMap::new(),
+            archives: archives.collect(),
+            resolved: self.resolved,
+            inherited: self.inherited.clone(),
+            loading: None,
+        }
     }
 
     fn add(&mut self, changed: Vec<Changed>, (transaction, micros): (Option<TransactionId>, u64)) {
@@ -297,8 +344,7 @@ impl Shard {
     }
 
     /// Notes new archives. Returns the source of a restore that has ended.
-    fn configured(&mut self) -> Result<Option<LoadFrom>, AnyError> {
-        let backups = self.shadow.backups()?;
+    fn configured(&mut self, backups: Backups) -> Option<LoadFrom> {
         let archives = backups.archives.iter();
         for archive in archives.filter(|it| self.inherited.archive(it.id).is_none()) {
             self.archives.entry(archive.id).or_insert(Covered {
@@ -309,7 +355,7 @@ impl Shard {
             });
         }
         let before = std::mem::replace(&mut self.loading, backups.loading.map(|it| it.from));
-        Ok(before.filter(|_| self.loading.is_none()))
+        before.filter(|_| self.loading.is_none())
     }
 
     fn closed(&mut self, archive: u64, resolved: Timestamp) -> Result<(), AnyError> {

@@ -14,10 +14,11 @@ use coordination::simulated::Ensemble;
 use coordination::tree::Node;
 use coordination::{Connect, registry};
 use environment::Environment;
-use model::{NodeId, Table, TableId, TableName, TableState};
+use model::split::is_within;
+use model::{NodeId, Shard, Table, TableId, TableName, TableState};
 use tokio::time::{sleep, timeout};
 
-use super::operator::{LATE, PAUSE, hide_for_good, until_it_works};
+use super::operator::{LATE, PAUSE, hide_for_good, overwrite, until_it_works};
 use crate::host::Exit;
 use crate::invariants::Invariants;
 use crate::rng::Rng;
@@ -138,18 +139,33 @@ pub(super) async fn move_replicas(
     exit.with("the moves are recorded");
 }
 
-/// Tries each node in turn, for some seconds. Only one that is alive is accepted.
-pub(super) async fn recover(operator: Operator, nodes: Vec<NodeId>, exit: Exit) {
+/// Recovers a shard, or the first one that is listed in its place. Tries each node in turn, for some
+/// seconds. Only one that is alive is accepted. Before that, the table gets the `old` shards.
+pub(super) async fn recover(
+    operator: Operator,
+    number: u32,
+    old: Option<Vec<Shard>>,
+    nodes: Vec<NodeId>,
+    exit: Exit,
+) {
+    let table = || {
+        let tables = tables_of(&operator.ensemble.tree()).unwrap_or_default();
+        tables.into_iter().find(|it| it.name.as_str() == BANK[0])
+    };
+    if let Some((shards, table)) = old.zip(table()) {
+        overwrite(&*operator.coordination, &Table { shards, ..table }).await;
+    }
+    let is_related = |row: &Shard| row.stems_from(number) || is_within(number, row.number);
     let recovered = async {
         for node in nodes.iter().map(ToString::to_string).cycle() {
-            if operator
-                .client
-                .recover_shard(BANK[0], 0, &node)
-                .await
-                .is_ok()
-            {
+            let row = table().and_then(|it| it.shards.into_iter().find(is_related));
+            let Some(row) = row.filter(|row| !row.is_recovered()) else {
                 break;
-            }
+            };
+            let _ = operator
+                .client
+                .recover_shard(BANK[0], row.number, &node)
+                .await;
             sleep(PAUSE).await;
         }
     };

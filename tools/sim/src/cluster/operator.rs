@@ -47,6 +47,13 @@ pub(super) async fn hide(
 
 /// Writes an earlier record of a table, as an operator does who restores an old backup.
 pub(super) async fn restore(coordination: Arc<dyn Connect>, table: Table, exit: Exit) {
+    overwrite(&*coordination, &table).await;
+    tokio::time::sleep(LATE).await;
+    exit.with("the old record is restored");
+}
+
+/// Writes a table's record, whatever it has been.
+pub(super) async fn overwrite(coordination: &dyn Connect, table: &Table) {
     let (path, record) = (Node::Table(table.id).path(), table.encode());
     until_it_works(|| async {
         let store = coordination.connect().await?;
@@ -55,8 +62,6 @@ pub(super) async fn restore(coordination: Arc<dyn Connect>, table: Table, exit: 
         Ok::<_, Error>(())
     })
     .await;
-    tokio::time::sleep(LATE).await;
-    exit.with("the old record is restored");
 }
 
 /// Removes a table's records. An attempt whose answer was lost may remove them once more a little

@@ -28,6 +28,8 @@ pub(super) fn tuning(scenario: &Scenario) -> Tuning {
         backfill_items: 3,
         index_comparison_millis: 10_000,
         expiry_delay_millis: 1_000,
+        split_step_bytes: 1 << 10,
+        split_idle_millis: 10_000,
         read_mode: scenario.read_mode,
         ..Tuning::default()
     }
@@ -117,7 +119,11 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
     let things = work.thing_writers.min(1) * FEATURE_SHARDS;
     let purged = work.purged_items.min(1) * PURGE_SHARDS;
     let backed_up = work.backups.map_or(0, |_| BACKUP_SHARDS);
-    let groups = tables.sum::<u64>() + churned + items + things + purged + backed_up;
+    // Shards that split by size have a key each, at least.
+    let children = work
+        .splits
+        .map_or(0, |it| it.most_shards as u64 + work.keys);
+    let groups = children + tables.sum::<u64>() + churned + items + things + purged + backed_up;
     let backlog_bytes = 2 * BACKLOG_BYTES as u64;
     let live_bytes = groups * (4 * scenario.group_log_bytes + 2 * (64 << 10)) + backlog_bytes;
     Bounds {

@@ -4,16 +4,17 @@
 //! The check reads all data and compares it with the counts and the hash that were written in the
 //! same batch as the applied index. A replica that is being created or destroyed may be incomplete.
 //! Its record says so, and no code reads its data. All other replicas must be complete and
-//! readable.
+//! readable. Only the copy for a split has no record.
 
 use std::collections::BTreeSet;
 
 use storage::meta::ReplicaState;
-use storage::snapshot::{stored_shards, verify_shard};
+use storage::snapshot::{current_generation, stored_shards, verify_shard};
 use storage::state::StateStore as _;
 
 use super::found::records;
 use super::{Disks, Invariant};
+use crate::lineage::parent;
 
 pub(super) struct AppliedWithData;
 
@@ -30,10 +31,15 @@ impl Invariant for AppliedWithData {
             .iter()
             .filter(|(_, state)| **state == ReplicaState::Hosted);
         let there: BTreeSet<_> = hosted.map(|(shard, _)| *shard).chain(stored).collect();
+        let is_copy = |shard| {
+            parent(shard).is_some_and(|it| records.contains_key(&it))
+                && matches!(current_generation(&*view, shard), Ok(None))
+        };
         for shard in there {
             match records.get(&shard) {
                 Some(ReplicaState::Hosted) => {}
                 Some(_) => continue,
+                None if is_copy(shard) => continue,
                 None => {
                     return Err(format!(
                         "host {} has something of shard {shard}, which it knows nothing of",

@@ -1,12 +1,10 @@
 //! A deleted table never comes back: its states only move forward.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use coordination::Znode;
-use model::{TableId, TableState};
+use model::{Table, TableId, TableState};
 
 use super::Invariant;
-use crate::znodes::tables_of;
 
 #[derive(Default)]
 pub(super) struct DeletionIsFinal {
@@ -19,8 +17,8 @@ impl Invariant for DeletionIsFinal {
         "deletion-is-final"
     }
 
-    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
-        for table in tables_of(tree)? {
+    fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
+        for table in tables {
             if table.state == TableState::Deleting {
                 self.condemned.insert(table.id);
             } else if self.condemned.contains(&table.id) {

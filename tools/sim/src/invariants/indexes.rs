@@ -5,23 +5,28 @@
 use std::collections::BTreeMap;
 
 use model::{Backups, Cursor, Progress, ShardId, codec};
-use storage::keys::Derived;
+use storage::keys::{Derived, Key};
 use storage::snapshot::current_generation;
 use storage::state::StateStore as _;
 
 use super::stored::stored;
 use super::{Disks, Invariant};
+use crate::lineage::recovered_root;
 
-/// The highest shard number of a table with an index.
-const LAST_SOURCE: u32 = 1;
-
-/// For each shard of an index and each source: the position of its cursor by applied index.
 #[derive(Default)]
-pub(super) struct Indexes(BTreeMap<(ShardId, u32), BTreeMap<u64, u64>>);
+pub(super) struct Indexes {
+    /// For each shard of an index and each source: the position of its cursor by applied index.
+    cursors: BTreeMap<(ShardId, u32), BTreeMap<u64, u64>>,
+    was_restored: bool,
+}
 
 impl Invariant for Indexes {
     fn name(&self) -> &'static str {
         "indexes-follow"
+    }
+
+    fn restored(&mut self) {
+        self.was_restored = true;
     }
 
     fn disks(&mut self, disks: &Disks<'_>) -> Result<(), String> {
@@ -39,16 +44,24 @@ impl Invariant for Indexes {
             let backups = backups.unwrap_or_default();
             let feeds = progress.iter().flat_map(|progress| &progress.feeds);
             let mut feeds = feeds.filter(|feed| backups.archive(feed.table.0).is_none());
-            if let Some(feed) = feeds.find(|feed| feed.fault.is_some()) {
+            // A recovery in the middle of a split loses writes that the index may have.
+            let is_damaged = self.was_restored && recovered_root(shard.number).is_some();
+            if let Some(feed) = feeds.find(|feed| feed.fault.is_some() && !is_damaged) {
                 return Err(format!("shard {shard} has a faulty index: {feed:?}"));
             }
-            for source in 0..=LAST_SOURCE {
-                let Some(Ok(Cursor { position, .. })) =
-                    get(Derived::Cursor(source)).map(|it| codec::decode(&it))
+            let cursor = |source| Derived::Cursor(source).encode(shard, generation).to_vec();
+            for (key, value) in view.scan(&(cursor(0)..cursor(u32::MAX))).flatten() {
+                let (
+                    Ok(Key::Derived {
+                        record: Derived::Cursor(source),
+                        ..
+                    }),
+                    Ok(Cursor { position, .. }),
+                ) = (Key::decode(&key), codec::decode(&value))
                 else {
                     continue;
                 };
-                let seen = self.0.entry((shard, source)).or_default();
+                let seen = self.cursors.entry((shard, source)).or_default();
                 seen.insert(replica.meta.applied_index, position);
                 if !seen.values().is_sorted() {
                     return Err(format!(

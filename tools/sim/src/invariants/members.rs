@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coordination::Znode;
 use datanode::worker::ApplyJob;
-use model::{NodeId, ShardId, Table, TableState};
+use model::split::{ancestors, is_within};
+use model::{Fate, NodeId, ShardId, Table, TableState};
 use raft::{Index, Member, Membership, ReplicaId};
 
 use super::{Invariant, Turn};
-use crate::znodes::tables_of;
+use crate::lineage::children;
 
 /// The latest committed configuration of each group.
 #[derive(Default)]
@@ -127,11 +127,11 @@ impl Invariant for RowsCoverVoters {
         self.was_restored = true;
     }
 
-    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
+    fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
         if self.was_restored || self.committed.0.values().all(|group| group.version == 0) {
             return Ok(());
         }
-        for (id, shard) in tables_of(tree)?.iter().flat_map(Table::shard_ids) {
+        for (id, shard) in tables.iter().flat_map(Table::shard_ids) {
             let mut members = self
                 .committed
                 .0
@@ -151,7 +151,7 @@ impl Invariant for RowsCoverVoters {
 }
 
 /// No member of a group is destroyed, unless it has stopped, its table is deleted or its shard was
-/// given up.
+/// given up. A parent stays until no node needs it to build its children.
 #[derive(Default)]
 pub(super) struct MembersStay {
     committed: Committed,
@@ -159,6 +159,30 @@ pub(super) struct MembersStay {
     running: BTreeMap<(u64, ShardId), ReplicaId>,
     /// The members that were destroyed since the last check of the tables.
     destroyed: Vec<(NodeId, ShardId)>,
+    /// All replicas that have ever run.
+    started: BTreeSet<(NodeId, ShardId)>,
+    was_restored: bool,
+}
+
+impl MembersStay {
+    fn is_needed(&self, table: &Table, shard: ShardId) -> bool {
+        let has_children = children(shard).any(|it| self.committed.0.contains_key(&it));
+        match table.fate(shard.number) {
+            // The node has followed a newer record.
+            _ if self.was_restored && has_children => false,
+            Fate::Listed | Fate::Unlisted => true,
+            Fate::GivenUp | Fate::Unknown => false,
+            Fate::Split => table.shards.iter().any(|row| {
+                let is_beyond = |&node: &NodeId| {
+                    let between = ancestors(row.number).take_while(|it| *it != shard.number);
+                    let mut numbers = between.chain([row.number]);
+                    numbers
+                        .any(|number| self.started.contains(&(node, ShardId { number, ..shard })))
+                };
+                is_within(row.number, shard.number) && !row.nodes.iter().all(is_beyond)
+            }),
+        }
+    }
 }
 
 impl Invariant for MembersStay {
@@ -183,20 +207,30 @@ impl Invariant for MembersStay {
                 self.destroyed.push((turn.node, *shard));
             }
         }
-        let running = turn.worker.replicas();
-        self.running
-            .extend(running.map(|(shard, replica)| ((turn.process, shard), replica.id())));
+        for (shard, replica) in turn.worker.replicas() {
+            if self
+                .running
+                .insert((turn.process, shard), replica.id())
+                .is_none()
+            {
+                self.started.insert((turn.node, shard));
+            }
+        }
         Ok(())
     }
 
-    fn tables(&mut self, tree: &BTreeMap<String, Znode>) -> Result<(), String> {
-        for (node, shard) in self.destroyed.drain(..) {
+    fn restored(&mut self) {
+        self.was_restored = true;
+    }
+
+    fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
+        for (node, shard) in std::mem::take(&mut self.destroyed) {
             let is_in_use = |table: &Table| {
                 table.id == shard.table
                     && table.state == TableState::Available
-                    && table.shard(shard.number).is_some()
+                    && self.is_needed(table, shard)
             };
-            if tables_of(tree)?.iter().any(is_in_use) {
+            if tables.iter().any(is_in_use) {
                 return Err(format!("{node} destroys a member of shard {shard}"));
             }
         }

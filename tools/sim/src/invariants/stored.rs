@@ -1,5 +1,8 @@
 //! The items that a node has stored, by shard, read from its applied state.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use model::{Item, ShardId};
 use storage::keys::{self, Key};
 use storage::meta::{ReplicaState, ShardMeta};
@@ -8,6 +11,27 @@ use storage::state::{StateStore as _, StateView};
 
 use super::Disks;
 use super::found::records;
+use crate::shadow::AnyError;
+
+/// The whole state of a replica.
+#[derive(PartialEq, Eq)]
+pub(super) struct Contents {
+    pub(super) meta: ShardMeta,
+    /// The other records, by the parts of their keys that follow the generation.
+    pub(super) records: BTreeMap<Vec<u8>, Bytes>,
+}
+
+impl Contents {
+    pub(super) fn read(view: &dyn StateView, shard: ShardId) -> Result<Self, AnyError> {
+        let (generation, meta) = load_meta(view, shard)?.ok_or("its state is missing")?;
+        let mut records = BTreeMap::new();
+        for entry in view.scan(&keys::contents(shard, generation)) {
+            let (key, value) = entry?;
+            records.insert(keys::generation_part(&key).to_vec(), value);
+        }
+        Ok(Self { meta, records })
+    }
+}
 
 pub(super) struct StoredShard {
     pub(super) shard: ShardId,

@@ -128,8 +128,27 @@ impl Nemesis {
                 let mut others = at.nodes;
                 others.retain(|node| *node != at.node);
                 self.is_due_once(cluster, kind, 10)
-                    && cluster.command(Command::Recover, 0)
+                    && cluster.command(
+                        Command::Recover {
+                            shard: 0,
+                            restores: false,
+                        },
+                        0,
+                    )
                     && self.down(cluster, &others, Death::Process, 12_000, 16_000)
+            }
+            Kind::LoseAnswersInSplit => {
+                self.tamper(cluster, |tampering, _| tampering.lose_answers = 1.0)
+            }
+            Kind::RecoverInSplit if !self.is_due_once(cluster, kind, 6) => false,
+            Kind::PowerInSplit
+            | Kind::NodeMissesSplit
+            | Kind::RoutersDieInSplit
+            | Kind::OutageInSplit
+            | Kind::RecoverInSplit => {
+                self.wait_for_split(kind);
+                // It counts when it hits one.
+                false
             }
             Kind::ClockSkew => self.clock(cluster, kind, at.server),
             Kind::SlowBackupStore

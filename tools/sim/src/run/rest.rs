@@ -1,18 +1,20 @@
 //! Whether the cluster has settled. Every node is registered and holds what its tables list. All
-//! replicas of a shard have applied the same entries. No table is being created or deleted, and no
-//! transaction is prepared.
+//! replicas of a shard have applied the same entries. No table is being created or deleted, no
+//! shard splits, and no transaction is prepared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Call, FinalState, History, Outcome};
-use model::{NodeId, Shard, ShardId, Table, TableId, TableState};
+use model::{Fate, NodeId, Shard, ShardId, Table, TableId, TableState};
+use shard::Lineage;
 use storage::keys::{self, Key};
 use storage::meta::ReplicaState;
-use storage::snapshot::load_meta;
+use storage::snapshot::{load_meta, stored_shards};
 use storage::state::StateStore as _;
 
 use crate::cluster::Cluster;
 use crate::invariants::{intents, ledger_entries, name_of, records_at_rest};
+use crate::lineage::parent;
 use crate::network::HostId;
 use crate::znodes::tables_of;
 
@@ -89,7 +91,38 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
     }
     let mut shards = tables.iter().flat_map(Table::shard_ids);
     let unsettled = shards.find_map(|(id, shard)| unsettled(cluster, id, shard));
-    unsettled.or_else(|| still_prepared(cluster))
+    let splitting = || {
+        cluster
+            .nodes()
+            .into_iter()
+            .find_map(|it| still_splits(cluster, it, &tables))
+    };
+    unsettled
+        .or_else(splitting)
+        .or_else(|| still_prepared(cluster))
+}
+
+/// A copy, an unlisted child or a parent on a node.
+fn still_splits(cluster: &Cluster, node: HostId, tables: &[Table]) -> Option<String> {
+    let view = cluster.disks(node)?.store().view();
+    stored_shards(&*view).ok()?.into_iter().find_map(|shard| {
+        let table = tables.iter().find(|table| table.id == shard.table);
+        let what = match load_meta(&*view, shard).ok()? {
+            None => parent(shard).map(|_| "a copy")?,
+            Some((generation, _)) => match table?.fate(shard.number) {
+                Fate::Split => "a parent",
+                Fate::Unlisted | Fate::GivenUp => "not listed",
+                _ => Lineage::load(&*view, shard, generation)
+                    .ok()?
+                    .retired
+                    .map(|_| "retired")?,
+            },
+        };
+        Some(format!(
+            "splits-end: shard {shard} on host {} is {what}",
+            node.0
+        ))
+    })
 }
 
 /// A prepared transaction on a node. The ledger may have finished it already. If the router that

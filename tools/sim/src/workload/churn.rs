@@ -52,6 +52,9 @@ pub async fn churn(mut worker: Worker, what: Churn, workload: Workload) {
                 found_everywhere(&worker, &name).await;
             }
             work(&mut worker, &name, &incarnation).await;
+            if workload.splits.is_some() {
+                begin_split(&mut worker, &name).await;
+            }
             if worker.rng.chance(what.transactions) {
                 certain &= delete_under_transactions(&mut worker, &name, &workload).await;
             } else if certain {
@@ -68,6 +71,14 @@ pub async fn churn(mut worker: Worker, what: Churn, workload: Workload) {
             given_up += what.names;
         }
     }
+}
+
+/// Leaves a split at any of its steps, for the deletion to meet it. The pause leaves the nodes time
+/// for other splits.
+async fn begin_split(worker: &mut Worker, name: &str) {
+    tokio::time::sleep(Duration::from_millis(worker.rng.between(0, 5_000))).await;
+    let (at, millis) = (worker.rng.number(), worker.rng.between(20, 150));
+    worker.split(name, 0, Some(at), millis).await;
 }
 
 async fn work(worker: &mut Worker, name: &str, incarnation: &str) {

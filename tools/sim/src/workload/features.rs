@@ -4,7 +4,7 @@
 //! |---|---|
 //! | writers | put, update and delete items, also in transactions. Some items expire within seconds, others in half an hour |
 //! | the owner | creates and deletes the index `passing` again and again, and reads it |
-//! | a consumer | reads the stream, and builds its own copy of the table from it |
+//! | a consumer | reads the stream, parents before their children, and builds its own copy of the table from it |
 //!
 //! | property | meaning |
 //! |---|---|
@@ -74,6 +74,10 @@ pub struct Replay {
     items: Items,
     /// For each shard of the stream: its last sequence number.
     read: BTreeMap<String, Value>,
+    /// The shards that were read to their ends.
+    ended: BTreeSet<String>,
+    /// See [`Workload::early_expiry_seconds`].
+    early_seconds: u64,
 }
 
 impl Worker {
@@ -237,8 +241,11 @@ impl Worker {
         }
     }
 
-    pub async fn consume_things(mut self) -> Replay {
-        let mut replay = Replay::default();
+    pub async fn consume_things(mut self, workload: &Workload) -> Replay {
+        let mut replay = Replay {
+            early_seconds: workload.early_expiry_seconds,
+            ..Replay::default()
+        };
         while !self.record.stopped() {
             sleep(Duration::from_millis(self.rng.around(1_500))).await;
             self.read_stream(&mut replay).await;
@@ -246,7 +253,7 @@ impl Worker {
         replay
     }
 
-    /// Reads a page of each shard of the stream. Each failure ends the round.
+    /// Reads a page of each shard whose parent has ended. Each failure ends the round.
     async fn read_stream(&self, replay: &mut Replay) -> Option<()> {
         let arn = self.describe_things().await["LatestStreamArn"].take();
         let stream = self
@@ -255,30 +262,37 @@ impl Worker {
             .ok()?;
         for shard in stream["StreamDescription"]["Shards"].as_array()? {
             let id = shard["ShardId"].as_str()?;
+            let parent = shard["ParentShardId"].as_str();
+            if replay.ended.contains(id) || parent.is_some_and(|it| !replay.ended.contains(it)) {
+                continue;
+            }
             let last = replay.read.get(id);
             let from = last.map_or("TRIM_HORIZON", |_| "AFTER_SEQUENCE_NUMBER");
             let from = json!({"StreamArn": arn, "ShardId": id, "ShardIteratorType": from, "SequenceNumber": last});
             let iterator = self.call("GetShardIterator", &from).await.ok()?;
             let page = self.call("GetRecords", &iterator).await.ok()?;
             for record in page["Records"].as_array()? {
-                self.replay(record, &mut replay.items);
+                self.replay(record, replay);
                 replay
                     .read
                     .insert(id.to_owned(), record["dynamodb"]["SequenceNumber"].clone());
+            }
+            if page["NextShardIterator"].is_null() {
+                replay.ended.insert(id.to_owned());
             }
         }
         Some(())
     }
 
-    fn replay(&self, record: &Value, items: &mut Items) {
+    fn replay(&self, record: &Value, replay: &mut Replay) {
         let change = &record["dynamodb"];
         let (key, old, new) = (
             key_of(&change["Keys"]),
             change.get("OldImage"),
             change.get("NewImage"),
         );
-        let known = items.remove(&key);
-        items.extend(new.map(|new| (key, new.clone())));
+        let known = replay.items.remove(&key);
+        replay.items.extend(new.map(|new| (key, new.clone())));
         if known.as_ref() != old || old == new {
             self.complain(
                 "stream-is-exact",
@@ -287,7 +301,7 @@ impl Worker {
         }
         let has_expired = old
             .and_then(expiry_of)
-            .is_some_and(|t| t <= self.true_seconds());
+            .is_some_and(|t| t <= self.true_seconds() + replay.early_seconds);
         if record.get("userIdentity").is_some() && !has_expired {
             let what = format!("at {} the stream has {record}", self.true_seconds());
             self.complain("never-expires-early", what);

@@ -1,5 +1,5 @@
-//! A further replica of a shard, which no fault hits. It applies one command at a time, so no write
-//! hides another.
+//! A further replica of a shard, which no fault hits. It applies one entry or one command at a
+//! time, so no write hides another.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -9,23 +9,23 @@ use model::{
     Backups, Cause, Change, Command, Item, Key, Level, Response, ShardId, Timestamp, codec,
 };
 use raft::{Entry, EntryKind, Index, Term};
-use shard::{CommandBatch, StateMachine};
+use shard::{CommandBatch, Retired, StateMachine};
 use storage::keys::{self, Derived};
-use storage::state::{Batch, MemoryStore, StateStore as _};
+use storage::state::{Batch, MemoryStore, StateStore as _, StateView};
 
-pub(super) type AnyError = Box<dyn Error>;
+pub(crate) type AnyError = Box<dyn Error>;
 
-pub(super) struct Shadow {
+pub(crate) struct Shadow {
     store: MemoryStore,
     machine: StateMachine,
 }
 
 /// A key, its new item or none, and its timestamp.
-pub(super) type Changed = (Key, Option<Bytes>, Timestamp);
+pub(crate) type Changed = (Key, Option<Bytes>, Timestamp);
 
 impl Shadow {
-    /// Begins with the state of a node's replica. Only a recovered shard has items by then.
-    pub(super) fn new(shard: ShardId, node: &MemoryStore) -> Result<Self, AnyError> {
+    /// Begins with the state of a node's replica. A child or a recovered shard has items by then.
+    pub(crate) fn new(shard: ShardId, node: &MemoryStore) -> Result<Self, AnyError> {
         let (store, mut batch) = (MemoryStore::new(), Batch::new());
         for entry in node.view().scan(&keys::shard(shard)) {
             let (key, value) = entry?;
@@ -37,15 +37,15 @@ impl Shadow {
         Ok(Self { store, machine })
     }
 
-    pub(super) fn applied_index(&self) -> u64 {
+    pub(crate) fn applied_index(&self) -> u64 {
         self.machine.meta().applied_index
     }
 
-    pub(super) fn clock_millis(&self) -> u64 {
+    pub(crate) fn clock_millis(&self) -> u64 {
         self.machine.meta().clock_millis
     }
 
-    pub(super) fn items(&self) -> Result<Vec<Changed>, AnyError> {
+    pub(crate) fn items(&self) -> Result<Vec<Changed>, AnyError> {
         let range = keys::items(self.machine.shard(), self.machine.generation());
         let mut items = Vec::new();
         for entry in self.store.view().scan(&range) {
@@ -58,8 +58,28 @@ impl Shadow {
         Ok(items)
     }
 
+    pub(crate) fn retired(&self) -> Option<Retired> {
+        self.machine.retired()
+    }
+
+    pub(crate) fn view(&self) -> Arc<dyn StateView> {
+        self.store.view()
+    }
+
+    /// Applies a whole entry as the next one, and returns the responses to its commands.
+    pub(crate) fn apply_entry(&mut self, entry: &Entry) -> Result<Vec<Response>, AnyError> {
+        let index = Index(self.applied_index() + 1);
+        let (staged, batch) = self.machine.stage(&[Entry {
+            index,
+            ..entry.clone()
+        }])?;
+        let applied = self.machine.end(staged, &self.store.write(batch))?;
+        self.store.persist()?;
+        Ok(applied.into_iter().flat_map(|it| it.responses).collect())
+    }
+
     /// Applies a command of an entry with this level and clock.
-    pub(super) fn apply(
+    pub(crate) fn apply(
         &mut self,
         (level, now_millis): (Level, u64),
         command: Command,
@@ -118,7 +138,7 @@ impl Shadow {
     }
 
     /// The archives and the mark `loading` that the shard has.
-    pub(super) fn backups(&self) -> Result<Backups, AnyError> {
+    pub(crate) fn backups(&self) -> Result<Backups, AnyError> {
         let at = Derived::Backups.encode(self.machine.shard(), self.machine.generation());
         let stored = self.store.get(&at)?;
         let backups = stored.as_ref().map(codec::decode).transpose()?;
