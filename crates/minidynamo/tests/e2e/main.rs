@@ -38,6 +38,7 @@ mod routers;
 mod security;
 mod sessions;
 mod snapshot;
+mod splits;
 mod startup;
 mod strangers;
 mod streams;

@@ -29,6 +29,7 @@ mod process;
 mod residue;
 mod sample;
 mod scale;
+mod stream;
 mod workload;
 mod zookeeper;
 
@@ -45,6 +46,7 @@ pub(crate) use process::{BINARY, Process, dev};
 pub(crate) use residue::{OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on};
 pub(crate) use sample::Sample;
 pub(crate) use scale::Scale;
+pub(crate) use stream::stream_records;
 pub(crate) use workload::{Expected, Workload, WorkloadOptions, WriteResult};
 pub(crate) use zookeeper::ZooKeeper;
 

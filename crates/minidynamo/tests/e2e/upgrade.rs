@@ -20,8 +20,9 @@ use serde_json::json;
 
 use self::orders::Orders;
 use crate::replacing::{TABLE, all_work, load};
+use crate::splits::split;
 use crate::support::{
-    BINARY, Cli, ClusterOptions, Directory, Machine, Process, Sample, create_until_there,
+    BINARY, Cli, Cluster, ClusterOptions, Directory, Machine, Process, Sample, create_until_there,
     node_id_in,
 };
 
@@ -200,6 +201,9 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
             cli.ok(&["transact-put", "mixed", "a", "1", TABLE, "b", "2"])
                 .await;
             cli.ok(&["delete-table", "mixed"]).await;
+            if step < 5 && (routers_first || place == 4) {
+                assert_no_split(&cluster).await;
+            }
             if place == 1 {
                 // Snapshots and changes of the members go from each version to the other.
                 let drained = node_id_in(&cluster.data_dir(0)).to_string();
@@ -207,9 +211,8 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
                 all_work(&cluster, &drained).await;
             }
         }
-        Orders::at(cluster.routers[0].address())
-            .assert_expires()
-            .await;
+        split_old_tables(&cluster, 7).await;
+        workload.reach(workload.confirmed() + 2000, WITHIN).await;
         let confirmed = workload.confirmed();
         let history = workload.stop().await;
         eprintln!(
@@ -224,5 +227,38 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
                 .await
                 .contains("older version")
         );
+    }
+}
+
+/// The first router must have this version, and another process the last one.
+async fn assert_no_split(cluster: &Cluster) {
+    let cli = Cli::new(cluster.routers[0].address());
+    let refused = cli.run(&["split-shard", TABLE, "0"]).await;
+    refused.assert_failed(2, "older version");
+    assert_eq!(all_work(cluster, "").await.shards.len(), 8);
+}
+
+/// Splits the tables that the last release has created. `added` is the number of orders.
+async fn split_old_tables(cluster: &Cluster, added: usize) {
+    let (cli, orders) = (cluster.cli(), Orders::at(cluster.routers[0].address()));
+    split(&cli, &[TABLE, "0"]).await;
+    assert_eq!(all_work(cluster, "").await.shards.len(), 9);
+    // A shard with a single order has no hash that halves it.
+    for (shard, at) in [
+        ("0", "2aaaaaaaaaaaaaaa"),
+        ("1", "8000000000000000"),
+        ("2", "d555555555555555"),
+    ] {
+        split(&cli, &["orders", shard, "--at", at]).await;
+    }
+    let all = added + 12;
+    for number in added..all {
+        orders.add(number).await;
+    }
+    orders.assert_counts(all, all, all).await;
+    assert!(orders.other_records(all).await.is_empty());
+    orders.assert_expires().await;
+    for table in [TABLE, "orders"] {
+        cluster.assert_verified(table).await;
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use client::Client;
 use serde_json::{Value, json};
 
-use crate::support::eventually;
+use crate::support::{eventually, stream_records};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
@@ -132,7 +132,7 @@ impl Orders {
     pub(super) async fn other_records(&self, added: usize) -> Vec<Value> {
         let is_added = |it: &Value| it["dynamodb"]["NewImage"]["day"]["S"] == "monday";
         eventually("the stream has the new orders", WITHIN, || async {
-            let records = self.records().await.map_err(|error| error.to_string())?;
+            let records = stream_records(&self.0, "orders").await?;
             let (new, old): (Vec<Value>, Vec<Value>) = records.into_iter().partition(is_added);
             if new.len() != added {
                 return Err(format!("{} of {added}", new.len()));
@@ -143,31 +143,5 @@ impl Orders {
                 .collect::<Vec<_>>())
         })
         .await
-    }
-
-    async fn records(&self) -> Result<Vec<Value>, client::Error> {
-        let arn = self.describe().await["LatestStreamArn"].take();
-        let stream = self
-            .call("DescribeStream", json!({ "StreamArn": arn }))
-            .await;
-        let mut records = Vec::new();
-        for shard in stream["StreamDescription"]["Shards"].as_array().unwrap() {
-            let request = json!({
-                "StreamArn": arn,
-                "ShardId": shard["ShardId"],
-                "ShardIteratorType": "TRIM_HORIZON",
-            });
-            let mut request = self.try_call("GetShardIterator", &request).await?;
-            loop {
-                let page = self.try_call("GetRecords", &request).await?;
-                let found = page["Records"].as_array().unwrap();
-                if found.is_empty() {
-                    break;
-                }
-                records.extend_from_slice(found);
-                request = json!({ "ShardIterator": page["NextShardIterator"] });
-            }
-        }
-        Ok(records)
     }
 }
