@@ -84,11 +84,11 @@ pub(crate) struct MetricsSource {
 }
 
 impl MetricsSource {
-    /// The status of all replicas that are not in quarantine.
+    /// The status of all replicas that are neither retired nor in quarantine.
     pub(crate) async fn replicas(&self) -> Vec<ReplicaStatus> {
         let mut replicas = self.workers.describe(None).await;
         let quarantined = self.quarantined.of(None);
-        replicas.retain(|replica| !quarantined.contains_key(&replica.shard));
+        replicas.retain(|replica| !replica.is_retired && !quarantined.contains_key(&replica.shard));
         replicas
     }
 

@@ -587,6 +587,8 @@ impl Replicas {
             self.hands.runtime.write_log(forgotten.collect()).await?;
         }
         let gone: Vec<_> = records.keys().copied().collect();
+        let splits = Arc::clone(self.hands.readers.splits());
+        let _busy = splits.bulk_work.lock().await;
         self.blocking(move |store| {
             for shard in gone {
                 destroy_shard(&*store, shard)?;

@@ -149,6 +149,9 @@ impl Splitter {
         );
         while let Some(next) = step {
             self.go_on(shard, cut).await?;
+            if self.links.readers.retired(shard).is_none() {
+                self.remove_parents().await;
+            }
             let store = Arc::clone(&self.store);
             let read = self.links.offload.run(move || {
                 store.wait_before_bulk(bytes);

@@ -151,10 +151,13 @@ impl Service {
         let mut copy = splits.copy.subscribe();
         let ended = copy.wait_for(|copy| copy.is_none_or(|it| it.shard == shard && it.is_complete));
         drop(timeout(ANSWER_WITHIN, ended).await);
-        Ok(self
-            .look(shard, move |it| it.has_copy(cut))
-            .await?
-            .then_some(cut))
+        Ok(self.can_start(shard, cut).await.then_some(cut))
+    }
+
+    /// Whether this node could start the children at once.
+    async fn can_start(&self, shard: ShardId, cut: Cut) -> bool {
+        self.look(shard, move |it| it.has_copy(cut)).await == Ok(true)
+            && self.readers.splits().bulk_work.try_lock().is_ok()
     }
 
     /// Prepares that are on their way may still come before the split, which then does nothing. So
@@ -178,6 +181,9 @@ impl Service {
         let mut refusal = None;
         while reader.retired().is_none() && refusal.is_none() && now() <= until {
             if reader.undecided_count() == 0 || mutant!(SplitWhilePrepared) {
+                if !self.can_start(shard, cut).await {
+                    break;
+                }
                 let answer = self
                     .links
                     .try_propose(shard, Upkeep::Split { version, cut })

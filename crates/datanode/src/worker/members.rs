@@ -31,7 +31,9 @@ impl Worker {
         // The children get the members that the parent has when they are built.
         let is_split = |command: &Command| matches!(command, Command::Upkeep(it) if matches!(**it, Upkeep::Split { .. }));
         if let Some(Group::Running(group)) = self.groups.get(&shard)
-            && (group.is_retired || has_to_apply(&group.replica, is_split))
+            && (group.is_retired
+                || group.proposals.iter().any(|it| is_split(&it.command))
+                || has_to_apply(&group.replica, is_split))
             && !mutant!(MembersChangeAfterSplit)
         {
             return answer(Err("the shard is being split".to_owned()));

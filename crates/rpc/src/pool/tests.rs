@@ -134,6 +134,10 @@ impl DataNode for Echo {
         Err(Status::unimplemented("change_members"))
     }
 
+    async fn split(&self, _: Request<internal::SplitRequest>) -> Results<internal::SplitResponse> {
+        Err(Status::unimplemented("split"))
+    }
+
     async fn stored(
         &self,
         _: Request<internal::StoredRequest>,

@@ -100,8 +100,10 @@ impl Children {
         }
     }
 
-    /// Whether the totals are for the indexes that the parent has now.
-    pub(super) fn fit(&self, configured: Option<&Configured>) -> bool {
+    /// Drops the totals of removed indexes. Returns false if the parent has a new one.
+    pub(super) fn follow(&mut self, configured: Option<&Configured>) -> bool {
+        self.indexes
+            .retain(|it| indexes(configured).any(|(table, _)| table == it.table));
         indexes(configured).eq(self.indexes.iter().map(|it| (it.table, &it.index)))
     }
 

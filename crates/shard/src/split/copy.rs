@@ -20,16 +20,24 @@ use storage::state::{Batch, Scan, StoreError};
 use super::children::Children;
 use crate::{Broken, StateMachine};
 
+/// The most that a step reads in addition, to outrun the writers.
+const MAX_EXTRA_BYTES: usize = 32 << 20;
+
 pub(crate) struct SplitCopy {
     children: Children,
     /// The keys from the cursor on.
     rest: KeyRange,
     /// Those of them that have changed since the last step began.
     noted: BTreeSet<Bytes>,
+    /// The bytes that were written to them.
+    noted_bytes: usize,
 }
 
 /// The records that a copy still lacks.
-pub struct CopyStep(Scan);
+pub struct CopyStep {
+    rest: Scan,
+    extra_bytes: usize,
+}
 
 /// The first of these records.
 pub struct CopyRecords {
@@ -38,14 +46,16 @@ pub struct CopyRecords {
 }
 
 impl CopyStep {
-    /// Reads about this many bytes.
+    /// Reads about this many bytes, and twice what the last step saw written ahead of the cursor.
+    /// Otherwise the cursor might never pass the end of a change log that grows.
     pub fn read(self, max_bytes: usize) -> Result<CopyRecords, StoreError> {
         let (mut records, mut bytes, mut is_last) = (Vec::new(), 0, true);
-        for entry in self.0 {
+        for entry in self.rest {
             let (key, value) = entry?;
             bytes += key.len() + value.len();
-            records.push((key, value));
-            if bytes >= max_bytes {
+            // A slice would keep its whole block in the store's memory.
+            records.push((key, Bytes::copy_from_slice(&value)));
+            if bytes >= max_bytes + self.extra_bytes {
                 is_last = false;
                 break;
             }
@@ -56,12 +66,13 @@ impl CopyStep {
 
 impl StateMachine {
     /// Begins a copy into the lower and the upper child, or into one of them. The store must have
-    /// no keys of these. A snapshot or a change of the indexes ends the copy.
+    /// no keys of these. A snapshot or a new index ends the copy.
     pub fn begin_copy(&mut self, cut: Cut, children: [Option<ShardId>; 2]) {
         self.copy = Some(Box::new(SplitCopy {
             children: Children::new(self, cut, children),
             rest: keys::contents(self.shard, self.generation),
             noted: BTreeSet::new(),
+            noted_bytes: 0,
         }));
     }
 
@@ -80,7 +91,10 @@ impl StateMachine {
     pub fn copy_step(&mut self) -> Option<CopyStep> {
         let copy = self.copy.as_mut().filter(|it| !it.rest.is_empty())?;
         copy.noted.clear();
-        Some(CopyStep(self.store.view().scan(&copy.rest)))
+        Some(CopyStep {
+            rest: self.store.view().scan(&copy.rest),
+            extra_bytes: (2 * std::mem::take(&mut copy.noted_bytes)).min(MAX_EXTRA_BYTES),
+        })
     }
 
     /// Ends the step that was begun last.
@@ -124,12 +138,13 @@ impl StateMachine {
     /// Adds to a batch, before it is written, what it means for the children.
     pub(crate) fn repeat_in_copy(&mut self, batch: &mut Batch) -> Result<(), Broken> {
         self.copy
-            .take_if(|it| !it.children.fit(self.configured.as_ref()));
+            .take_if(|it| !it.children.follow(self.configured.as_ref()));
         let Some(copy) = &mut self.copy else {
             return Ok(());
         };
         for (key, new) in batch.clone() {
             if key[..] >= copy.rest.start[..] {
+                copy.noted_bytes += key.len() + new.map_or(0, |it| it.len());
                 copy.noted
                     .extend(Some(key).filter(|_| !mutant!(NotedKeyOverwritten)));
             } else if !mutant!(WriteNotRepeated) {

@@ -178,6 +178,18 @@ fn a_new_index_ends_the_copy_and_its_backfill_refuses_the_split() {
 }
 
 #[test]
+fn a_copy_outruns_large_writes_and_outlasts_an_index() {
+    let mut replica = filled();
+    let write = |it: &mut Replica| {
+        assert!(it.log.len() < 100);
+        it.put_item("a", &[("v", s(&it.log.len().to_string().repeat(400)))]);
+    };
+    replica.copy(CUT, write).unwrap();
+    replica.configure(Features::default());
+    assert!(replica.machine.has_copy(CUT));
+}
+
+#[test]
 fn a_copy_notices_damage() {
     let (mut replica, mut batch) = (filled(), Batch::new());
     batch.delete(keys::item(SHARD, 1, &key("3")));

@@ -70,7 +70,11 @@ impl Replicas {
             .hands
             .offload
             .run(move || build(&store, &log, &from, shard, &membership));
-        match built.await.map_err(|error| error.to_string())? {
+        let built = {
+            let _busy = self.hands.readers.splits().bulk_work.lock().await;
+            built.await
+        };
+        match built.map_err(|error| error.to_string())? {
             Ok((generation, meta)) => {
                 tracing::warn!(%shard, items = meta.items, "recovered a shard from this node's replica");
                 self.host(

@@ -21,6 +21,7 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 }
 
 #[test]
+#[allow(clippy::too_many_lines)] // A list of cases.
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
 (Mutant::MembersChangeAfterSplit, members::no_member_changes_during_or_after_a_split),
