@@ -3,7 +3,7 @@
 //! | DynamoDB's | here |
 //! |---|---|
 //! | a stream's label | the time in [`Stream::id`] |
-//! | a shard of the stream | a shard of the table |
+//! | a shard of the stream | a shard of the table, or one that has split |
 //! | a sequence number | the position in the shard's change log |
 //! | an iterator | text with all that the next read needs, so that any router can continue |
 
@@ -18,7 +18,7 @@ use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::{Error, Exception, Region, member, table, table_name, time};
 
-pub use records::{GetRecords, GetShardIterator};
+pub use records::{GetRecords, GetShardIterator, no_such_shard};
 pub use search::TimeSearch;
 pub use shards::{DescribeStream, ListStreams};
 
@@ -204,6 +204,12 @@ fn label(stream: &Stream) -> String {
 
 fn shard_id(stream: &Stream, number: u32) -> String {
     format!("shardId-{:020}-{number:08x}", stream.id)
+}
+
+/// The inverse of [`shard_id`].
+fn shard_number(stream: &Stream, id: &str) -> Option<u32> {
+    let number = u32::from_str_radix(id.rsplit('-').next()?, 16).ok()?;
+    (shard_id(stream, number) == id).then_some(number)
 }
 
 /// It ends with the shard's number, so that it is unique in its stream.

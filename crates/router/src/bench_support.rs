@@ -1,5 +1,5 @@
-//! For the benchmarks of this crate: finds the node for a key without sending anything. Not part of
-//! the public API.
+//! For the benchmarks of this crate: finds the node for a key without sending anything, and times
+//! the controller's plans. Not part of the public API.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,8 +10,9 @@ use futures::FutureExt as _;
 use model::{Consistency, Key, NodeId, Operation, Read, ShardId, Table};
 use tokio::time::Instant;
 
+pub use crate::controller::repair::sample::time_plans;
 use crate::data_nodes::DataNodes;
-use crate::data_nodes::policy::{Event, Policy, Step};
+use crate::data_nodes::policy::{AfterSplit, Event, Policy, Step};
 use crate::data_nodes::run::Request;
 use crate::directory::{Directory, Snapshot, TableEntry, nodes_of};
 use crate::options::Timing;
@@ -71,6 +72,7 @@ impl Routing {
                 consistency,
             }),
             deadline: Instant::now() + Duration::from_secs(5),
+            split: AfterSplit::default(),
         };
         self.ask(&request)
     }

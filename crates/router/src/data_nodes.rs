@@ -11,9 +11,10 @@
 //! |---|---|---|
 //! | `NO_LEADER`, `NO_QUORUM`, `SHARD_NOT_HOSTED`, `OVERLOADED`, not sent | certainly not by this attempt | yes |
 //! | `OUTCOME_UNKNOWN`, a lost connection, no answer yet | perhaps, or it may be applied later | yes: its request id ensures that it takes effect once |
+//! | `MOVED` | certainly not by this attempt | by the caller, to a child |
 //! | success | yes | – |
 //!
-//! The router reports "not applied" only if *every* attempt ended as in the first row. Otherwise
+//! The router reports "not applied" only if *every* attempt was certainly not applied. Otherwise
 //! the result is `OUTCOME_UNKNOWN`, unless a later attempt succeeds: all attempts have the same
 //! request id, so that success is the write's own. Reads change nothing, so their outcome is never
 //! unknown.

@@ -7,8 +7,9 @@
 //! | [`call`] | says who asks, and waits for a leader if the caller wants that |
 //! | [`gate`] | checks the caller's rights, and opens tables |
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
-//! | [`pages`] | reads pages of tables, indexes and streams |
+//! | [`pages`] | reads pages of tables and indexes |
 //! | [`route`] | sends an operation to its shard |
+//! | [`streams`] | reads the shards of streams |
 //!
 //! The modules [`transaction`](crate::transaction), [`tables`](crate::tables) and
 //! [`cluster`](crate::cluster) do the work of their operations. They get the parts that they need,
@@ -22,6 +23,7 @@ pub(crate) mod gate;
 mod items;
 mod pages;
 mod route;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,6 +42,7 @@ use crate::access::insecure::Insecure;
 use crate::admin::Admin;
 use crate::background::report;
 use crate::cluster::status::{self, Status};
+use crate::cluster::survey::Surveys;
 use crate::data_nodes::DataNodes;
 use crate::directory::Directory;
 use crate::health::Health;
@@ -68,6 +71,7 @@ pub(crate) struct Database {
     /// Why the router does not speak DynamoDB's protocol, although it should.
     no_dynamodb: Option<String>,
     request_ids: RequestIds,
+    surveys: Surveys,
 }
 
 impl Database {
@@ -98,6 +102,7 @@ impl Database {
                 reports: Arc::default(),
                 shared: Arc::default(),
             },
+            surveys: Surveys::default(),
             own_writes,
             directory,
             data_nodes,
@@ -196,6 +201,7 @@ impl Database {
         let counters = &self.transactions.counters;
         status::status(
             admin,
+            &self.surveys,
             counters,
             self.notices(),
             self.security(),

@@ -19,9 +19,10 @@
 //! # Caveats
 //!
 //! Without the coordination store the copy stays as it is. Requests for the tables in it still
-//! work.
+//! work, also after their shards have split: see [`routes`].
 
 pub(crate) mod read;
+mod routes;
 pub(crate) mod snapshot;
 pub(crate) mod sync;
 
@@ -34,6 +35,7 @@ use parking_lot::RwLock;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
+pub(crate) use routes::Routes;
 pub(crate) use snapshot::{Snapshot, TableEntry, nodes_of};
 
 /// How many look-ups may wait. Callers beyond this limit get an error.
@@ -52,6 +54,7 @@ pub(crate) struct Lookup {
 #[derive(Debug)]
 pub(crate) struct Directory {
     snapshot: ArcSwap<Snapshot>,
+    splits: routes::Splits,
     /// Increases with each new snapshot.
     changes: watch::Sender<u64>,
     /// The queue of the sync task. `None` without a session.
@@ -62,6 +65,7 @@ impl Directory {
     pub(crate) fn new() -> Self {
         Self {
             snapshot: ArcSwap::default(),
+            splits: routes::Splits::default(),
             changes: watch::Sender::new(0),
             sync: RwLock::new(None),
         }
@@ -150,6 +154,7 @@ impl Directory {
 
     pub(crate) fn publish(&self, snapshot: Snapshot) {
         self.snapshot.store(Arc::new(snapshot));
+        self.drop_outdated_routes();
         self.changes.send_modify(|count| *count += 1);
     }
 }

@@ -7,13 +7,14 @@
 //! 2. The router asks again until the index table has confirmed that position.
 //! 3. The leaders of the index table answer the read, because followers may not have the change yet.
 //!
-//! Writes that arrive meanwhile don't prolong the wait.
+//! Writes that arrive meanwhile don't prolong the wait. If a shard splits, the router waits for
+//! both children.
 
 use std::time::Duration;
 
 use api::Error;
 use futures::{StreamExt as _, stream};
-use model::{Features, Page, Progress, Table, TableId};
+use model::{HashRange, KeyHash, Page, Progress, Table, TableId};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::background::backoff::Backoff;
@@ -25,36 +26,41 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_m
 /// How many shards are asked at a time.
 const AT_ONCE: usize = 64;
 
-/// Waits until the index table has all changes of `owner`, then reads it. `progress` asks a shard of
-/// `owner`, and `page` reads the index table, both consistently. `None` if that takes too long.
+/// Waits until the index table has all changes of `owner`, then reads it. `progress` asks the shard of
+/// `owner` that has a hash, and also returns its range. `page` reads the index table. Both read
+/// consistently. `None` if that takes too long.
 pub(crate) async fn read<P, R>(
     owner: &Table,
     index: TableId,
-    progress: impl Fn(u32, Instant) -> P,
+    progress: impl Fn(KeyHash, Instant) -> P,
     page: impl Fn(Instant) -> R,
     deadline: Instant,
 ) -> Option<Page>
 where
-    P: Future<Output = Result<(Features, Progress), Error>>,
+    P: Future<Output = Result<(Progress, HashRange), Error>>,
     R: Future<Output = Result<Page, Error>>,
 {
     let deadline = deadline.min(Instant::now() + LONGEST_WAIT);
     let progress = &progress;
-    let until_fed = |shard| async move {
+    let until_fed = |mut left: HashRange| async move {
         let (mut target, mut backoff) = (None, Backoff::between(PAUSES));
         loop {
-            if let Ok((_, progress)) = progress(shard, deadline).await {
-                let target = *target.get_or_insert(progress.last);
-                let lacks_it = progress.feed(index).is_some_and(|feed| feed.needs(target));
+            if let Ok((progress, hashes)) = progress(KeyHash(left.first), deadline).await {
+                let last = *target.get_or_insert(progress.last);
+                let lacks_it = progress.feed(index).is_some_and(|feed| feed.needs(last));
                 if !lacks_it || mutant!(IndexReadDoesNotWait) {
-                    return;
+                    if hashes.last >= left.last {
+                        return;
+                    }
+                    (left.first, target) = (hashes.last + 1, None);
+                    continue;
                 }
             }
             backoff.pause().await;
         }
     };
     let fresh = async {
-        let shards: Vec<_> = owner.shards.iter().map(|shard| shard.number).collect();
+        let shards: Vec<_> = owner.shards.iter().map(|shard| shard.range).collect();
         stream::iter(shards)
             .for_each_concurrent(AT_ONCE, until_fed)
             .await;
@@ -67,4 +73,36 @@ where
         }
     };
     timeout_at(deadline, fresh).await.ok()?
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::future::ready;
+
+    use model::NodeId;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn it_asks_all_descendants_of_a_shard() {
+        let old = Table::new(TableId(1), "people".parse().unwrap(), vec![vec![NodeId(1)]]);
+        let (mut new, asked) = (old.clone(), RefCell::new(Vec::new()));
+        assert!(new.split(0, 100) && new.split(4096, 50));
+        let progress = |hash, _| {
+            let (_, shard) = new.shard_of(hash).unwrap();
+            asked.borrow_mut().push(shard.number);
+            ready(Ok((Progress::default(), shard.range)))
+        };
+        let (page, deadline) = (
+            |_| ready(Ok(Page::default())),
+            Instant::now() + LONGEST_WAIT,
+        );
+        assert!(
+            read(&old, TableId(2), progress, page, deadline)
+                .await
+                .is_some()
+        );
+        assert_eq!(asked.take(), [12288, 12289, 4097]);
+    }
 }

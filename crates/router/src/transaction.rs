@@ -17,6 +17,7 @@
 //! | [`release`] | lets shards drop the commits that all participants have |
 //! | [`examine`] | shows a transaction to an operator, and takes a decision for it |
 //! | [`group`] | executes one operation on one group, that is on one shard |
+//! | [`moved`] | follows a group's keys after a split |
 //! | [`deleted`] | determines whether a group's table is deleted |
 //! | [`counters`] | the counters that `status` shows |
 //!
@@ -41,6 +42,7 @@ pub(crate) mod counters;
 pub(crate) mod deleted;
 pub(crate) mod examine;
 pub(crate) mod group;
+mod moved;
 pub(crate) mod one_shard;
 pub(crate) mod plan;
 pub(crate) mod read;

@@ -1568,6 +1568,30 @@ catalogue! {
         needs: "transactions during a split",
         caught_by: Soak("split-races"),
     }
+    MovedForgetsAttempt "moved-forgets-attempt" {
+        mistake: "A router forgets at a child that the parent may have applied the write.",
+        violates: "what was reported as not applied is never seen",
+        needs: "a lost answer just before a split, and a child that refuses",
+        caught_by: Test("router"),
+    }
+    DecidedByOneChild "decided-by-one-child" {
+        mistake: "A router sends a decision for a shard that has split to only one child.",
+        violates: "transactions are whole",
+        needs: "a recovery by a router that does not know the children",
+        caught_by: Soak("split-races"),
+    }
+    StatusWithForeignKeys "status-with-foreign-keys" {
+        mistake: "A recovery asks one child about the keys of both.",
+        violates: "transactions are whole",
+        needs: "a recovery of an old transaction by a router that does not know the children",
+        caught_by: Soak("split-races"),
+    }
+    OneShardCommitDenied "one-shard-commit-denied" {
+        mistake: "A router repeats a transaction in the children that their parent may have committed.",
+        violates: "a transaction takes effect once",
+        needs: "a lost answer just before a split",
+        caught_by: Soak("split-races"),
+    }
     StartNeedsZookeeper "start-needs-zookeeper" {
         mistake: "A node starts children only after it has heard from ZooKeeper.",
         violates: "writes go on",

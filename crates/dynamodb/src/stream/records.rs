@@ -1,11 +1,14 @@
 //! `GetShardIterator` and `GetRecords`.
 
 use items::EncodedItem;
+use model::split::Fate;
 use model::{Cause, Change, ChangePage, Progress, Stream, Table};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{StreamName, TimeSearch, number_after, sequence_number, shard_id, shard_member, view};
+use super::{
+    StreamName, TimeSearch, number_after, sequence_number, shard_member, shard_number, view,
+};
 use crate::attribute::ItemJson;
 use crate::error::to_json;
 use crate::json::Json;
@@ -33,7 +36,13 @@ fn positions(number: &str, shard_id: &str) -> Option<(u64, u64)> {
     (number_after(shard, position) == number).then_some((position, position))
 }
 
-fn no_such_shard() -> Error {
+/// Whether a stream may have this shard. Only the data nodes know whether an unlisted child exists.
+fn may_exist(table: &Table, shard: u32) -> bool {
+    table.continuing(shard).is_some() || table.fate(shard) == Fate::Unlisted
+}
+
+/// The stream has no shard with the requested id.
+pub fn no_such_shard() -> Error {
     let message = "Requested resource not found: Shard does not exist";
     Error::new(Exception::ResourceNotFound, message)
 }
@@ -141,8 +150,7 @@ impl GetShardIterator {
 
     /// The number of the shard.
     pub fn shard(&self, table: &Table, stream: &Stream) -> Result<u32, Error> {
-        let mut numbers = table.shards.iter().map(|shard| shard.number);
-        let found = numbers.find(|number| shard_id(stream, *number) == self.shard);
+        let found = shard_number(stream, &self.shard).filter(|&it| may_exist(table, it));
         found.ok_or_else(no_such_shard)
     }
 
@@ -249,9 +257,11 @@ impl GetRecords {
         Ok(request)
     }
 
-    /// Fails unless the table has the iterator's shard. It may have been recovered since.
+    /// Fails if the table can't have the iterator's shard. It may have been recovered since.
     pub fn check_shard(&self, table: &Table) -> Result<(), Error> {
-        table.shard(self.shard).map(drop).ok_or_else(no_such_shard)
+        may_exist(table, self.shard)
+            .then_some(())
+            .ok_or_else(no_such_shard)
     }
 
     /// The response.

@@ -1,9 +1,13 @@
 //! `ListStreams` and `DescribeStream`.
 
-use model::{Progress, Stream, Table, TableName};
+use std::collections::BTreeSet;
+
+use model::{Progress, Stream, Table, TableName, split};
 use serde_json::{Value, json};
 
-use super::{StreamName, number_after, sequence_number, shard_id, shard_member, view};
+use super::{
+    StreamName, number_after, sequence_number, shard_id, shard_member, shard_number, view,
+};
 use crate::json::Json;
 use crate::{Error, Region, member, table, table_name};
 
@@ -68,6 +72,23 @@ impl ListStreams {
     }
 }
 
+/// The table's shards and their ancestors, also those without records: consumers expect whole
+/// chains. An ancestor is left out if a recovery has replaced the shard with its change log.
+fn stream_shards(table: &Table) -> BTreeSet<u32> {
+    let line = |number| {
+        let source = split::source(number);
+        split::ancestors(number)
+            .take_while(move |&it| it >= source)
+            .chain([number])
+    };
+    table.shards.iter().flat_map(|it| line(it.number)).collect()
+}
+
+/// The shard that a consumer must finish before this one.
+fn parent_among(shards: &BTreeSet<u32>, number: u32) -> Option<u32> {
+    split::ancestors(number).find(|it| shards.contains(it))
+}
+
 /// Describes a stream with a page of its shards.
 #[derive(Debug, Clone)]
 pub struct DescribeStream {
@@ -75,45 +96,55 @@ pub struct DescribeStream {
     pub name: StreamName,
     after: Option<String>,
     limit: usize,
-    /// Asks for the children of a shard. There are none, because shards don't split.
-    only_children: bool,
+    /// Asks only for the children of the shard with this id.
+    children_of: Option<String>,
 }
 
 impl DescribeStream {
     /// Reads the request.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
-        let filter = request.get("ShardFilter");
-        if let Some(filter) = filter {
+        let mut children_of = None;
+        if let Some(filter) = request.get("ShardFilter") {
             member::choice(filter, "Type", &["CHILD_SHARDS"])?;
-            member::required(filter, "ShardId")?;
+            children_of = Some(member::required(filter, "ShardId")?.as_str()?.to_owned());
         }
         Ok(Self {
             name: StreamName::of_request(request)?,
             after: shard_member(request, "ExclusiveStartShardId")?,
             limit: limit(request, u32::MAX)?,
-            only_children: filter.is_some(),
+            children_of,
         })
     }
 
-    fn remaining(&self, table: &Table, stream: &Stream) -> Vec<u32> {
-        let numbers = table.shards.iter().map(|shard| shard.number);
+    /// The number of the shard whose children it asks for.
+    pub fn parent(&self, stream: &Stream) -> Option<u32> {
+        shard_number(stream, self.children_of.as_ref()?)
+    }
+
+    /// Children have higher numbers, so they follow their parents.
+    fn remaining(&self, all: &BTreeSet<u32>, stream: &Stream) -> Vec<u32> {
+        let parent = self.parent(stream);
+        let is_wanted = |&number: &u32| {
+            self.children_of.is_none() || (parent.is_some() && parent_among(all, number) == parent)
+        };
         let follows = |number: &u32| Some(shard_id(stream, *number)) > self.after;
-        let mut numbers: Vec<_> = numbers
-            .filter(|it| !self.only_children && follows(it))
-            .collect();
-        numbers.sort_unstable();
-        numbers
+        all.iter()
+            .copied()
+            .filter(is_wanted)
+            .filter(follows)
+            .collect()
     }
 
     /// The numbers of the shards on this page.
     pub fn shards(&self, table: &Table, stream: &Stream) -> Vec<u32> {
-        let mut numbers = self.remaining(table, stream);
+        let mut numbers = self.remaining(&stream_shards(table), stream);
         numbers.truncate(self.limit);
         numbers
     }
 
     /// The response, from the progress of each of these shards.
     pub fn response(&self, table: &Table, stream: &Stream, shards: &[(u32, Progress)]) -> String {
+        let all = stream_shards(table);
         let shard = |(number, progress): &(u32, Progress)| {
             let range = progress.stream(stream.id);
             let last = range.and_then(|range| range.last);
@@ -125,7 +156,12 @@ impl DescribeStream {
             if let Some(last) = last {
                 range["EndingSequenceNumber"] = sequence_number(*number, last.max(first)).into();
             }
-            json!({"SequenceNumberRange": range, "ShardId": shard_id(stream, *number)})
+            let mut shard =
+                json!({"SequenceNumberRange": range, "ShardId": shard_id(stream, *number)});
+            if let Some(parent) = parent_among(&all, *number) {
+                shard["ParentShardId"] = shard_id(stream, parent).into();
+            }
+            shard
         };
         let status = match stream.disabled {
             None if table.configured < stream.id => "ENABLING",
@@ -143,7 +179,7 @@ impl DescribeStream {
             "StreamViewType": view(stream),
             "TableName": table.name,
         });
-        let has_more = self.remaining(table, stream).len() > shards.len();
+        let has_more = self.remaining(&all, stream).len() > shards.len();
         if let Some((last, _)) = shards.last().filter(|_| has_more) {
             description["LastEvaluatedShardId"] = shard_id(stream, *last).into();
         }
@@ -153,7 +189,31 @@ impl DescribeStream {
 
 #[cfg(test)]
 mod tests {
+    use model::{NodeId, TableId};
+
     use super::*;
+
+    #[test]
+    fn a_stream_has_all_ancestors_whose_change_logs_go_on() {
+        let mut table = Table::new(TableId(1), "people".parse().unwrap(), vec![vec![NodeId(1)]]);
+        assert!(table.split(0, 100) && table.split(4097, 200));
+        let all = stream_shards(&table);
+        assert_eq!(all, [0, 4096, 4097, 12290, 12291].into());
+        assert_eq!(
+            [0, 12291].map(|it| parent_among(&all, it)),
+            [None, Some(4097)]
+        );
+
+        let recovered = table.shard(12290).unwrap().recovered(NodeId(1), 0);
+        let new = recovered.number;
+        table.place(recovered);
+        let all = stream_shards(&table);
+        assert_eq!(all, [0, 4096, 12291, new].into());
+        assert_eq!(
+            [new, 12291].map(|it| parent_among(&all, it)),
+            [None, Some(0)]
+        );
+    }
 
     #[test]
     fn at_most_100_streams_can_be_requested() {

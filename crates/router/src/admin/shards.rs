@@ -11,6 +11,7 @@ use model::{
 use tokio::time::Instant;
 
 use super::Admin;
+use crate::data_nodes::policy::AfterSplit;
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::data_nodes::unexpected_response;
 use crate::directory::{being_deleted, not_found};
@@ -27,11 +28,19 @@ pub(crate) fn gone() -> Error {
 
 /// `MOVED`, if the record lists a shard's descendants or its successor. With a successor the hash is
 /// 0, which divides no shard.
-fn moved(table: &Table, number: u32) -> Option<Error> {
+pub(crate) fn moved(table: &Table, number: u32) -> Option<Error> {
     match table.fate(number) {
         Fate::Split => Some(Error::moved(table.split_hash(number).unwrap_or_default())),
         Fate::GivenUp => Some(Error::moved(0)),
         Fate::Listed | Fate::Unlisted | Fate::Unknown => None,
+    }
+}
+
+pub(crate) fn progress_in(response: Response) -> Result<(Features, Progress), Error> {
+    match response.into_progress() {
+        Ok((schema, progress)) => Ok((schema.features, progress)),
+        Err(Response::Progress(None)) => Ok(Default::default()),
+        Err(_) => Err(unexpected_response("read of a shard's progress")),
     }
 }
 
@@ -91,12 +100,7 @@ impl Admin {
         deadline: Instant,
     ) -> Result<(Features, Progress), Error> {
         let read = Operation::Read(Read::Progress { consistency });
-        let response = self.send(table, shard, read, deadline).await?;
-        match response.into_progress() {
-            Ok((schema, progress)) => Ok((schema.features, progress)),
-            Err(Response::Progress(None)) => Ok(Default::default()),
-            Err(_) => Err(unexpected_response("read of a shard's progress")),
-        }
+        progress_in(self.send(table, shard, read, deadline).await?)
     }
 
     /// Sends an operation to a shard of exactly this table, whichever table has its name by now.
@@ -119,6 +123,7 @@ impl Admin {
             replicas: &placed.nodes,
             operation,
             deadline,
+            split: AfterSplit::default(),
         };
         match self
             .data_nodes

@@ -17,7 +17,7 @@ use tracing::{debug, info, warn};
 use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{backups, features, index_marks, jobs, relist, repair, splits};
 use crate::background::report;
-use crate::data_nodes::policy::Limits;
+use crate::data_nodes::policy::{AfterSplit, Limits};
 use crate::data_nodes::run::{End, Request, Reread};
 use crate::database::Database;
 use crate::directory::TableEntry;
@@ -276,6 +276,7 @@ impl Hands {
             replicas: &placed.nodes,
             operation: Command::Seal.into(),
             deadline: Instant::now() + self.database.options.timing.seal_timeout,
+            split: AfterSplit::default(),
         };
         // If one of the nodes has destroyed its replica, the others may be no majority. Stop here,
         // the state machine tries again later.

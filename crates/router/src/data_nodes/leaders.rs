@@ -37,7 +37,7 @@ impl Leaders {
         }
     }
 
-    /// Forgets the shards of tables that no longer exist.
+    /// Forgets the shards that no longer exist.
     pub(crate) fn retain(&self, exists: impl Fn(ShardId) -> bool) {
         for part in &self.parts {
             part.write().retain(|&shard, _| exists(shard));

@@ -25,7 +25,10 @@
 //! same write can succeed once the other transaction is decided. The router repeats it, with
 //! growing pauses, until the deadline.
 //!
-//! If a write may have been applied, none of these errors ends it. The router continues until a
+//! `MOVED` ends the attempts at once, because the shard has split. The caller asks a child, and
+//! passes on whether a write [may have been applied](is_in_doubt).
+//!
+//! If a write may have been applied, no other error ends it. The router continues until a
 //! replica knows the outcome or the deadline passes.
 
 use std::time::Duration;
@@ -38,6 +41,23 @@ use rpc::{Answer, NotSent, Outcome};
 /// Followers forward it to their leader. So if the leader's disk hangs, all replicas are silent
 /// until it has handed the shard over.
 const SILENCE_FACTOR: u32 = 4;
+
+/// The detail of a `MOVED` that follows a write with an unknown outcome.
+const IN_DOUBT: &str = "in_doubt";
+
+/// Whether the parent may have applied the write before it answered with this `MOVED`.
+pub(crate) fn is_in_doubt(moved: &Error) -> bool {
+    moved.metadata.contains_key(IN_DOUBT)
+}
+
+/// What a request to a child knows about the split. The default is for all other requests.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct AfterSplit {
+    /// The record does not list the child, so its nodes may still be starting it.
+    pub(crate) is_unlisted: bool,
+    /// An ancestor may have applied the write.
+    pub(crate) is_in_doubt: bool,
+}
 
 /// Determines which replicas can execute an operation, and whether its outcome can be unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,6 +173,8 @@ pub(crate) struct Policy {
     outstanding: usize,
     /// An attempt has ended, and it may have been applied.
     maybe_applied: bool,
+    /// Until this time, a node that lacks the shard may be starting it.
+    starts_until: Duration,
     /// Whether the table's record was already read again.
     table_read: bool,
     /// Whether a replica was asked in this round to answer even if it is behind.
@@ -187,6 +209,7 @@ impl Policy {
             current: None,
             outstanding: 0,
             maybe_applied: false,
+            starts_until: Duration::ZERO,
             table_read: false,
             takes_old: false,
             silent: 0,
@@ -194,6 +217,14 @@ impl Policy {
             wake_at: Duration::ZERO,
             last: None,
         }
+    }
+
+    /// Must be called before the first step.
+    pub(crate) fn continue_after(&mut self, split: AfterSplit) {
+        if split.is_unlisted {
+            self.starts_until = self.limits.unreachable_patience;
+        }
+        self.maybe_applied = split.is_in_doubt && !mutant!(MovedForgetsAttempt);
     }
 
     pub(crate) fn step(&mut self, now: Duration, event: Event) -> Step {
@@ -298,6 +329,7 @@ impl Policy {
         Some(match error.reason {
             Reason::NoLeader => Verdict::NoLeader,
             Reason::NoQuorum => Verdict::NoQuorum,
+            Reason::ShardNotHosted if error.moved_at().is_some() => return None,
             Reason::ShardNotHosted | Reason::TableNotFound | Reason::TableNotReady => {
                 Verdict::NotHosted
             }
@@ -404,7 +436,9 @@ impl Policy {
         if some(Verdict::Conflict) {
             return None;
         }
-        if some(Verdict::NotHosted) && !self.table_read {
+        // Nodes start a child within moments. ZooKeeper knows nothing of that, and may be slow.
+        let is_starting = some(Verdict::NotHosted) && now < self.starts_until;
+        if some(Verdict::NotHosted) && !self.table_read && !is_starting {
             self.table_read = true;
             return Some(Step::ReadTable);
         }
@@ -419,7 +453,7 @@ impl Policy {
         if self.may_be_applied() || some(Verdict::NoLeader) || some(Verdict::Unknown) {
             return None;
         }
-        if some(Verdict::NoQuorum) {
+        if some(Verdict::NoQuorum) && !is_starting {
             return Some(self.give_up(Reason::NoQuorum));
         }
         if some(Verdict::NotHosted) {
@@ -462,6 +496,11 @@ impl Policy {
     /// Returns a final refusal, or `OUTCOME_UNKNOWN` if an earlier attempt may have been applied.
     fn refuse(&self, error: Error) -> Step {
         if self.may_be_applied() {
+            // A child knows all that its parent has applied. The hash 0 stands for a recovered
+            // shard, which may not.
+            if error.moved_at().is_some_and(|at| at > 0) {
+                return Step::Finish(Err(error.with(IN_DOUBT, true)));
+            }
             return Step::Finish(Err(Error::outcome_unknown(format_args!(
                 "an attempt was not answered, and a later one was refused ({error})"
             ))));

@@ -713,4 +713,75 @@ fn the_mutants_are_noticed() {
     assert!(is_noticed(Mutant::SilenceIsAbsence, test));
     let test = a_write_that_still_waits_for_an_answer_is_unknown_at_the_deadline;
     assert!(is_noticed(Mutant::RouterDenies, test));
+    let test = a_child_does_not_deny_what_its_parent_may_have_applied;
+    assert!(is_noticed(Mutant::MovedForgetsAttempt, test));
+}
+
+fn moved() -> Outcome {
+    let (leader, result) = (None, Err(Error::moved(100)));
+    Outcome::Answer(Answer { leader, result })
+}
+
+/// A write that is sent to `A`, for a child that is not listed.
+fn begin_at_child(is_in_doubt: bool) -> Script {
+    let mut policy = Policy::new(Write, limits(), [(A, false), (B, false), (C, false)]);
+    policy.continue_after(AfterSplit {
+        is_unlisted: true,
+        is_in_doubt,
+    });
+    let step = policy.step(Duration::ZERO, Event::Begin);
+    Script {
+        policy,
+        now: 0,
+        step,
+    }
+}
+
+#[test]
+fn moved_ends_a_request_and_tells_whether_it_may_be_applied() {
+    let reread = |at| {
+        begin(Write)
+            .lost(A)
+            .event(Event::TableGone(Error::moved(at)))
+    };
+    for (script, expected) in [
+        (begin(Write).ended(A, moved()), false),
+        (begin(EventualRead).lost(A).ended(B, moved()), false),
+        (begin(Write).lost(A).ended(B, moved()), true),
+        (begin(Write).at(1000).time_up().ended(B, moved()), true),
+        (begin_at_child(true).ended(A, moved()), true),
+        (reread(100), true),
+    ] {
+        let Step::Finish(Err(error)) = script.step else {
+            panic!("{:?}", script.step);
+        };
+        assert_eq!(
+            (error.moved_at(), is_in_doubt(&error)),
+            (Some(100), expected)
+        );
+    }
+    reread(0).fails(Reason::OutcomeUnknown);
+}
+
+#[test]
+fn a_child_does_not_deny_what_its_parent_may_have_applied() {
+    let refused = |is_in_doubt| {
+        begin_at_child(is_in_doubt)
+            .at(5000)
+            .says(A, Reason::NoLeader)
+    };
+    refused(false).fails(Reason::NoLeader);
+    refused(true).fails(Reason::OutcomeUnknown);
+}
+
+#[test]
+fn a_child_gets_time_to_start_before_zookeeper_is_asked() {
+    let round = |script: Script| {
+        script
+            .says(A, Reason::ShardNotHosted)
+            .says(B, Reason::NoQuorum)
+            .says(C, Reason::ShardNotHosted)
+    };
+    let script = round(begin_at_child(false)).waits(10);
+    round(script.at(1000).time_up()).reads_table();
 }

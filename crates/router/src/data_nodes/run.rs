@@ -12,7 +12,7 @@ use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep_until};
 
 use super::DataNodes;
-use super::policy::{Event, Kind, Limits, Policy, Step};
+use super::policy::{AfterSplit, Event, Kind, Limits, Policy, Step};
 use rpc::{Answer, NotSent, Outcome, Waiting};
 
 /// Pause between two rounds over a shard's replicas: initial and maximum.
@@ -24,6 +24,7 @@ pub(crate) struct Request<'a> {
     pub(crate) replicas: &'a [NodeId],
     pub(crate) operation: Operation,
     pub(crate) deadline: Instant,
+    pub(crate) split: AfterSplit,
 }
 
 impl Request<'_> {
@@ -39,7 +40,7 @@ pub(crate) enum Reread {
     Same,
     /// The name now belongs to another table.
     Replaced,
-    /// The table can't be used. Callers get this error.
+    /// The table or the shard can't be used. Callers get this error.
     Gone(Error),
 }
 
@@ -75,6 +76,7 @@ impl DataNodes {
     {
         let begin = Instant::now();
         let mut policy = Policy::new(request.kind(), limits, self.in_order(&request));
+        policy.continue_after(request.split);
         let mut attempts = FuturesUnordered::new();
         let alarm = sleep_until(begin);
         tokio::pin!(alarm);

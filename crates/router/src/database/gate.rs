@@ -24,7 +24,7 @@ use super::call::Call;
 use crate::access::limits::Use;
 use crate::access::visit::Visit;
 use crate::admin::Admin;
-use crate::directory::{Snapshot, TableEntry, not_found};
+use crate::directory::{Routes, Snapshot, TableEntry, not_found};
 use crate::metrics::Kind;
 use crate::tables::list::TablePage;
 use crate::tables::{describe, list};
@@ -200,6 +200,11 @@ impl Database {
         let entry = self.directory.snapshot().by_name(name).cloned();
         let entry = entry.filter(|entry| !entry.value.is_hidden());
         Ok(entry.map(|entry| OpenTable { entry, right }))
+    }
+
+    /// An open table with the splits that its record does not show yet.
+    pub(crate) fn routes(&self, table: &OpenTable) -> Routes {
+        self.directory.routes(Arc::clone(&table.entry))
     }
 
     /// What an operation on this table needs, or one on the whole cluster.

@@ -76,7 +76,7 @@ impl Database {
         };
         let answer = self.operate(table, key.hash(), Operation::Read(get), deadline);
         match answer.await? {
-            (Response::Item(item), place) => Ok((item, place.table)),
+            (Response::Item(item), place) => Ok((item, place.table.id)),
             _ => Err(unexpected_response("get")),
         }
     }
@@ -143,7 +143,7 @@ impl Database {
         let (response, place) = self.operate(table, key.hash(), operation, deadline).await?;
         match &response {
             Response::Applied { version } | Response::Written(Written { version, .. }) => {
-                self.own_writes.add(place.table, &key, *version);
+                self.own_writes.add(place.table.id, &key, *version);
             }
             Response::FailedFor(_) | Response::UpdateFailed(_) => {}
             _ => return Err(unexpected_response("write")),

@@ -1,11 +1,7 @@
-//! Reads pages of tables, indexes and streams.
+//! Reads pages of tables and indexes.
 
 use api::Error;
-use bytes::Bytes;
-use model::{
-    ChangePage, Consistency, IndexSource, KeyHash, Operation, Page, Read, Response, Scan, Table,
-    TableId,
-};
+use model::{Consistency, IndexSource, KeyHash, Operation, Page, Read, Response, Scan, TableId};
 use tokio::time::Instant;
 
 use super::call::Call;
@@ -13,8 +9,9 @@ use super::gate::{OpenTable, TableRef};
 use super::route::Place;
 use super::{Database, before};
 use crate::access::limits::{Use, read_units};
-use crate::admin::shards::gone;
+use crate::admin::shards::{gone, progress_in};
 use crate::data_nodes::unexpected_response;
+use crate::directory::Routes;
 use crate::fresh_index;
 use crate::metrics::{Kind, failure};
 
@@ -23,7 +20,7 @@ use crate::metrics::{Kind, failure};
 enum Scanned<'a> {
     Table(TableRef<'a>),
     /// The table that has an index's entries, and where in it they are.
-    Index(&'a Table, IndexSource),
+    Index(&'a Routes, IndexSource),
 }
 
 impl Database {
@@ -61,7 +58,7 @@ impl Database {
         scan: &Scan,
         consistency: Consistency,
     ) -> Result<Page, Error> {
-        let (owner, deadline) = (&owner.value, call.deadline);
+        let deadline = call.deadline;
         let attempt = || self.index_page(owner, table, source, scan.clone(), consistency, deadline);
         self.paid_page(call, consistency, attempt).await
     }
@@ -80,7 +77,7 @@ impl Database {
 
     async fn index_page(
         &self,
-        owner: &Table,
+        owner: &OpenTable,
         table: TableId,
         source: IndexSource,
         scan: Scan,
@@ -89,10 +86,11 @@ impl Database {
     ) -> Result<Page, Error> {
         let request = self.requests.begin(Kind::of_page(&scan));
         let entry = self.directory.snapshot().by_id(table).cloned();
-        let page = match &entry {
+        let page = match entry {
             Some(entry) => {
-                let index = Scanned::Index(&entry.value, source);
-                let is_global = table != owner.id;
+                let entries = self.directory.routes(entry);
+                let index = Scanned::Index(&entries, source);
+                let is_global = table != owner.value.id;
                 if is_global
                     && let Some(page) = self.fresh_page(owner, index, &scan, deadline).await
                 {
@@ -111,7 +109,7 @@ impl Database {
     /// read will do, or must do.
     async fn fresh_page(
         &self,
-        owner: &Table,
+        owner: &OpenTable,
         index: Scanned<'_>,
         scan: &Scan,
         deadline: Instant,
@@ -119,12 +117,15 @@ impl Database {
         let Scanned::Index(entries, _) = index else {
             return None;
         };
-        if !self.options.fresh_index_reads || !self.own_writes.touch(owner.id, None) {
+        if !self.options.fresh_index_reads || !self.own_writes.touch(owner.value.id, None) {
             return None;
         }
-        let progress = |shard, deadline| {
-            self.admin
-                .read_progress(owner, shard, Consistency::Strong, deadline)
+        let owner = &self.routes(owner);
+        let progress = |hash, deadline| async move {
+            let consistency = Consistency::Strong;
+            let read = Operation::Read(Read::Progress { consistency });
+            let (response, place) = self.operate_in(owner, hash, read, deadline).await?;
+            Ok((progress_in(response)?.1, place.hashes))
         };
         let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
         fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
@@ -219,86 +220,8 @@ impl Database {
                     scan,
                     consistency,
                 });
-                let (_, shard) = table.shard_of(hash).ok_or_else(gone)?;
-                let response = self.admin.send(table, shard.number, read, deadline).await?;
-                Ok((
-                    response,
-                    Place {
-                        table: table.id,
-                        hashes: shard.range,
-                    },
-                ))
+                self.operate_in(table, hash, read, deadline).await
             }
         }
-    }
-
-    /// Reads a page of a stream from one shard. It includes what was written through this router,
-    /// unless the shard has no leader.
-    pub(crate) async fn changes(
-        &self,
-        call: Call<'_>,
-        (table, shard): (&OpenTable, u32),
-        stream: u64,
-        range: (Option<u64>, u32),
-    ) -> Result<ChangePage, Error> {
-        let attempt = || self.change_page((&table.value, shard), stream, range, call.deadline);
-        self.check_rate(call, Use::Read)?;
-        let units = |page: &ChangePage| {
-            let changes = page.changes.iter();
-            let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
-            read_units(images.map(Bytes::len).sum(), Consistency::Eventual)
-        };
-        call.paid_read(attempt, units).await
-    }
-
-    /// When a shard has logged the change at this position. `None` if it has trimmed the change.
-    ///
-    /// It reads the change log, because a page of a stream leaves out what fills a new index.
-    pub(crate) async fn time_of_change(
-        &self,
-        call: Call<'_>,
-        (table, shard): (&OpenTable, u32),
-        position: u64,
-    ) -> Result<Option<u64>, Error> {
-        let attempt = || {
-            let (after, last) = (position.saturating_sub(1), position);
-            let read = Operation::Read(Read::ChangeLog { after, last });
-            self.admin.send(&table.value, shard, read, call.deadline)
-        };
-        match call.retry_until_leader(attempt).await? {
-            Response::Changes(page) => Ok(page.changes.first().map(|(_, change)| change.millis)),
-            _ => Err(unexpected_response("read of a change log")),
-        }
-    }
-
-    async fn change_page(
-        &self,
-        (table, shard): (&Table, u32),
-        stream: u64,
-        (after, limit): (Option<u64>, u32),
-        deadline: Instant,
-    ) -> Result<ChangePage, Error> {
-        let read = async |consistency, deadline| {
-            let read = Operation::Read(Read::Changes {
-                stream,
-                after,
-                limit,
-                consistency,
-            });
-            match self.admin.send(table, shard, read, deadline).await? {
-                Response::Changes(page) => Ok(page),
-                _ => Err(unexpected_response("read of a stream")),
-            }
-        };
-        let request = self.requests.begin(Kind::ReadStream);
-        let page = if self.own_writes.touch(table.id, None)
-            && let Ok(page) = read(Consistency::Strong, before(deadline)).await
-        {
-            Ok(page)
-        } else {
-            read(Consistency::Eventual, deadline).await
-        };
-        request.end(failure(&page));
-        page
     }
 }

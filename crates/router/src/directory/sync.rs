@@ -185,8 +185,10 @@ impl DirectorySync<'_> {
             snapshot.live = listing.entries.into_keys().collect();
         }
         if dirty.all_tables || !dirty.tables.is_empty() {
-            self.leaders
-                .retain(|shard| snapshot.by_id(shard.table).is_some());
+            self.leaders.retain(|shard| {
+                let table = snapshot.by_id(shard.table);
+                table.is_some_and(|it| it.value.shard(shard.number).is_some())
+            });
         }
         *dirty = Dirty::default();
         snapshot.complete = true;

@@ -1,9 +1,14 @@
 //! The operations on streams.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
 use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
-use ::dynamodb::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName};
-use model::{Consistency, Progress, Stream, Table};
+use ::dynamodb::stream::{
+    DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName, no_such_shard,
+};
+use model::{Consistency, Progress, Stream};
 
 use super::batch::some_at_a_time;
 use super::error::Failure;
@@ -36,16 +41,46 @@ impl Service {
         call: Call<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let describe = DescribeStream::parse(request)?;
-        let (table, stream) = self.find_stream(&describe.name, call).await?;
-        let table = &table.value;
+        let (open, stream) = self.find_stream(&describe.name, call).await?;
+        // The record may lack splits. A shard that has ended must be listed with its children.
+        let routes = self.database.routes(&open);
+        let (open, mut table) = (&open, Cow::Borrowed(&*routes));
+        if let Some(parent) = describe.parent(&stream) {
+            let line: Vec<_> = model::split::ancestors(parent).collect();
+            for shard in line.into_iter().rev().chain([parent]) {
+                if table.shard(shard).is_some()
+                    && let (_, Some(at)) = self
+                        .progress(open, shard, Consistency::Strong, call)
+                        .await?
+                {
+                    table.to_mut().split(shard, at);
+                }
+            }
+        }
         // Only the leader knows for certain that a shard of the stream has ended.
         let consistency = Consistency::strong_if(stream.disabled.is_some());
-        let shards = describe.shards(table, &stream).into_iter();
-        let shards = shards.map(|shard| async move {
-            Ok((shard, self.progress(table, shard, consistency, call).await?))
-        });
-        let shards: Result<Vec<_>, Failure> = some_at_a_time(shards).await.into_iter().collect();
-        Ok(describe.response(table, &stream, &shards?).into())
+        let mut known = BTreeMap::new();
+        loop {
+            let page = describe.shards(&table, &stream);
+            let mut missing = page.clone();
+            missing.retain(|shard| !known.contains_key(shard));
+            if missing.is_empty() {
+                let shards: Vec<_> = page
+                    .iter()
+                    .filter_map(|it| known.remove_entry(it))
+                    .collect();
+                return Ok(describe.response(&table, &stream, &shards).into());
+            }
+            let ask =
+                |shard| async move { (shard, self.progress(open, shard, consistency, call).await) };
+            for (shard, answer) in some_at_a_time(missing.into_iter().map(ask)).await {
+                let (progress, at) = answer?;
+                known.insert(shard, progress);
+                if let Some(at) = at.filter(|_| table.shard(shard).is_some()) {
+                    table.to_mut().split(shard, at);
+                }
+            }
+        }
     }
 
     pub(super) async fn shard_iterator(
@@ -57,8 +92,8 @@ impl Service {
         let found = self.find_stream(&get.name, call).await;
         let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
         let shard = get.shard(&table.value, &stream)?;
-        let progress = self
-            .progress(&table.value, shard, Consistency::Strong, call)
+        let (progress, _) = self
+            .progress(&table, shard, Consistency::Strong, call)
             .await?;
         if let Some(mut search) = get.search(&stream, &progress) {
             while let Some(position) = search.next_position() {
@@ -94,6 +129,7 @@ impl Service {
         get.check_shard(&table.value)?;
         let (shard, range) = ((&table, get.shard), (get.after, get.limit));
         let page = self.database.changes(call, shard, stream.id, range).await?;
+        let page = page.ok_or_else(no_such_shard)?;
         Ok(get.response(&table.value, &stream, page, now_millis)?)
     }
 
@@ -110,15 +146,14 @@ impl Service {
 
     async fn progress(
         &self,
-        table: &Table,
+        table: &OpenTable,
         shard: u32,
         consistency: Consistency,
         call: Call<'_>,
-    ) -> Result<Progress, Failure> {
-        Ok(self
+    ) -> Result<(Progress, Option<u64>), Failure> {
+        let found = self
             .database
-            .progress(call, table, shard, consistency)
-            .await?
-            .1)
+            .stream_progress(call, (table, shard), consistency);
+        Ok(found.await?.ok_or_else(no_such_shard)?)
     }
 }

@@ -22,6 +22,7 @@ pub(crate) async fn describe_table(
     // Nodes remove a parent as soon as its children are listed, which would look like a loss.
     let mut may_repeat = !request.verify;
     loop {
+        let begin = tokio::time::Instant::now();
         let (entry, outdated) = database.open_latest(call, &name, Right::Read).await?;
         let (admin, table) = (database.admin_of(call, &entry)?, &entry.value);
         let report = admin
@@ -32,6 +33,12 @@ pub(crate) async fn describe_table(
             .snapshot()
             .by_id(table.id)
             .map(|it| it.value.shards.len());
+        // A verification is repeated only if it is incomplete, and there is time for it.
+        let mut verified = report
+            .shards
+            .iter()
+            .filter_map(|it| it.verification.as_ref());
+        may_repeat |= verified.any(|it| !it.equal) && begin + begin.elapsed() * 3 < call.deadline;
         if shards <= Some(table.shards.len()) || !std::mem::take(&mut may_repeat) {
             return Ok(description(table, report, outdated));
         }

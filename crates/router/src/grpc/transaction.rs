@@ -56,7 +56,7 @@ pub(crate) async fn transaction(
 }
 
 fn shard(group: &Group, answer: Event, participants: &[Participant]) -> TransactionShard {
-    let table = group.table.as_ref().map(|it| &it.value);
+    let table = group.table.as_deref();
     let key = |position: &usize| {
         let (key, mut text) = (&participants.get(*position)?.key, Vec::new());
         let item = table?.settings.schema.item(&key.partition, &key.sort)?;

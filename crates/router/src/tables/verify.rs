@@ -2,6 +2,8 @@
 //!
 //! The router writes a checkpoint with a new id to each shard's Raft log. Each replica hashes its
 //! content as of that entry, and returns the hash when it is asked for this id.
+//!
+//! A shard that has split is not verified, because its children have the data.
 
 use std::time::Duration;
 
@@ -9,10 +11,11 @@ use api::internal::{VerifyRequest, VerifyResponse};
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use model::{Command, NodeId, Response, Shard, ShardId, Table};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::describe::{ReplicaReport, TableReport, Verification, describe};
 use crate::admin::Admin;
+use crate::data_nodes::policy::AfterSplit;
 use crate::data_nodes::run::{End, Request, Reread};
 
 /// Limit on shards that are verified concurrently.
@@ -65,7 +68,14 @@ async fn verify_shard(
 ) -> Verification {
     // 0 is reserved for the regular comparison.
     let verify_id = rand::random::<u64>().max(1);
-    let index = match checkpoint(admin, id, shard, verify_id, deadline).await {
+    let is_retired =
+        |it: &ReplicaReport| it.status.as_ref().is_some_and(|it| it.retired_at.is_some());
+    let index = if replicas.iter().any(is_retired) {
+        Err(wait_for_children(admin, id, deadline).await)
+    } else {
+        checkpoint(admin, id, shard, verify_id, deadline).await
+    };
+    let index = match index {
         Ok(index) => index,
         Err(reason) => {
             for replica in replicas {
@@ -110,13 +120,31 @@ async fn checkpoint(
         replicas: &placed.nodes,
         operation: Command::Checkpoint { verify_id }.into(),
         deadline: deadline.min(Instant::now() + CHECKPOINT_TIMEOUT),
+        split: AfterSplit::default(),
     };
     match admin.data_nodes.run(request, async || Reread::Same).await {
         End::Answer(Ok(Response::Applied { version })) => Ok(version),
         End::Answer(Ok(_)) => Err(crate::data_nodes::unexpected_response("checkpoint").to_string()),
+        End::Answer(Err(error)) if error.moved_at().is_some() => {
+            Err(wait_for_children(admin, shard, deadline).await)
+        }
         End::Answer(Err(error)) => Err(error.to_string()),
         End::Restart => Err("the table was replaced meanwhile".to_owned()),
     }
+}
+
+/// Waits a moment until the children are listed, so that the caller can verify them next. Returns
+/// why their parent is not verified.
+async fn wait_for_children(admin: &Admin, parent: ShardId, deadline: Instant) -> String {
+    let are_listed = |_: &u64| {
+        let snapshot = admin.directory.snapshot();
+        snapshot
+            .by_id(parent.table)
+            .is_none_or(|it| it.value.shard(parent.number).is_none())
+    };
+    let wait = CHECKPOINT_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 4);
+    let _ = timeout(wait, admin.directory.changes().wait_for(are_listed)).await;
+    "the shard has just split: verify the table again".to_owned()
 }
 
 /// Polls a replica until it has reached the checkpoint.

@@ -76,6 +76,8 @@ pub(crate) enum TransactionResult {
         /// The error of a shard that failed without a cancellation reason.
         error: Option<Error>,
     },
+    /// Nothing was applied, because a shard has split. The transaction needs a new plan.
+    Moved,
     /// The transaction was not started.
     NotBegun(Error),
     /// Nothing was applied, because the token was used before.
@@ -393,6 +395,13 @@ impl Driver {
         if let Some(used) = self.token_use {
             return TransactionResult::TokenUsed(used);
         }
+        // A new attempt would meet the intents of a group that has not voted.
+        let has_moved = |error: &Error| error.moved_at().is_some();
+        if self.errors.values().any(has_moved)
+            && self.coordinator.votes().all(|it| *it != Vote::Awaited)
+        {
+            return TransactionResult::Moved;
+        }
         // Each shard of a committed transaction knows its token, so one answer is enough.
         let answers = |vote: &Vote| matches!(vote, Vote::Prepared | Vote::Rejected(_));
         let is_new = self.coordinator.votes().any(answers);
@@ -417,7 +426,7 @@ impl Driver {
         }
         // The transaction is certainly cancelled. So a prepare with an unknown outcome must not
         // make the transaction's outcome unknown.
-        let certain = |error: &Error| error.reason.certainly_not_applied();
+        let certain = |error: &Error| error.reason.certainly_not_applied() && !has_moved(error);
         let error = std::mem::take(&mut self.errors).into_values();
         TransactionResult::Cancelled {
             rejected: Rejected {
@@ -499,6 +508,7 @@ impl Shared {
         Done {
             event: Event::PrepareFailed {
                 group: index,
+                // Also after `MOVED`: a shard with intents does not split.
                 certain: failure.is_certain(),
             },
             note: Note::Failed(failure.error),
@@ -528,7 +538,11 @@ impl Shared {
         let Some(group) = self.plan.groups.get(index) else {
             return Event::TableDeleted { group: index }.into();
         };
-        match self.transactions.decide(group, named, decision).await {
+        match self
+            .transactions
+            .decide(group, named, decision, &self.plan.participants)
+            .await
+        {
             Ok(version) => Done {
                 event: Event::Applied { group: index },
                 note: Note::FirstVersion(version),

@@ -134,8 +134,18 @@ impl Transactions {
         join_all(examined).await.into_iter().flatten().collect()
     }
 
-    /// Runs a recovery up to its first write.
+    /// Asks again if a shard has split.
     async fn findings(self: &Arc<Self>, case: Case) -> Result<Findings, Error> {
+        loop {
+            let findings = self.dry_run(case.clone()).await?;
+            if !self.is_outdated(&findings.plan) {
+                return Ok(findings);
+            }
+        }
+    }
+
+    /// Runs a recovery up to its first write.
+    async fn dry_run(self: &Arc<Self>, case: Case) -> Result<Findings, Error> {
         let hands = self
             .hands(&self.sessions.connected()?, case)
             .await

@@ -1,22 +1,24 @@
 //! Executes one operation on one group of a transaction. It repeats the operation until the shard
-//! answers, the table is proven to be deleted, or the deadline passes.
+//! answers, the table is proven to be deleted, or the deadline passes. [`moved`](super::moved) says
+//! what follows if the shard has split.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::Error;
 use api::Reason;
 use model::{
-    Command, Decision, Operation, Participant, PreparedList, Read, Response, TableId, TableState,
-    Timestamp, Token, TransactionId, TransactionState, Write,
+    Command, Decision, Key, Operation, Participant, PreparedList, Read, Response, Table, TableId,
+    TableState, Timestamp, Token, TransactionId, TransactionState, Write,
 };
 use tokio::time::Instant;
 
 use super::Transactions;
 use super::deleted::Standing;
 use super::plan::Group;
+use crate::admin::shards::moved;
+use crate::data_nodes::policy::AfterSplit;
 use crate::data_nodes::run::{End, Request, Reread};
-use crate::directory::{TableEntry, being_deleted, not_found};
+use crate::directory::{being_deleted, not_found};
 
 /// Why an operation on a group has failed.
 #[derive(Debug, Clone)]
@@ -28,6 +30,11 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// Whether other shards have the group's keys by now.
+    pub(crate) fn has_moved(&self) -> bool {
+        self.error.moved_at().is_some()
+    }
+
     /// Whether the operation was certainly not applied and never will be.
     pub(crate) fn is_certain(&self) -> bool {
         self.error.reason.certainly_not_applied()
@@ -51,26 +58,32 @@ impl Transactions {
         deadline: Instant,
     ) -> Result<Response, Failure> {
         // Decisions are repeated for as long as it takes, and replicas may move meanwhile.
-        let latest = self.directory.snapshot().by_id(group.shard.table).cloned();
-        let table = group
-            .table
-            .as_ref()
-            .map(|known| latest.as_ref().unwrap_or(known));
-        let placed =
-            table.and_then(|table| Some((table, table.value.successor(group.shard.number)?)));
-        let Some((table, (id, shard))) = placed else {
+        let Some(table) = &group.table.as_ref().map(|it| self.directory.latest(it)) else {
             return Err(self.no_table(group.shard.table, deadline).await);
         };
+        let number = group.shard.number;
+        let Some(row) = table.row_for(number) else {
+            let error = Error::moved(table.split_hash(number).unwrap_or_default());
+            return Err(Failure {
+                error,
+                deleted: false,
+            });
+        };
         let request = Request {
-            shard: id,
-            replicas: &shard.nodes,
+            shard: group.shard,
+            replicas: &row.nodes,
             operation: operation.into(),
             deadline,
+            split: AfterSplit {
+                is_unlisted: table.is_unlisted(number),
+                is_in_doubt: false,
+            },
         };
         let deleted = AtomicBool::new(false);
         let reread = || async {
             let Some(missing) = self.missing(table, deadline).await else {
-                return Reread::Same;
+                return moved(&self.directory.latest(table), number)
+                    .map_or(Reread::Same, Reread::Gone);
             };
             match self.standing(group.shard.table, deadline).await {
                 Standing::Listed => return Reread::Same,
@@ -83,9 +96,12 @@ impl Transactions {
             // A request restarts only if `reread` reports a replaced table, and here it never does.
             return Err(unexpected_response("status request"));
         };
+        if let Some(at) = answer.as_ref().err().and_then(Error::moved_at) {
+            self.directory.note_split(table, number, at).await;
+        }
         answer.map_err(|error| Failure {
             error: error
-                .with("table", &table.value.name)
+                .with("table", &table.name)
                 .with("shard", group.shard.number),
             deleted: deleted.load(Ordering::Relaxed),
         })
@@ -107,12 +123,12 @@ impl Transactions {
 
     /// The error if this table no longer exists under its name, or is being deleted. `None` if it
     /// still exists, or if the store does not answer.
-    async fn missing(&self, table: &Arc<TableEntry>, deadline: Instant) -> Option<Error> {
+    async fn missing(&self, table: &Table, deadline: Instant) -> Option<Error> {
         let patience = Instant::now() + self.timing.attempt_timeout;
-        let name = &table.value.name;
+        let name = &table.name;
         let found = self.directory.look_up(name.clone(), deadline.min(patience));
         match found.await {
-            Ok(Some(found)) if found.value.id == table.value.id => {
+            Ok(Some(found)) if found.value.id == table.id => {
                 (found.value.state == TableState::Deleting).then(|| being_deleted(name))
             }
             Ok(_) => Some(not_found(name)),
@@ -147,15 +163,29 @@ impl Transactions {
         group: &Group,
         transaction: Named,
         decision: Decision,
+        participants: &[Participant],
     ) -> Result<u64, Failure> {
         let timestamp = transaction.timestamp.unwrap_or_default();
         let command = Command::decide(transaction.id, timestamp, decision);
-        match self.operate_soon(group, command).await {
+        let first_version = |answer: Result<Response, Failure>| match answer {
             Ok(Response::Applied { version }) => Ok(version),
             Ok(_) => Err(unexpected_response("decision")),
             Err(failure) if failure.deleted => Ok(0),
             Err(failure) => Err(failure),
+        };
+        let answer = self.operate_soon(group, command.clone()).await;
+        if !answer.as_ref().is_err_and(Failure::has_moved) {
+            return first_version(answer);
         }
+        // One answer proves nothing: a shard without the transaction also says "applied".
+        let mut keys = keys_of(group, participants);
+        if mutant!(DecidedByOneChild) {
+            keys.truncate(1);
+        }
+        let answers = Box::pin(self.operate_by_keys(group, &keys, &command, self.soon())).await;
+        answers
+            .into_iter()
+            .try_fold(0, |highest, it| Ok(first_version(it)?.max(highest)))
     }
 
     /// Asks a group for all transactions that it has prepared.
@@ -175,8 +205,11 @@ impl Transactions {
         group: &Group,
         operation: impl Into<Operation>,
     ) -> Result<Response, Failure> {
-        let deadline = Instant::now() + self.timing.transactions.decide_timeout;
-        self.operate(group, operation, deadline).await
+        self.operate(group, operation, self.soon()).await
+    }
+
+    fn soon(&self) -> Instant {
+        Instant::now() + self.timing.transactions.decide_timeout
     }
 
     /// Asks a group for its state of a transaction.
@@ -186,18 +219,29 @@ impl Transactions {
         transaction: Named,
         participants: &[Participant],
     ) -> Result<TransactionState, Failure> {
-        let keys = group.positions.iter();
-        let keys = keys.filter_map(|&position| participants.get(position));
+        let keys = keys_of(group, participants);
         let command = Command::GetTransactionStatus {
             transaction: transaction.id,
             timestamp: transaction.timestamp.unwrap_or_default(),
-            keys: keys.map(|key| key.key.clone()).collect(),
+            keys: keys.clone(),
         };
-        match self.operate_soon(group, command).await? {
+        let answer = match keys.first().filter(|_| mutant!(StatusWithForeignKeys)) {
+            Some(key) => Box::pin(self.operate_by_key(group, key, &command, self.soon())).await,
+            None => self.operate_soon(group, command).await,
+        };
+        match answer? {
             Response::TransactionStatus(transactions) => Ok(transactions),
             _ => Err(unexpected_response("transaction status request")),
         }
     }
+}
+
+fn keys_of(group: &Group, participants: &[Participant]) -> Vec<Key> {
+    let own = group
+        .positions
+        .iter()
+        .filter_map(|&it| participants.get(it));
+    own.map(|it| it.key.clone()).collect()
 }
 
 /// The writes of a transaction that belong to this group.

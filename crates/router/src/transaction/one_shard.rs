@@ -6,13 +6,16 @@
 //! the result of the first attempt.
 
 use api::Error;
-use model::{Command, Refusal, Response, Token, TransactionId, Write};
+use model::{
+    Command, Decision, Refusal, Response, Timestamp, Token, TransactionId, TransactionState, Write,
+};
 use tokio::time::Instant;
 
 use super::Transactions;
 use super::coordinate::TransactionResult;
 use super::group::writes_of;
 use super::plan::Group;
+use crate::data_nodes::policy::is_in_doubt;
 
 /// The message when the shard finds a new transaction too old. That can only mean that the clocks
 /// differ.
@@ -33,17 +36,15 @@ impl Transactions {
         token: Option<Token>,
         deadline: Instant,
     ) -> Result<OneShard, Error> {
+        let (transaction, issued_millis) = (TransactionId(rand::random()), self.now_millis());
         let command = Command::TransactWrite {
-            transaction: TransactionId(rand::random()),
-            issued_millis: self.now_millis(),
+            transaction,
+            issued_millis,
             writes: writes_of(group, writes),
             token,
         };
         let outcome = match self.operate(group, command, deadline).await {
-            Ok(Response::Applied { version }) => {
-                let versions = (version..).take(writes.len()).collect();
-                TransactionResult::Committed { versions }
-            }
+            Ok(Response::Applied { version }) => committed(version, writes),
             Ok(Response::TokenUsed(used)) => TransactionResult::TokenUsed(used),
             Ok(Response::Refused(Refusal::Expired)) => return Err(too_old(token)),
             Ok(Response::Rejected(rejected)) => TransactionResult::Cancelled {
@@ -52,6 +53,11 @@ impl Transactions {
                 error: None,
             },
             Ok(_) => return Err(crate::data_nodes::unexpected_response("transaction")),
+            Err(failure) if is_in_doubt(&failure.error) && !mutant!(OneShardCommitDenied) => {
+                let named = (transaction, Timestamp::from_millis(issued_millis));
+                Box::pin(self.outcome_in_parent(group, named, writes, deadline)).await
+            }
+            Err(failure) if failure.has_moved() => TransactionResult::Moved,
             Err(failure) if failure.deleted && failure.is_certain() => {
                 return Ok(OneShard::PlanAgain);
             }
@@ -59,6 +65,48 @@ impl Transactions {
         };
         Ok(OneShard::Ended(outcome))
     }
+
+    /// Asks a child whether its parent has committed the transaction. The parent is frozen, so the
+    /// answer is final.
+    async fn outcome_in_parent(
+        &self,
+        group: &Group,
+        (transaction, timestamp): (TransactionId, Timestamp),
+        writes: &[Write],
+        deadline: Instant,
+    ) -> TransactionResult {
+        use TransactionState::{Cancelled, Committed, Unknown};
+        let ask = |command| async move {
+            let key = &writes.first()?.key;
+            self.operate_by_key(group, key, &command, deadline)
+                .await
+                .ok()
+        };
+        // Items prove nothing here, because their timestamps come from the shard's clock.
+        let keys = Vec::new();
+        let status = Command::GetTransactionStatus {
+            transaction,
+            timestamp,
+            keys,
+        };
+        match ask(status).await {
+            Some(Response::TransactionStatus(Committed)) => {}
+            Some(Response::TransactionStatus(Cancelled | Unknown)) => {
+                return TransactionResult::Moved;
+            }
+            _ => return TransactionResult::Unknown { committed: false },
+        }
+        // A repeated commit changes nothing, and returns the first version.
+        match ask(Command::decide(transaction, timestamp, Decision::Committed)).await {
+            Some(Response::Applied { version }) if version > 0 => committed(version, writes),
+            _ => TransactionResult::Unknown { committed: true },
+        }
+    }
+}
+
+fn committed(first_version: u64, writes: &[Write]) -> TransactionResult {
+    let versions = (first_version..).take(writes.len()).collect();
+    TransactionResult::Committed { versions }
 }
 
 /// The error for a transaction that the shard finds too old. With a token it may be the repeat of a

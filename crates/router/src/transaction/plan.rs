@@ -5,7 +5,6 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use api::{Error, Reason};
 use model::{Key, Participant, ShardId, TableId};
@@ -13,14 +12,14 @@ use tokio::time::Instant;
 
 use super::Transactions;
 use crate::database::gate::TableRef;
-use crate::directory::TableEntry;
+use crate::directory::Routes;
 
 /// The keys of one shard.
 #[derive(Debug, Clone)]
 pub(crate) struct Group {
     pub(crate) shard: ShardId,
-    /// The record at the time of the look-up. `None`: the table no longer exists.
-    pub(crate) table: Option<Arc<TableEntry>>,
+    /// The table at the time of the look-up. `None`: the table no longer exists.
+    pub(crate) table: Option<Routes>,
     /// The positions of the group's keys in the request, in ascending order.
     pub(crate) positions: Vec<usize>,
 }
@@ -49,7 +48,7 @@ impl Transactions {
         keys: &[(TableRef<'_>, &Key)],
         deadline: Instant,
     ) -> Result<Plan, Error> {
-        let mut tables: BTreeMap<&str, Arc<TableEntry>> = BTreeMap::new();
+        let mut tables: BTreeMap<&str, Routes> = BTreeMap::new();
         for (table, _) in keys {
             if let Entry::Vacant(place) = tables.entry(table.name()) {
                 let found = self
@@ -57,7 +56,7 @@ impl Transactions {
                     .table_for_data(table.name(), deadline)
                     .await?;
                 table.check(&found)?;
-                place.insert(found);
+                place.insert(self.directory.routes(found));
             }
         }
         let mut seen = BTreeSet::new();
@@ -66,7 +65,7 @@ impl Transactions {
             let Some(table) = tables.get(table.name()) else {
                 continue;
             };
-            if !seen.insert((table.value.id, key)) {
+            if !seen.insert((table.id, key)) {
                 let message = format!(
                     "each key may occur only once: the one at position {position} is a duplicate"
                 );
@@ -74,24 +73,24 @@ impl Transactions {
             }
             placed.push((
                 Participant {
-                    table: table.value.id,
+                    table: table.id,
                     key: key.clone(),
                 },
-                Some(Arc::clone(table)),
+                Some(table.clone()),
             ));
         }
         group(placed)
     }
 }
 
-/// Groups keys by shard. Each key comes with its table's record if there is one. All keys of a
+/// Groups keys by shard. Each key comes with its table's routes if it has a record. All keys of a
 /// missing table form one group.
-pub(crate) fn group(placed: Vec<(Participant, Option<Arc<TableEntry>>)>) -> Result<Plan, Error> {
+pub(crate) fn group(placed: Vec<(Participant, Option<Routes>)>) -> Result<Plan, Error> {
     let mut groups: BTreeMap<ShardId, Group> = BTreeMap::new();
     let mut participants = Vec::with_capacity(placed.len());
     for (position, (participant, table)) in placed.into_iter().enumerate() {
         let shard = match &table {
-            Some(entry) => match entry.value.shard_of(participant.key.hash()) {
+            Some(table) => match table.shard_of(participant.key.hash()) {
                 Some((shard, _)) => shard,
                 // Can't happen: records are validated when they are read.
                 None => return Err(corrupt(participant.table)),

@@ -49,12 +49,25 @@ pub(crate) async fn read(
 ) -> Result<Vec<Option<VersionedValue>>, Error> {
     convert::batch_len("keys", keys.len())?;
     let named: Vec<_> = keys.iter().map(|(table, key)| (*table, key)).collect();
-    // One plan for all rounds, so that they compare the same tables.
-    let plan = transactions.plan("keys", &named, deadline).await?;
-    let mut known = vec![Known::default(); keys.len()];
+    loop {
+        let plan = transactions.plan("keys", &named, deadline).await?;
+        match read_by(transactions, &plan, deadline).await {
+            Err(error) if error.moved_at().is_some() => {}
+            items => return items,
+        }
+    }
+}
+
+/// All rounds have one plan, so that they compare the same tables and shards.
+async fn read_by(
+    transactions: &Transactions,
+    plan: &Plan,
+    deadline: Instant,
+) -> Result<Vec<Option<VersionedValue>>, Error> {
+    let mut known = vec![Known::default(); plan.participants.len()];
     let mut rounds = Rounds::new(READ_PAUSE);
     loop {
-        round(transactions, &plan, &mut known, deadline).await?;
+        round(transactions, plan, &mut known, deadline).await?;
         let seen: Vec<Seen> = known
             .iter()
             .map(|known| Seen {

@@ -1,5 +1,6 @@
 //! Runs a [`Recovery`]: finishes a transaction whose coordinator is dead or stuck.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,7 +60,7 @@ impl From<Undecided> for Case {
 
 /// Removes the transaction from the list of running recoveries when it is dropped.
 struct Listed<'a> {
-    list: &'a Mutex<std::collections::BTreeSet<TransactionId>>,
+    list: &'a Mutex<BTreeSet<TransactionId>>,
     id: TransactionId,
 }
 
@@ -124,28 +125,17 @@ impl Transactions {
         ordered: Option<Decision>,
     ) -> End {
         let transaction = case.id;
-        let hands = match self.hands(session, case).await {
-            Ok(hands) => Arc::new(hands),
-            Err(reason) => {
-                debug!(%transaction, %reason, "can't find the shards of a transaction");
-                return End::GivenUp;
-            }
-        };
-        let mut recovery = Recovery::new(hands.plan.groups.len()).or_decide(ordered);
-        let mut doing: FuturesUnordered<BoxFuture<'static, Event>> = FuturesUnordered::new();
-        let mut event = Event::Begin;
         loop {
-            for effect in recovery.step(event) {
-                if let Effect::End(end) = effect {
-                    return end;
+            let hands = match self.hands(session, case.clone()).await {
+                Ok(hands) => Arc::new(hands),
+                Err(reason) => {
+                    debug!(%transaction, %reason, "can't find the shards of a transaction");
+                    return End::GivenUp;
                 }
-                let hands = Arc::clone(&hands);
-                doing.push(Box::pin(async move { hands.carry_out(effect).await }));
-            }
-            match doing.next().await {
-                Some(next) => event = next,
-                // Can't happen: a recovery without running effects has ended.
-                None => return End::GivenUp,
+            };
+            let end = hands.run(ordered).await;
+            if end != End::GivenUp || !self.is_outdated(&hands.plan) {
+                return end;
             }
         }
     }
@@ -172,20 +162,29 @@ impl Transactions {
         session: &Session,
         participants: &[Participant],
     ) -> Result<Plan, String> {
-        let mut placed = Vec::with_capacity(participants.len());
+        // One view of each table, so that no group overlaps another.
+        let mut tables = BTreeMap::new();
         let mut synced = false;
-        for participant in participants {
-            let mut table = self.directory.snapshot().by_id(participant.table).cloned();
+        for id in participants
+            .iter()
+            .map(|it| it.table)
+            .collect::<BTreeSet<_>>()
+        {
+            let mut table = self.directory.snapshot().by_id(id).cloned();
             if table.is_none() {
                 if !std::mem::replace(&mut synced, true) {
                     let sync = read::sync(&*session.store).await;
                     sync.map_err(|error| error.to_string())?;
                 }
-                let read = read_table(&*session.store, participant.table).await;
+                let read = read_table(&*session.store, id).await;
                 table = read.map_err(|error| error.to_string())?.map(Arc::new);
             }
-            placed.push((participant.clone(), table));
+            tables.extend(table.map(|it| (id, self.directory.routes(it))));
         }
+        let placed = participants
+            .iter()
+            .map(|it| (it.clone(), tables.get(&it.table).cloned()))
+            .collect();
         group(placed).map_err(|error| error.to_string())
     }
 }
@@ -201,6 +200,26 @@ pub(super) struct Hands {
 }
 
 impl Hands {
+    async fn run(self: &Arc<Self>, ordered: Option<Decision>) -> End {
+        let mut recovery = Recovery::new(self.plan.groups.len()).or_decide(ordered);
+        let mut doing: FuturesUnordered<BoxFuture<'static, Event>> = FuturesUnordered::new();
+        let mut event = Event::Begin;
+        loop {
+            for effect in recovery.step(event) {
+                if let Effect::End(end) = effect {
+                    return end;
+                }
+                let hands = Arc::clone(self);
+                doing.push(Box::pin(async move { hands.carry_out(effect).await }));
+            }
+            match doing.next().await {
+                Some(next) => event = next,
+                // Can't happen: a recovery without running effects has ended.
+                None => return End::GivenUp,
+            }
+        }
+    }
+
     pub(super) async fn carry_out(&self, effect: Effect) -> Event {
         match effect {
             Effect::Read => self.read().await,
@@ -349,7 +368,7 @@ impl Hands {
         }
         match self
             .transactions
-            .decide(group, self.named(), decision)
+            .decide(group, self.named(), decision, &self.plan.participants)
             .await
         {
             Ok(_) => Event::Applied { group: index },

@@ -3,6 +3,9 @@
 //! It reads a shard's commits first, and the participants' prepared transactions afterwards. Every
 //! participant had prepared a transaction before any has committed it. So one that does not list it
 //! then has applied it. A commit waits only for its own participants.
+//!
+//! A participant that has split counts as silent, because its children may have the transaction
+//! prepared. A later pass asks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,9 +131,10 @@ impl Pass<'_> {
     }
 
     fn group(&self, shard: ShardId) -> Group {
+        let record = self.tables.by_id(shard.table).cloned();
         Group {
             shard,
-            table: self.tables.by_id(shard.table).cloned(),
+            table: record.map(|it| self.transactions.directory.routes(it)),
             positions: Vec::new(),
         }
     }

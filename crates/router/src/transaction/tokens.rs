@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::Transactions;
 use super::group::Named;
-use super::plan::Group;
+use super::plan::Plan;
 use crate::recent::Recent;
 
 /// How many committed tokens a router remembers at least.
@@ -88,7 +88,7 @@ impl Transactions {
     pub(super) async fn apply_committed(
         &self,
         id: TransactionId,
-        groups: &[Group],
+        plan: &Plan,
         deadline: Instant,
     ) -> bool {
         let transaction = Named {
@@ -96,12 +96,15 @@ impl Transactions {
             timestamp: None,
         };
         let apply = async |group| {
-            let applied = async || self.decide(group, transaction, Decision::Committed).await;
+            let applied = async || {
+                self.decide(group, transaction, Decision::Committed, &plan.participants)
+                    .await
+            };
             while applied().await.is_err() {
                 sleep(AGAIN_AFTER).await;
             }
         };
-        let all = join_all(groups.iter().map(apply));
+        let all = join_all(plan.groups.iter().map(apply));
         let in_time = timeout_at(deadline - BEFORE_DEADLINE, all);
         mutant!(RepeatConfirmedEarly) || in_time.await.is_ok()
     }

@@ -8,7 +8,7 @@
 //!
 //! If a transaction failed only because its timestamp was too old or its log entry was full, the
 //! router retries it a few times as a new transaction. By then its clock has advanced beyond the
-//! timestamps that the shards reported.
+//! timestamps that the shards reported. A new plan after a split does not count as a retry.
 
 use std::sync::Arc;
 
@@ -87,7 +87,8 @@ pub(crate) async fn write(
         {
             return Ok(Vec::new());
         }
-        if plan.groups.len() > 1 && Instant::now() + least > deadline {
+        let is_spread = plan.groups.len() > 1;
+        if is_spread && Instant::now() + least > deadline {
             return Err(last_failure.unwrap_or_else(|| too_short(least).into()));
         }
         let participants = plan.participants.clone();
@@ -129,11 +130,12 @@ pub(crate) async fn write(
                 let rejected = Some(rejected);
                 return Err(WriteFailure { error, rejected });
             }
+            TransactionResult::Moved => last_failure = Some(split_too_late(token).into()),
             TransactionResult::NotBegun(error) => return Err(error.into()),
             TransactionResult::TokenUsed(TokenUse::Committed(first)) => {
                 let plan = transactions.plan("items", &keys, deadline).await?;
-                let is_applied = transactions.apply_committed(first, &plan.groups, deadline);
-                if plan.groups.len() > 1 && !is_applied.await {
+                let is_applied = transactions.apply_committed(first, &plan, deadline);
+                if is_spread && !is_applied.await {
                     return Err(unknown(true).into());
                 }
                 // The versions are not known, so any answer of a replica may be outdated.
@@ -196,6 +198,15 @@ async fn attempt(
         OneShard::Ended(outcome) => Ok(Some(outcome)),
         OneShard::PlanAgain if Instant::now() < deadline => Ok(None),
         OneShard::PlanAgain => Err(Error::new(Reason::TableNotFound, "the table was deleted")),
+    }
+}
+
+/// The error if no time is left for a new plan. Perhaps no shard has looked at the token.
+fn split_too_late(token: Option<Token>) -> Error {
+    let message = "a shard has split shortly before the deadline: try again";
+    match token {
+        Some(_) => Error::outcome_unknown(message),
+        None => Error::new(Reason::NoLeader, message),
     }
 }
 

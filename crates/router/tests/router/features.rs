@@ -7,6 +7,7 @@ mod expiry;
 mod fresh_indexes;
 mod indexes;
 mod repairs;
+mod splits;
 mod streams;
 
 use std::time::Duration;

@@ -1,5 +1,7 @@
 //! Transactions through routers, with failures of shards, the ledger and other routers.
 
+mod splits;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

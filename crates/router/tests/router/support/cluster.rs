@@ -317,6 +317,16 @@ impl Client {
         answer.map(Response::into_inner)
     }
 
+    /// Splits a shard as soon as all its replicas are healthy.
+    pub async fn split(&self, table: &str, shard: u32, at: u64) {
+        eventually("the shard splits", async || {
+            let (table, at) = (table.to_owned(), Some(at));
+            let request = within(DEADLINE, v1::SplitShardRequest { table, shard, at });
+            self.operator().split_shard(request).await.is_ok()
+        })
+        .await;
+    }
+
     pub async fn drop_table(&self, name: &str) -> Result<(), Status> {
         self.drop_table_within(name, DEADLINE).await
     }

@@ -22,6 +22,7 @@ pub struct Flaky {
 #[derive(Default)]
 struct Shared {
     cut: AtomicBool,
+    muted: AtomicBool,
     reads: AtomicU64,
     writes: AtomicU64,
     /// While this is true, writes wait.
@@ -57,6 +58,11 @@ impl Flaky {
     /// Delays writes before they reach the store, or releases them.
     pub fn hold_writes(&self, held: bool) {
         self.shared.held.send_replace(held);
+    }
+
+    /// Drops all notifications from now on, so that the process keeps old records.
+    pub fn mute(&self) {
+        self.shared.muted.store(true, Ordering::SeqCst);
     }
 
     /// Cuts the connection. The session survives.
@@ -190,7 +196,7 @@ impl Coordination for Handle {
                 }
                 // Drop notifications while the connection is cut. `mend` reports "everything"
                 // instead.
-                if session.check().is_ok() {
+                if session.check().is_ok() && !session.shared.muted.load(Ordering::SeqCst) {
                     match change {
                         coordination::Change::Everything => sender.everything(),
                         coordination::Change::Paths(paths) => {

@@ -1,0 +1,163 @@
+//! Reads the shards of streams.
+//!
+//! A stream's shard outlives the split of the table's shard. The descendant that continues its
+//! change log serves it. Each method returns `None` if the stream has no such shard.
+
+use api::{Error, Reason};
+use bytes::Bytes;
+use model::{ChangePage, Consistency, Operation, Progress, Read, Response, Shard};
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::gate::OpenTable;
+use super::route::Place;
+use super::{Database, before};
+use crate::access::limits::{Use, read_units};
+use crate::admin::shards::{gone, progress_in};
+use crate::data_nodes::unexpected_response;
+use crate::directory::Routes;
+use crate::metrics::{Kind, failure};
+
+impl Database {
+    /// A shard's part of each stream. If the shard has split, also the first hash of its upper child.
+    pub(crate) async fn stream_progress(
+        &self,
+        call: Call<'_>,
+        (table, shard): (&OpenTable, u32),
+        consistency: Consistency,
+    ) -> Result<Option<(Progress, Option<u64>)>, Error> {
+        let read = Read::Progress { consistency };
+        let attempt = || self.read_log((table, shard), &read, call.deadline);
+        let Some((response, place)) = call.retry_until_leader(attempt).await? else {
+            return Ok(None);
+        };
+        let at = (place.shard != shard).then(|| place.table.split_hash(shard));
+        Ok(Some((progress_in(response)?.1, at.flatten())))
+    }
+
+    /// Reads a page of a stream from one shard. It includes what was written through this router,
+    /// unless the shard has no leader.
+    pub(crate) async fn changes(
+        &self,
+        call: Call<'_>,
+        shard: (&OpenTable, u32),
+        stream: u64,
+        range: (Option<u64>, u32),
+    ) -> Result<Option<ChangePage>, Error> {
+        let attempt = || self.change_page(shard, stream, range, call.deadline);
+        self.check_rate(call, Use::Read)?;
+        let units = |page: &Option<ChangePage>| {
+            let changes = page.iter().flat_map(|page| &page.changes);
+            let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
+            read_units(images.map(Bytes::len).sum(), Consistency::Eventual)
+        };
+        call.paid_read(attempt, units).await
+    }
+
+    /// When a shard has logged the change at this position. Also `None` if it has trimmed the change.
+    ///
+    /// It reads the change log, because a page of a stream leaves out what fills a new index.
+    pub(crate) async fn time_of_change(
+        &self,
+        call: Call<'_>,
+        shard: (&OpenTable, u32),
+        position: u64,
+    ) -> Result<Option<u64>, Error> {
+        let (after, last) = (position.saturating_sub(1), position);
+        let read = Read::ChangeLog { after, last };
+        let attempt = || self.read_log(shard, &read, call.deadline);
+        let page = page_in(call.retry_until_leader(attempt).await?)?;
+        Ok(page.and_then(|page| Some(page.changes.first()?.1.millis)))
+    }
+
+    async fn change_page(
+        &self,
+        (table, shard): (&OpenTable, u32),
+        stream: u64,
+        (after, limit): (Option<u64>, u32),
+        deadline: Instant,
+    ) -> Result<Option<ChangePage>, Error> {
+        let read = async |consistency, deadline| {
+            let read = Read::Changes {
+                stream,
+                after,
+                limit,
+                consistency,
+            };
+            page_in(self.read_log((table, shard), &read, deadline).await?)
+        };
+        let request = self.requests.begin(Kind::ReadStream);
+        let page = if self.own_writes.touch(table.value.id, None)
+            && let Ok(page) = read(Consistency::Strong, before(deadline)).await
+        {
+            Ok(page)
+        } else {
+            read(Consistency::Eventual, deadline).await
+        };
+        request.end(failure(&page));
+        page
+    }
+
+    /// Sends a read to the shard that has this shard's change log.
+    async fn read_log(
+        &self,
+        (table, shard): (&OpenTable, u32),
+        read: &Read,
+        deadline: Instant,
+    ) -> Result<Option<(Response, Place)>, Error> {
+        let routes = self.routes(table);
+        let answer = self.follow(routes, |it| by_source(it, shard, read), deadline);
+        match answer.await {
+            Ok(Some((response, place))) => {
+                let exists = place.table.continuing(shard).is_some();
+                Ok(exists.then_some((response, place)))
+            }
+            Ok(None) => Err(gone()),
+            // The replicas' own `SHARD_NOT_HOSTED` never ends a request.
+            Err(error) if error.reason == Reason::ShardNotHosted => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Chooses whom to ask for a stream's shard, and what.
+fn by_source<'a>(
+    table: &'a Routes,
+    shard: u32,
+    read: &Read,
+) -> Result<(&'a Shard, Operation), Error> {
+    let Some(row) = table.continuing(shard) else {
+        // Another router may know of a split. Then the ancestor answers `MOVED`.
+        let missing = || Error::new(Reason::ShardNotHosted, "the stream has no such shard");
+        let ancestor = table.row_for(shard).ok_or_else(missing)?;
+        let consistency = Consistency::Strong;
+        return Ok((ancestor, Operation::Read(Read::Progress { consistency })));
+    };
+    // Older data nodes don't know the reads for ancestors, but their shards have none.
+    let is_ancestor = row.number != shard;
+    let read = match *read {
+        Read::Progress { consistency } if is_ancestor => Read::ProgressOf { shard, consistency },
+        Read::Changes {
+            stream,
+            after,
+            limit,
+            consistency,
+        } if is_ancestor => Read::ChangesOf {
+            shard,
+            stream,
+            after,
+            limit,
+            consistency,
+        },
+        _ => read.clone(),
+    };
+    Ok((row, Operation::Read(read)))
+}
+
+fn page_in(answer: Option<(Response, Place)>) -> Result<Option<ChangePage>, Error> {
+    match answer {
+        Some((Response::Changes(page), _)) => Ok(Some(page)),
+        Some(_) => Err(unexpected_response("read of a change log")),
+        None => Ok(None),
+    }
+}
