@@ -20,6 +20,7 @@ pub mod defaults;
 pub mod dev;
 pub mod dynamodb;
 pub mod file;
+mod flags;
 pub mod local;
 pub mod log;
 pub(crate) mod machine;

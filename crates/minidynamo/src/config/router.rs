@@ -1,14 +1,15 @@
 //! `minidynamo router`
 
-use std::net::SocketAddr;
-use std::time::Duration;
+use ::router::{DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, Timing};
 
-use ::router::{DEFAULT_REQUEST_MEMORY, Timing};
-use serde::{Deserialize, Serialize};
-
-use super::{Common, address, backup, dynamodb, log, security, zookeeper};
-use crate::duration;
+use super::flags::settings;
+use super::{Common, backup, dynamodb, log, security, zookeeper};
+use crate::failure::Failure;
 use crate::size::Size;
+
+/// A smaller size probably lacks its unit. It would split every table into thousands of shards,
+/// which never merge.
+const LEAST_SPLIT_SIZE: Size = Size(4 << 10);
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = super::AFTER_HELP)]
@@ -36,68 +37,19 @@ pub struct Args {
     pub common: Common,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
-#[serde(deny_unknown_fields, default)]
-pub struct Settings {
-    /// ZooKeeper connect string, like zk1:2181,zk2:2181/minidynamo
-    #[arg(
-        long,
-        value_name = "HOSTS",
-        env = "MINIDYNAMO_ZOOKEEPER",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub zookeeper: Option<String>,
-    /// Address to listen on for gRPC. Port 0 selects a free port [default: 127.0.0.1:7400]
-    #[arg(long, value_name = "ADDR", env = "MINIDYNAMO_LISTEN", hide_env = true,
-        value_parser = address::parse)]
-    #[serde(
-        deserialize_with = "address::deserialize",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub listen: Option<SocketAddr>,
-    /// HOST:PORT at which other processes reach this one [default: the address it listens on]
-    #[arg(
-        long,
-        value_name = "ADDR",
-        env = "MINIDYNAMO_ADVERTISE",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub advertise: Option<String>,
-    /// Address of the admin HTTP server: the console, /health/live, /health/ready, /metrics
-    /// [default: 127.0.0.1:7480]
-    #[arg(
-        long,
-        value_name = "ADDR",
-        env = "MINIDYNAMO_ADMIN_LISTEN",
-        hide_env = true,
-        value_parser = address::parse
-    )]
-    #[serde(
-        deserialize_with = "address::deserialize",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub admin_listen: Option<SocketAddr>,
-    /// Session timeout: ZooKeeper considers this process dead after this silence [default: 6s]
-    #[arg(long, value_name = "DURATION", env = "MINIDYNAMO_SESSION_TIMEOUT", hide_env = true,
-        value_parser = duration::parse_positive)]
-    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
-    pub session_timeout: Option<Duration>,
-    /// Memory limit for requests and responses. Requests beyond it are refused [default: 256MiB]
-    #[arg(
-        long,
-        value_name = "SIZE",
-        env = "MINIDYNAMO_REQUEST_MEMORY",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub request_memory: Option<Size>,
-    /// Replace the replicas of a data node that was away for this long [default: 10m]
-    #[arg(long, value_name = "DURATION", env = "MINIDYNAMO_REPLACE_AFTER", hide_env = true,
-        value_parser = duration::parse_positive)]
-    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
-    pub replace_after: Option<Duration>,
+settings! {
+    pub struct Settings {
+        zookeeper,
+        /// [default: 127.0.0.1:7400]
+        listen,
+        advertise,
+        /// and the console [default: 127.0.0.1:7480]
+        admin_listen,
+        session_timeout,
+        request_memory,
+        replace_after,
+        split_size,
+    }
 }
 
 impl Settings {
@@ -111,6 +63,29 @@ impl Settings {
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
             request_memory: Some(Size(DEFAULT_REQUEST_MEMORY as u64)),
             replace_after: Some(Timing::default().replace_after),
+            split_size: Some(Size(DEFAULT_SPLIT_BYTES)),
         }
+    }
+}
+
+/// Checks `--split-size`.
+pub(crate) fn split_bytes(size: Option<Size>) -> Result<u64, Failure> {
+    let size = size.unwrap_or(Size(DEFAULT_SPLIT_BYTES));
+    if size.0 > 0 && size < LEAST_SPLIT_SIZE {
+        return Err(Failure::usage(format!(
+            "--split-size {size} is too small: give at least {LEAST_SPLIT_SIZE}, or 0 to turn it off"
+        )));
+    }
+    Ok(size.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_split_size_is_zero_or_not_tiny() {
+        let checked = |text: &str| split_bytes(text.parse().ok()).map_err(|it| it.exit);
+        assert_eq!(["0", "2", "4KiB"].map(checked), [Ok(0), Err(2), Ok(4096)]);
     }
 }

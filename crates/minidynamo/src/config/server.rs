@@ -1,18 +1,14 @@
 //! `minidynamo server`
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
-use std::time::Duration;
-
-use serde::{Deserialize, Serialize};
 
 use super::defaults::{DATANODE_LISTEN, DYNAMODB_LISTEN, ROUTER_LISTEN};
+use super::flags::settings;
 use super::{
     Common, address, backup, datanode, dynamodb, log, router, security, timing, zookeeper,
 };
 use crate::failure::Failure;
-use crate::size::Size;
-use crate::{duration, number};
+use crate::number;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = super::AFTER_HELP)]
@@ -38,129 +34,45 @@ pub struct Args {
     /// Section `[log]` of the file.
     #[command(flatten)]
     pub log: log::Settings,
-    /// Accept a data directory that was copied here while its server was stopped. NEVER use this
-    /// with a backup or a snapshot: the cluster could lose confirmed writes
-    #[arg(long)]
-    pub moved_data_dir: bool,
+    /// The options for this start alone.
+    #[command(flatten)]
+    pub once: datanode::Once,
     /// The options of every role.
     #[command(flatten)]
     pub common: Common,
 }
 
-/// Settings of a data node and a router in one process.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
-#[serde(deny_unknown_fields, default)]
-pub struct Settings {
-    /// This machine's IP address or name, without a port [default: 127.0.0.1]
-    #[arg(long, value_name = "HOST", env = "MINIDYNAMO_ADDRESS", hide_env = true)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub address: Option<String>,
-    /// ZooKeeper connect string, like zk1:2281,zk2:2281/minidynamo
-    #[arg(
-        long,
-        value_name = "HOSTS",
-        env = "MINIDYNAMO_ZOOKEEPER",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub zookeeper: Option<String>,
-    /// Data directory. Created if missing
-    #[arg(long, value_name = "DIR", env = "MINIDYNAMO_DATA_DIR", hide_env = true)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub data_dir: Option<PathBuf>,
-    /// Name or IP address at which other machines reach this one [default: the IP of --address]
-    #[arg(
-        long,
-        value_name = "HOST",
-        env = "MINIDYNAMO_ADVERTISE",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub advertise: Option<String>,
-    /// Port for gRPC, which the command line uses [default: 7400]
-    #[arg(long, value_name = "PORT", env = "MINIDYNAMO_GRPC_PORT", hide_env = true,
-        value_parser = number::within::<u16>(0..=u16::MAX.into()))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub grpc_port: Option<u16>,
-    /// Port of the data node, for the other servers [default: 7500]
-    #[arg(long, value_name = "PORT", env = "MINIDYNAMO_DATANODE_PORT", hide_env = true,
-        value_parser = number::within::<u16>(0..=u16::MAX.into()))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub datanode_port: Option<u16>,
-    /// Address of the admin HTTP server: the console, /health/live, /health/ready, /metrics
-    /// [default: 127.0.0.1:7480]
-    #[arg(long, value_name = "ADDR", env = "MINIDYNAMO_ADMIN_LISTEN", hide_env = true,
-        value_parser = address::parse)]
-    #[serde(
-        deserialize_with = "address::deserialize",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub admin_listen: Option<SocketAddr>,
-    /// Failure zone of this machine, for example its rack
-    #[arg(long, value_name = "LABEL", env = "MINIDYNAMO_ZONE", hide_env = true)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub zone: Option<String>,
-    /// Free disk space below which puts are refused [default: a twentieth of the disk, at most 10GiB]
-    #[arg(
-        long,
-        value_name = "SIZE",
-        env = "MINIDYNAMO_MIN_FREE_SPACE",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub min_free_space: Option<Size>,
-    /// Disk space for the changes that streams and global indexes need [default: a quarter of the disk]
-    #[arg(
-        long,
-        value_name = "SIZE",
-        env = "MINIDYNAMO_CHANGE_LOG_SPACE",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub change_log_space: Option<Size>,
-    /// Memory for cached items and blocks [default: 40MiB, and an eighth of the machine's memory
-    /// above 1GiB]
-    #[arg(
-        long,
-        value_name = "SIZE",
-        env = "MINIDYNAMO_CACHE_MEMORY",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cache_memory: Option<Size>,
-    /// Number of workers, each with an applier [default: one for four cores, at most 8]
-    #[arg(long, value_name = "N", env = "MINIDYNAMO_WORKERS", hide_env = true,
-        value_parser = number::any::<u32>)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub workers: Option<u32>,
-    /// Memory for writes that wait for the disk [default: 128MiB]
-    #[arg(
-        long,
-        value_name = "SIZE",
-        env = "MINIDYNAMO_BACKLOG_MEMORY",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub backlog_memory: Option<Size>,
-    /// Memory for requests and responses [default: 256MiB]
-    #[arg(
-        long,
-        value_name = "SIZE",
-        env = "MINIDYNAMO_REQUEST_MEMORY",
-        hide_env = true
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub request_memory: Option<Size>,
-    /// Replace the replicas of a data node that was away for this long [default: 10m]
-    #[arg(long, value_name = "DURATION", env = "MINIDYNAMO_REPLACE_AFTER", hide_env = true,
-        value_parser = duration::parse_positive)]
-    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
-    pub replace_after: Option<Duration>,
-    /// ZooKeeper considers this process dead after this silence [default: 6s]
-    #[arg(long, value_name = "DURATION", env = "MINIDYNAMO_SESSION_TIMEOUT", hide_env = true,
-        value_parser = duration::parse_positive)]
-    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
-    pub session_timeout: Option<Duration>,
+settings! {
+    pub struct Settings {
+        /// This machine's IP address or name, without a port [default: 127.0.0.1]
+        #[arg(value_name = "HOST", env = "MINIDYNAMO_ADDRESS")]
+        address: String,
+        zookeeper,
+        data_dir,
+        #[arg(value_name = "HOST", help = "Name or IP address at which other machines reach this \
+            one [default: the IP of --address]")]
+        advertise,
+        /// Port for gRPC, which the command line uses [default: 7400]
+        #[arg(value_name = "PORT", env = "MINIDYNAMO_GRPC_PORT")]
+        #[arg(value_parser = number::within::<u16>(0..=u16::MAX.into()))]
+        grpc_port: u16,
+        /// Port of the data node, for the other servers [default: 7500]
+        #[arg(value_name = "PORT", env = "MINIDYNAMO_DATANODE_PORT")]
+        #[arg(value_parser = number::within::<u16>(0..=u16::MAX.into()))]
+        datanode_port: u16,
+        /// and the console [default: 127.0.0.1:7480]
+        admin_listen,
+        zone,
+        min_free_space,
+        change_log_space,
+        cache_memory,
+        workers,
+        backlog_memory,
+        request_memory,
+        replace_after,
+        split_size,
+        session_timeout,
+    }
 }
 
 impl Settings {
@@ -175,6 +87,7 @@ impl Settings {
             backlog_memory: datanode::Settings::defaults().backlog_memory,
             request_memory: router.request_memory,
             replace_after: router.replace_after,
+            split_size: router.split_size,
             session_timeout: router.session_timeout,
             ..Self::default()
         }
@@ -238,6 +151,7 @@ impl Settings {
             session_timeout: self.session_timeout,
             request_memory: self.request_memory,
             replace_after: self.replace_after,
+            split_size: self.split_size,
         };
         Ok((datanode, router))
     }

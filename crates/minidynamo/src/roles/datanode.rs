@@ -54,7 +54,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
     let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
     let mut options = options(settings, data_dir, &raft, &sessions, &security)?;
-    options.moved = args.moved_data_dir;
+    options.moved = args.once.moved_data_dir;
     process::run(&log, admin_listen, &security, async {
         let advertised = options.advertise.clone();
         let service = start(options, "--listen").await?;

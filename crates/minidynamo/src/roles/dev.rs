@@ -156,6 +156,8 @@ pub(super) struct Plan {
     pub(super) fresh_index_reads: bool,
     /// See [`router::Options::recent_writes`]. `None`: the default.
     pub(super) recent_writes: Option<usize>,
+    /// See [`router::Options::split_bytes`].
+    pub(super) split_bytes: u64,
     /// Unless the data is in memory.
     pub(super) storage: Arc<dyn Storage>,
     pub(super) segment_bytes: u64,
@@ -223,6 +225,7 @@ impl Plan {
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             stores: backup::Stores::default(),
             recent_writes: None,
+            split_bytes: config::router::split_bytes(settings.split_size)?,
             storage: machine.storage(settings.cache_memory),
             segment_bytes: SEGMENT_BYTES,
             min_free_bytes: None,
@@ -317,6 +320,7 @@ impl Dev {
             }
             options.fresh_index_reads = plan.fresh_index_reads;
             options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
+            options.split_bytes = plan.split_bytes;
             routers.push(router_role::start(options, "--listen").await?);
         }
         let nodes = (1..=plan.nodes).map(|number| {

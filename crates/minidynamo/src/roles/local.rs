@@ -55,6 +55,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         stores: args.backup.open()?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
+        split_bytes: 0,
         storage: Arc::new(SizedStorage::small()),
         segment_bytes: MIB / 2,
         // A laptop's disk is often fuller than a server's should be.

@@ -79,6 +79,7 @@ pub(super) fn options(
     if let Some(size) = settings.request_memory {
         options.request_memory = checked_memory(size)?;
     }
+    options.split_bytes = config::router::split_bytes(settings.split_size)?;
     if let Some(away) = settings.replace_after {
         let timing = &mut options.timing;
         timing.replace_after = away;

@@ -50,7 +50,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
     let (node, router) = settings.parts(&mut dynamodb)?;
     let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;
-    node.moved = args.moved_data_dir;
+    node.moved = args.once.moved_data_dir;
     let mut router = router_role::options(router, &dynamodb, &backup, &sessions, &security)?;
     router.local_nodes = node.local_nodes.clone();
     router.also_listen = for_own_commands(router.listen);

@@ -1,0 +1,127 @@
+//! The flags that several roles have.
+//!
+//! A macro puts them into each role's struct. With `#[serde(flatten)]`, the error for a mistake in
+//! the file would not name its line.
+
+/// Declares a role's `Settings`: its flags, its variables and its section of the file.
+///
+/// `name: Type,` is a setting of this role alone. `name,` is one of the shared settings below. A
+/// comment on it continues its help, and `#[arg(help = "…")]` replaces that.
+macro_rules! settings {
+    (@shared zookeeper $state:tt) => { settings! { @add $state
+        /// ZooKeeper connect string, like zk1:2181,zk2:2181/minidynamo
+        #[arg(value_name = "HOSTS", env = "MINIDYNAMO_ZOOKEEPER")]
+        zookeeper: String
+    }};
+    (@shared session_timeout $state:tt) => { settings! { @add $state
+        /// ZooKeeper considers this process dead after this silence [default: 6s]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_SESSION_TIMEOUT")]
+        #[arg(value_parser = crate::duration::parse_positive)]
+        #[serde(with = "crate::duration::text")]
+        session_timeout: std::time::Duration
+    }};
+    (@shared listen $state:tt) => { settings! { @add $state
+        /// Address for gRPC. Port 0 selects a free port
+        #[arg(value_name = "ADDR", env = "MINIDYNAMO_LISTEN")]
+        #[arg(value_parser = super::address::parse)]
+        #[serde(deserialize_with = "super::address::deserialize")]
+        listen: std::net::SocketAddr
+    }};
+    (@shared advertise $state:tt) => { settings! { @add $state
+        /// HOST:PORT at which other processes reach this one [default: the address it listens on]
+        #[arg(value_name = "ADDR", env = "MINIDYNAMO_ADVERTISE")]
+        advertise: String
+    }};
+    (@shared admin_listen $state:tt) => { settings! { @add $state
+        /// Address of the admin HTTP server: /health/live, /health/ready, /metrics
+        #[arg(value_name = "ADDR", env = "MINIDYNAMO_ADMIN_LISTEN")]
+        #[arg(value_parser = super::address::parse)]
+        #[serde(deserialize_with = "super::address::deserialize")]
+        admin_listen: std::net::SocketAddr
+    }};
+    (@shared data_dir $state:tt) => { settings! { @add $state
+        /// Data directory. Created if missing
+        #[arg(value_name = "DIR", env = "MINIDYNAMO_DATA_DIR")]
+        data_dir: std::path::PathBuf
+    }};
+    (@shared zone $state:tt) => { settings! { @add $state
+        /// Failure zone of this machine, for example its rack
+        #[arg(value_name = "LABEL", env = "MINIDYNAMO_ZONE")]
+        zone: String
+    }};
+    (@shared min_free_space $state:tt) => { settings! { @add $state
+        /// Minimum free disk space, for example 20GiB. Below it, puts are refused and deletes still
+        /// work [default: a twentieth of the disk, at most 10GiB]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_MIN_FREE_SPACE")]
+        min_free_space: crate::size::Size
+    }};
+    (@shared change_log_space $state:tt) => { settings! { @add $state
+        /// Disk space for the changes that streams and global indexes need. Beyond it, the oldest
+        /// are removed early [default: a quarter of the disk]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_CHANGE_LOG_SPACE")]
+        change_log_space: crate::size::Size
+    }};
+    (@shared cache_memory $state:tt) => { settings! { @add $state
+        /// Memory for cached items and blocks [default: 40MiB, and an eighth of the machine's
+        /// memory above 1GiB]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_CACHE_MEMORY")]
+        cache_memory: crate::size::Size
+    }};
+    (@shared workers $state:tt) => { settings! { @add $state
+        /// Number of workers, each with an applier [default: one for four cores, at most 8]
+        #[arg(value_name = "N", env = "MINIDYNAMO_WORKERS")]
+        #[arg(value_parser = crate::number::any::<u32>)]
+        workers: u32
+    }};
+    (@shared backlog_memory $state:tt) => { settings! { @add $state
+        /// Memory for writes that wait for the disk. Beyond it, writes are refused [default: 128MiB]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_BACKLOG_MEMORY")]
+        backlog_memory: crate::size::Size
+    }};
+    (@shared request_memory $state:tt) => { settings! { @add $state
+        /// Memory limit for requests and responses. Requests beyond it are refused [default: 256MiB]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_REQUEST_MEMORY")]
+        request_memory: crate::size::Size
+    }};
+    (@shared replace_after $state:tt) => { settings! { @add $state
+        /// Replace the replicas of a data node that was away for this long [default: 10m]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_REPLACE_AFTER")]
+        #[arg(value_parser = crate::duration::parse_positive)]
+        #[serde(with = "crate::duration::text")]
+        replace_after: std::time::Duration
+    }};
+    (@shared split_size $state:tt) => { settings! { @add $state
+        /// Split a shard when its items reach this size. 0: only by `split-shard` [default: 2GiB]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_SPLIT_SIZE")]
+        split_size: crate::size::Size
+    }};
+
+    // These rules move one setting after the other into the list of finished fields.
+    (@next $done:tt $(#$own:tt)* $name:ident, $($rest:tt)*) => {
+        settings! { @shared $name ($done [$(#$own)*] $($rest)*) }
+    };
+    (@next $done:tt $(#$own:tt)* $name:ident: $type:ty, $($rest:tt)*) => {
+        settings! { @add ($done [$(#$own)*] $($rest)*) $name: $type }
+    };
+    (@add ([$($done:tt)*] [$($own:tt)*] $($rest:tt)*) $(#$shared:tt)* $name:ident: $type:ty) => {
+        settings! { @next [
+            $($done)*
+            $(#$shared)*
+            $($own)*
+            #[arg(long, hide_env = true)]
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub $name: Option<$type>,
+        ] $($rest)* }
+    };
+    (@next [$($done:tt)*]) => {
+        #[derive(Debug, Clone, Default, PartialEq, Eq)]
+        #[derive(serde::Serialize, serde::Deserialize, clap::Args)]
+        #[serde(deny_unknown_fields, default)]
+        pub struct Settings { $($done)* }
+    };
+    (pub struct Settings { $($settings:tt)* }) => {
+        settings! { @next [] $($settings)* }
+    };
+}
+
+pub(super) use settings;
