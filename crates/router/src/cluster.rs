@@ -8,3 +8,4 @@ mod security;
 mod shards;
 mod splits;
 pub(crate) mod status;
+pub(crate) mod survey;

@@ -30,7 +30,7 @@
 
 mod cluster;
 
-pub(crate) use self::cluster::{Cluster, too_many_away};
+pub(crate) use self::cluster::{Cluster, after_move, too_many_away};
 
 use std::collections::BTreeMap;
 

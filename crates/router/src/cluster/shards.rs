@@ -28,7 +28,7 @@ use crate::tables::progress::is_whole;
 const PAUSES: [u64; 3] = [50, 100, 300];
 
 /// The shards of available tables that have a problem.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Shards {
     /// Shards that can't serve writes and consistent reads.
     pub(crate) problems: Vec<ShardProblem>,
@@ -38,6 +38,7 @@ pub(crate) struct Shards {
     pub(crate) behind: BTreeSet<(ShardId, NodeId)>,
 }
 
+#[derive(Clone)]
 pub(crate) struct ShardProblem {
     pub(crate) table: TableName,
     pub(crate) shard: u32,

@@ -13,8 +13,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::list_nodes::NodeReport;
 use super::security;
-use super::shards::{self, Shards};
+use super::shards::Shards;
 use super::splits::{self, SplitCounts};
+use super::survey::{Survey, Surveys};
 use crate::admin::Admin;
 use crate::background::report::{self, TableBackups};
 use crate::data_nodes::describe::Answers;
@@ -51,6 +52,7 @@ pub(crate) struct Status {
 /// `counters`, `notices` and `security` are those of this router.
 pub(crate) async fn status(
     admin: &Admin,
+    surveys: &Surveys,
     counters: &Counters,
     mut notices: Vec<String>,
     security: RouterSecurity,
@@ -70,12 +72,14 @@ pub(crate) async fn status(
         let _ = timeout_at(deadline, report::refresh(admin, &*session.store)).await;
     }
     let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
-    let mut answers = admin.data_nodes.describe_all(members, None).await;
-    let snapshot = Arc::clone(&admin.directory.snapshot());
+    let Survey {
+        snapshot,
+        mut answers,
+        shards,
+    } = surveys.get(admin, members, deadline).await;
     let mut tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
     tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     let placed = Cluster::new(&snapshot, &answers);
-    let shards = shards::examine(admin, &placed, deadline).await;
     if let Some(own) = admin
         .sessions
         .router()

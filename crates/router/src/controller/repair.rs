@@ -4,7 +4,9 @@
 //! shards' logs and in ZooKeeper. So the next controller continues where this one ends.
 
 mod balance;
+mod nodes;
 mod planner;
+pub(crate) mod sample;
 mod step;
 #[cfg(test)]
 mod tests;
@@ -49,6 +51,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
             .describe_all(snapshot.live.clone(), None)
             .await;
         let plan = planner.plan(begin.elapsed(), &mut Cluster::new(&snapshot, &answers));
+        pace.looked_at(&snapshot);
         let changes = plan.changes.iter().map(|change| async move {
             if let Err(reason) = database.data_nodes.change_members(change).await {
                 debug!(

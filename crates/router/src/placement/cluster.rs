@@ -3,24 +3,40 @@
 use std::collections::BTreeMap;
 
 use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus};
-use model::{Level, NodeId, Shard, ShardId, Table, TableState};
+use model::{Level, NodeId, Shard, ShardId, Table, TableId, TableState, split};
 
 use crate::data_nodes::describe::Answers;
 use crate::directory::Snapshot;
 
-/// A replica weighs 1, and 1 more for each this many bytes. So small replicas are spread by their
-/// number, and large ones by their size.
-const REPLICA_BYTES: u64 = 16 << 20;
+/// A replica weighs this much more than its bytes. So small replicas are spread by their number,
+/// and large ones by their size.
+const REPLICA_BYTES: f64 = (16 << 20) as f64;
+/// Smaller differences between the shards of a table hardly count.
+const TRIVIAL_BYTES: f64 = (64 << 10) as f64;
+
+/// What the nodes report of a shard.
+#[derive(Default)]
+struct Reported<'a> {
+    replicas: Vec<(NodeId, &'a ReplicaStatus)>,
+    /// The size of the largest replica.
+    bytes: u64,
+    /// See [`Cluster::weight`]. 0 if the shard is not listed.
+    weight: u64,
+}
 
 /// ZooKeeper's records, together with what the data nodes report.
 pub(crate) struct Cluster<'a> {
     pub(crate) snapshot: &'a Snapshot,
     answers: &'a Answers,
-    replicas: BTreeMap<ShardId, BTreeMap<NodeId, &'a ReplicaStatus>>,
+    shards: BTreeMap<ShardId, Reported<'a>>,
+    /// The replicas of shards without a row, such as retired parents.
+    unlisted: BTreeMap<(TableId, NodeId), Vec<&'a ReplicaStatus>>,
     /// The average size of the nodes' disks, in bytes.
     usual_disk: f64,
-    /// The sum of the [weights](Self::weight) of each node's replicas.
-    loads: BTreeMap<NodeId, u64>,
+    /// The part of all weight that stands for bytes, from 0 to 1.
+    bytes_share: f64,
+    /// The sum of the [weights](Self::weight) of each node's replicas, after the planned moves.
+    weights: BTreeMap<NodeId, u64>,
     /// The bytes of the replicas that each node will get.
     reserved: BTreeMap<NodeId, u64>,
 }
@@ -32,27 +48,59 @@ impl<'a> Cluster<'a> {
         let mut cluster = Self {
             snapshot,
             answers,
-            replicas: BTreeMap::new(),
+            shards: BTreeMap::new(),
+            unlisted: BTreeMap::new(),
             usual_disk: sizes.iter().sum::<f64>() / sizes.len().max(1) as f64,
-            loads: BTreeMap::new(),
+            bytes_share: 0.0,
+            weights: BTreeMap::new(),
             reserved: BTreeMap::new(),
         };
         for (&node, answer) in answers {
             for replica in answer.iter().flat_map(|answer| &answer.replicas) {
                 let id = ShardId::new(replica.table, replica.shard);
-                cluster
-                    .replicas
-                    .entry(id)
-                    .or_default()
-                    .insert(node, replica);
+                let shard = cluster.shards.entry(id).or_default();
+                shard.replicas.push((node, replica));
+                shard.bytes = shard.bytes.max(replica.bytes);
+                if replica.copy.is_some() {
+                    *cluster.reserved.entry(node).or_default() += replica.bytes;
+                }
             }
         }
-        for (id, shard) in cluster.tables().flat_map(Table::shard_ids) {
-            for node in shard.holders() {
-                cluster.add(id, node);
+        for table in cluster.tables() {
+            cluster.weigh(table);
+        }
+        let (mut bytes, mut weight) = (0, 1);
+        for (id, shard) in &cluster.shards {
+            if shard.weight > 0 {
+                bytes += shard.bytes;
+                weight += shard.weight;
+                continue;
+            }
+            for &(node, replica) in &shard.replicas {
+                let unlisted = cluster.unlisted.entry((id.table, node));
+                unlisted.or_default().push(replica);
             }
         }
+        cluster.bytes_share = bytes as f64 / weight as f64;
         cluster
+    }
+
+    /// Divides a table's weight among its shards: a fifth equally, and the rest by their bytes.
+    fn weigh(&mut self, table: &Table) {
+        let bytes: u64 = table.shard_ids().map(|(id, _)| self.bytes(id)).sum();
+        let usual = bytes as f64 / table.shards.len() as f64;
+        let padding = usual / 4.0 + TRIVIAL_BYTES;
+        for (id, shard) in table.shard_ids() {
+            let reported = self.shards.entry(id).or_default();
+            let size = (reported.bytes as f64 + padding) / (usual + padding);
+            reported.weight = (size * (usual + REPLICA_BYTES)) as u64;
+            for node in after_move(shard) {
+                *self.weights.entry(node).or_default() += reported.weight;
+                if reported.replicas.iter().all(|(holder, _)| *holder != node) {
+                    *self.reserved.entry(node).or_default() += reported.bytes;
+                }
+            }
+        }
     }
 
     /// The available tables.
@@ -81,7 +129,35 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) fn replica(&self, id: ShardId, node: NodeId) -> Option<&'a ReplicaStatus> {
-        self.replicas.get(&id)?.get(&node).copied()
+        Some(self.reports(id).iter().find(|it| it.0 == node)?.1)
+    }
+
+    fn reports(&self, id: ShardId) -> &[(NodeId, &'a ReplicaStatus)] {
+        self.shards.get(&id).map_or(&[], |shard| &shard.replicas)
+    }
+
+    /// Whether a shard has been split, so that its members are final.
+    pub(crate) fn is_retired(&self, id: ShardId) -> bool {
+        let mut replicas = self.reports(id).iter();
+        replicas.any(|(_, replica)| replica.retired_at.is_some())
+    }
+
+    /// Whether a replica of a shard copies itself for a split, or is retired.
+    pub(crate) fn is_splitting(&self, id: ShardId) -> bool {
+        let mut replicas = self.reports(id).iter();
+        replicas.any(|(_, replica)| replica.copy.is_some() || replica.retired_at.is_some())
+    }
+
+    /// A node's retired replicas of a shard's ancestors. It accepts no new replica of a shard that
+    /// it can build from them.
+    pub(crate) fn ancestors(&self, id: ShardId, node: NodeId) -> impl Iterator<Item = &'a ReplicaStatus> {
+        let unlisted = self.unlisted.get(&(id.table, node)).into_iter().flatten();
+        unlisted.copied().filter(move |it| it.retired_at.is_some() && split::is_within(id.number, it.shard))
+    }
+
+    /// Whether a node is building its replica of a shard, because it has missed a split.
+    pub(crate) fn builds(&self, id: ShardId, node: NodeId) -> bool {
+        self.ancestors(id, node).any(|it| it.copy.is_some())
     }
 
     /// Whether a node reports a replica that runs.
@@ -106,20 +182,20 @@ impl<'a> Cluster<'a> {
 
     /// A shard's leader, and the members of its group.
     pub(crate) fn group(&self, id: ShardId) -> Option<(NodeId, &'a Configuration)> {
-        let replicas = self.replicas.get(&id)?.iter();
+        let replicas = self.reports(id).iter();
         let leaders = replicas.filter(|(_, replica)| replica.state() == ReplicaState::Leader);
         // A leader that was deposed may not know it yet.
-        let (&node, replica) = leaders.max_by_key(|(_, replica)| replica.term)?;
+        let &(node, replica) = leaders.max_by_key(|(_, replica)| replica.term)?;
         Some((node, replica.configuration.as_ref()?))
     }
 
     /// Whether a shard has a leader, or may still elect one.
     pub(crate) fn may_have_majority(&self, id: ShardId, shard: &Shard) -> bool {
         let may_work = |node| {
-            self.works(id, node)
+            self.works(id, node) || self.builds(id, node)
                 || self.snapshot.live.contains(&node) && self.answer(node).is_none()
         };
-        let replicas = self.replicas.get(&id).into_iter().flatten();
+        let replicas = self.reports(id).iter();
         let groups = replicas.filter_map(|(_, replica)| replica.configuration.as_ref());
         let groups = groups.filter(|group| group.version >= shard.version);
         let Some(group) = groups.max_by_key(|group| group.version) else {
@@ -139,32 +215,30 @@ impl<'a> Cluster<'a> {
 
     /// The size of a shard's largest replica.
     pub(crate) fn bytes(&self, id: ShardId) -> u64 {
-        let replicas = self.replicas.get(&id).into_iter().flatten();
-        replicas
-            .map(|(_, replica)| replica.bytes)
-            .max()
-            .unwrap_or_default()
+        self.shards.get(&id).map_or(0, |shard| shard.bytes)
     }
 
-    /// What a replica adds to a node's load. Its bytes count more on a small disk.
-    pub(crate) fn weight(&self, id: ShardId, node: NodeId) -> u64 {
-        let factor = self
-            .disk(node)
-            .map_or(1.0, |disk| self.usual_disk / disk.size_bytes.max(1) as f64);
-        let replicas = (self.bytes(id) as f64 * factor / REPLICA_BYTES as f64) as u32;
-        1 + u64::from(replicas)
+    /// What a replica adds to the load of a node of usual capacity.
+    pub(crate) fn weight(&self, id: ShardId) -> f64 {
+        self.shards.get(&id).map_or(0, |shard| shard.weight) as f64
     }
 
+    /// How much a node should hold, compared with a usual one. The larger the replicas are, the
+    /// more the size of its disk counts.
+    pub(crate) fn capacity(&self, node: NodeId) -> f64 {
+        let size = |disk: Disk| disk.size_bytes.max(1) as f64 / self.usual_disk.max(1.0);
+        1.0 + self.bytes_share * (self.disk(node).map_or(1.0, size) - 1.0)
+    }
+
+    /// The weight of a node's replicas after the planned moves, divided by its capacity.
     pub(crate) fn load(&self, node: NodeId) -> u64 {
-        self.loads.get(&node).copied().unwrap_or_default()
+        let weight = self.weights.get(&node).copied().unwrap_or_default();
+        (weight as f64 / self.capacity(node)) as u64
     }
 
-    /// Counts a replica that a node has or will get.
-    pub(crate) fn add(&mut self, id: ShardId, node: NodeId) {
-        *self.loads.entry(node).or_default() += self.weight(id, node);
-        if self.replica(id, node).is_none() {
-            *self.reserved.entry(node).or_default() += self.bytes(id);
-        }
+    /// Keeps room for a replica that a node will get.
+    pub(crate) fn reserve(&mut self, id: ShardId, node: NodeId) {
+        *self.reserved.entry(node).or_default() += self.bytes(id);
     }
 
     /// Whether a node's disk has room for one more copy of a shard.
@@ -220,6 +294,12 @@ impl<'a> Cluster<'a> {
             None
         }
     }
+}
+
+/// The nodes of a shard when its planned move is done.
+pub(crate) fn after_move(shard: &Shard) -> impl Iterator<Item = NodeId> {
+    let nodes = shard.nodes.iter().copied().chain(shard.incoming);
+    nodes.filter(|node| Some(*node) != shard.leaving)
 }
 
 /// Tells operators that nothing is replaced, if so many nodes with replicas are away that a network

@@ -14,6 +14,7 @@
 //! | is not changing | names a new node | add a replica there. Withdraw it if the node fails, or if it is no longer needed |
 //! | is getting a new replica | | wait. Withdraw it if its node fails |
 //! | is exchanging a voter | | wait: this can't be withdrawn |
+//! | is retired by a split | | wait until the children are listed |
 //!
 //! The record names the new node before the group does. So it always names every node that may
 //! vote, and a deletion reaches them all. A withdrawal raises the version of the group's
@@ -23,9 +24,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::internal::Configuration;
+use model::split::{self, Fate};
 use model::{NodeId, Shard, ShardId, Table};
 
 use super::balance;
+use super::nodes::Nodes;
 use super::step::Step;
 use crate::data_nodes::describe::placed;
 use crate::data_nodes::replicas::{Change, PlannedChange};
@@ -33,7 +36,7 @@ use crate::directory::{Snapshot, nodes_of};
 use crate::options::Timing;
 use crate::placement::{Cluster, too_many_away};
 
-/// The number of new replicas that a node gets at a time.
+/// The number of large replicas that a node gets at a time for repairs.
 const ARRIVING: usize = 2;
 /// How long a node may take to accept a new replica.
 const ACCEPTANCE: Duration = Duration::from_mins(1);
@@ -74,6 +77,8 @@ pub(super) struct Planner {
     failed: Since<NodeId>,
     /// When the cluster was last found to be balanced.
     balanced_at: Duration,
+    /// Made anew for each plan.
+    nodes: Nodes,
 }
 
 impl Planner {
@@ -88,31 +93,34 @@ impl Planner {
         self.now = now;
         self.observe_nodes(cluster.snapshot);
         self.observe_replicas(cluster);
-        let mut shards = Vec::new();
-        for table in cluster.tables() {
-            shards.extend(
-                table
-                    .shard_ids()
-                    .map(|(id, shard)| (id, shard, table.replicas as usize)),
-            );
-        }
-        shards.sort_by_cached_key(|&(id, shard, _)| cluster.working(id, shard));
-        let (mut steps, mut is_healthy) = (Vec::new(), true);
-        for (id, shard, replicas) in shards {
-            let group = cluster.group(id).map(|(_, group)| group);
-            is_healthy &= group.is_some_and(|group| group.version == shard.version)
-                && cluster.working(id, shard) == replicas;
+        let mut shards: Vec<_> = changeable(cluster)
+            .map(|(table, id, shard)| (cluster.working(id, shard), id, shard, table.replicas))
+            .collect();
+        shards.sort_by_key(|(working, ..)| *working);
+        let (mut steps, mut is_healthy, mut is_moving) = (Vec::new(), true, false);
+        for (working, id, shard, replicas) in shards {
+            let (group, replicas) = (cluster.group(id).map(|it| it.1), replicas as usize);
             let step = group.and_then(|group| self.next(cluster, id, shard, replicas, group));
+            is_healthy &= if let Some(leaving) = shard.leaving {
+                is_moving = true;
+                // At the end of a move, the old replica goes before the record shows it.
+                let is_fine = |&node: &NodeId| node == leaving || cluster.works(id, node);
+                shard.nodes.iter().all(is_fine) && cluster.answer(leaving).is_some()
+            } else {
+                group.is_some_and(|group| {
+                    group.version == shard.version && new_node(shard, group).is_none()
+                }) && working == replicas
+                    && step.is_none()
+            };
             steps.extend(step.map(|step| (id, step)));
         }
-        let is_idle = steps.is_empty() && self.arriving.is_empty();
-        if is_idle && is_healthy && now >= self.balanced_at + self.timing.balance_every {
-            steps = match balance::replica(cluster, |node| !self.failed.contains_key(&node)) {
-                Some(step) => vec![step],
-                None => balance::leaders(cluster),
-            };
-            if steps.is_empty() {
-                self.balanced_at = now;
+        if is_healthy && now >= self.balanced_at + self.timing.balance_every {
+            steps.extend(balance::replicas(cluster, &mut self.nodes));
+            if steps.is_empty() && !is_moving {
+                steps = balance::leaders(cluster);
+                if steps.is_empty() {
+                    self.balanced_at = now;
+                }
             }
         }
         self.gather(cluster, steps)
@@ -144,13 +152,24 @@ impl Planner {
 
     fn observe_replicas(&mut self, cluster: &Cluster<'_>) {
         let (mut damaged, mut arriving) = (BTreeSet::new(), BTreeSet::new());
-        for (id, shard) in cluster.tables().flat_map(Table::shard_ids) {
-            let replicas = shard.nodes.iter().map(|&node| (id, node));
-            damaged.extend(replicas.filter(|&(id, node)| cluster.is_damaged(id, node)));
-            let new = cluster
-                .group(id)
-                .and_then(|(_, group)| new_node(shard, group));
-            arriving.extend(new.map(|node| (id, node)));
+        self.nodes = Nodes::new(cluster);
+        for node in &mut self.nodes.all {
+            node.has_failed = self.failed.contains_key(&node.id);
+        }
+        for (_, id, shard) in changeable(cluster) {
+            let nodes = shard.nodes.iter().copied();
+            let nodes = nodes.filter(|&node| cluster.is_damaged(id, node) && !cluster.builds(id, node));
+            damaged.extend(nodes.map(|node| (id, node)));
+            let Some(new) = cluster.group(id).and_then(|it| new_node(shard, it.1)) else {
+                continue;
+            };
+            arriving.insert((id, new));
+            if let Some(node) = self.nodes.get_mut(new) {
+                node.arriving.add(cluster.bytes(id));
+            }
+            if let Some(node) = shard.leaving.and_then(|node| self.nodes.get_mut(node)) {
+                node.leaving.add(cluster.bytes(id));
+            }
         }
         note(&mut self.damaged, &damaged, self.now);
         note(&mut self.arriving, &arriving, self.now);
@@ -204,8 +223,10 @@ impl Planner {
         };
         let damaged = shard.nodes.iter().copied().find(is_due);
         // A damaged replica stays until the new one is there, so its node needs room for both.
-        let unfit =
-            damaged.filter(|node| self.failed.contains_key(node) || !cluster.has_room(id, *node));
+        let unfit = damaged.filter(|&node| {
+            self.failed.contains_key(&node)
+                || !cluster.has_room(id, node) || cluster.ancestors(id, node).next().is_some()
+        });
         let lost = shard
             .nodes
             .iter()
@@ -222,7 +243,10 @@ impl Planner {
             None => {}
         }
         if is_needed && let Some(node) = self.choose(cluster, id, shard, leaving) {
-            cluster.add(id, node);
+            cluster.reserve(id, node);
+            let chosen = self.nodes.get_mut(node)?;
+            chosen.load += cluster.weight(id) / chosen.capacity;
+            chosen.arriving.add(cluster.bytes(id));
             self.arriving.insert((id, node), self.now);
             if mutant!(TargetAfterChange) {
                 return add(node, leaving);
@@ -232,7 +256,12 @@ impl Planner {
                 ..present
             }));
         }
-        let node = damaged.filter(|node| self.has_slot(*node))?;
+        let (node, bytes) = (damaged?, cluster.bytes(id));
+        let arriving = &mut self.nodes.get_mut(node)?.arriving;
+        if !arriving.admit(bytes, ARRIVING) {
+            return None;
+        }
+        arriving.add(bytes);
         self.arriving.insert((id, node), self.now);
         add(node, Some(node))
     }
@@ -261,14 +290,12 @@ impl Planner {
             && !cluster.works(id, node);
         if is_slow || has_stopped || moves && cluster.is_full(node) {
             self.failed.insert(node, self.now);
+            if let Some(node) = self.nodes.get_mut(node) {
+                node.has_failed = true;
+            }
             return true;
         }
         moves && self.lost.contains(&node) || !self.alive.contains_key(&node)
-    }
-
-    /// Whether a node can get one more replica now.
-    fn has_slot(&self, node: NodeId) -> bool {
-        self.arriving.keys().filter(|(_, to)| *to == node).count() < ARRIVING
     }
 
     /// Chooses the node for a new replica: in a zone that the shard uses least, and with little
@@ -280,17 +307,20 @@ impl Planner {
         shard: &Shard,
         leaving: Option<NodeId>,
     ) -> Option<NodeId> {
-        let rank = |node| {
-            (
-                self.failed.contains_key(&node),
-                cluster.neighbours(shard, leaving, node),
-            )
-        };
-        let best = cluster.takers(id, shard).map(rank).min()?;
-        let free = cluster
-            .takers(id, shard)
-            .filter(|&node| rank(node) == best && self.has_slot(node));
-        free.min_by_key(|&node| cluster.load(node))
+        let (zones, bytes) = (self.nodes.zones(shard, leaving), cluster.bytes(id));
+        let mut best = None;
+        for node in self.nodes.all.iter().filter(|node| node.is_open) {
+            let is_busy = !node.arriving.admit(bytes, ARRIVING);
+            // Busy nodes rank the same, so that few of them get the costly check.
+            let load = if is_busy { f64::MAX } else { node.load };
+            let rank = (node.has_failed, node.neighbours(&zones), load);
+            if best.is_none_or(|(known, _)| rank < known)
+                && cluster.obstacle(id, shard, node.id).is_none()
+            {
+                best = Some((rank, (!is_busy).then_some(node.id)));
+            }
+        }
+        best?.1
     }
 
     /// Turns steps into requests to leaders, and at most one write for each table.
@@ -336,6 +366,13 @@ impl Planner {
     }
 }
 
+/// The listed shards whose members can change.
+fn changeable<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (&'a Table, ShardId, &'a Shard)> {
+    let shards = |table: &'a Table| table.shard_ids().map(move |(id, it)| (table, id, it));
+    let all = cluster.tables().flat_map(shards);
+    all.filter(|(_, id, _)| !cluster.is_retired(*id))
+}
+
 /// The node that is getting a new replica of a shard.
 fn new_node(shard: &Shard, group: &Configuration) -> Option<NodeId> {
     let promoted = group
@@ -352,11 +389,18 @@ fn may_have_replaced(cluster: &Cluster<'_>, table: &Table, node: NodeId) -> bool
     let Some(answer) = cluster.answer(node) else {
         return true;
     };
-    let is_left = |(id, shard): (_, &Shard)| {
-        cluster.replica(id, node).is_some() && !shard.holders().contains(&node)
+    let is_left = |number: u32| {
+        // Until children are listed, their parent's row names their nodes.
+        let mut line = std::iter::once(number).chain(split::ancestors(number));
+        match line.find_map(|number| table.shard(number)) {
+            Some(shard) => !shard.nodes.contains(&node) && shard.incoming != Some(node),
+            None => table.fate(number) == Fate::Split,
+        }
     };
     let mut quarantined = answer.quarantined_replicas.iter();
-    quarantined.any(|replica| replica.table == table.id.0) || table.shard_ids().any(is_left)
+    let mut running = answer.replicas.iter();
+    quarantined.any(|replica| replica.table == table.id.0)
+        || running.any(|replica| replica.table == table.id.0 && is_left(replica.shard))
 }
 
 /// Notes the time for those of `present` that are new, and forgets all others.

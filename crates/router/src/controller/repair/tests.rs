@@ -5,15 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus};
+use api::internal::{
+    Configuration, Cut, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus,
+};
 use coordination::records::MemberRecord;
 use model::{Level, NodeId, Table, TableId, TableState};
 
 use super::planner::Planner;
+use super::sample::time_plans;
 use crate::data_nodes::replicas::Change;
 use crate::directory::{Snapshot, TableEntry};
 use crate::options::Timing;
-use crate::placement::Cluster;
+use crate::placement::{Cluster, after_move};
 
 const GIB: u64 = 1 << 30;
 
@@ -26,6 +29,8 @@ struct World {
     disks: BTreeMap<u64, Disk>,
     /// Shards and nodes.
     stopped: Vec<(usize, u64)>,
+    /// Changes what a node reports.
+    report: fn(u64, &mut Vec<ReplicaStatus>),
     /// Whether learners catch up.
     transfers: bool,
     planner: Planner,
@@ -81,6 +86,7 @@ impl World {
             bytes: vec![0; shards.len()],
             disks: BTreeMap::new(),
             stopped: Vec::new(),
+            report: |_, _| {},
             transfers: true,
             planner: Planner::new(Timing::default()),
             now: Duration::ZERO,
@@ -126,15 +132,17 @@ impl World {
                 };
                 Some(ReplicaStatus {
                     table: 7,
-                    shard: shard as u32,
+                    shard: self.table.shards[shard].number,
                     state: state.into(),
                     bytes: self.bytes[shard],
                     configuration: Some(group.clone()),
                     ..ReplicaStatus::default()
                 })
             });
+        let mut replicas = replicas.collect();
+        (self.report)(node, &mut replicas);
         DescribeResponse {
-            replicas: replicas.collect(),
+            replicas,
             disk: self.disks.get(&node).copied(),
             ..DescribeResponse::default()
         }
@@ -169,11 +177,13 @@ impl World {
 
     fn change(&mut self, shard: u32, change: Change) {
         self.changes.push((shard, change));
-        let (group, replaces) = &mut self.groups[shard as usize];
+        let shard = self.table.shards.iter().position(|it| it.number == shard);
+        let shard = shard.unwrap();
+        let (group, replaces) = &mut self.groups[shard];
         group.version += 1;
         match change {
             Change::Add(node, voter) => {
-                assert!(self.table.shards[shard as usize].holders().contains(&node));
+                assert!(self.table.shards[shard].holders().contains(&node));
                 (group.learner, *replaces) = (Some(member(node.0)), voter);
             }
             Change::Withdraw => group.learner = None,
@@ -193,6 +203,13 @@ impl World {
             }
             group.version += 1;
         }
+    }
+
+    /// The nodes that replicas are leaving, and those that they go to.
+    fn moves(&self) -> Vec<(u64, u64)> {
+        let shards = self.table.shards.iter();
+        let moves = shards.filter_map(|it| Some((it.leaving?.0, it.incoming?.0)));
+        moves.collect()
     }
 
     /// The number of replicas on each of the first nodes.
@@ -425,4 +442,162 @@ fn a_new_replica_does_not_count_for_the_one_that_it_replaces_on_its_node() {
         let cluster = Cluster::new(&world.snapshot, &answers);
         assert_eq!(cluster.may_have_majority(id, shard), learner.is_none());
     }
+}
+
+#[test]
+fn pairs_of_nodes_move_at_once_and_none_waits_for_another() {
+    let mut world = World::new("abcabc", &[FIRST; 12]);
+    world.transfers = false;
+    world.kill(6);
+    world.run(70);
+    assert_eq!(world.moves(), [(1, 4), (2, 5)]);
+    world.snapshot.live.insert(NodeId(6));
+    world.run(5);
+    assert_eq!(world.moves(), [(1, 4), (2, 5), (3, 6)]);
+    world.transfers = true;
+    world.run(30);
+    assert_eq!(world.held(), [6; 6]);
+}
+
+#[test]
+fn many_small_replicas_move_together() {
+    for (bytes, moves) in [(0, 4), (30 << 20, 2), (GIB, 1)] {
+        let mut world = World::new("abcd", &[FIRST; 64]);
+        world.bytes.fill(bytes);
+        world.transfers = false;
+        world.run(65);
+        assert_eq!(world.moves().len(), moves);
+    }
+}
+
+#[test]
+fn a_hundred_nodes_all_take_part_in_one_plan() {
+    let [balanced, shrunk, grown] = time_plans(2, 300).map(|(_, _, moves)| moves);
+    assert_eq!((balanced, shrunk, grown), (0, 2 * 80, 10));
+}
+
+#[test]
+fn equal_counts_with_unequal_bytes_are_evened_out_and_wavering_sizes_move_nothing_back() {
+    for size in [4 << 20, GIB] {
+        let mut world = World::new("abcabc", &[[FIRST; 8], [&[4, 5, 6][..]; 8]].concat());
+        world.bytes[..8].fill(size);
+        world.bytes[8..].fill(size / 4);
+        world.run(200);
+        assert_eq!(world.held(), [6, 6, 6, 10, 10, 10]);
+        // The first round may push a difference over the tolerance, once.
+        for _ in 0..2 {
+            world.changes.clear();
+            for shard in 0..16 {
+                world.bytes[shard] += size / 8;
+                world.run(61);
+                world.bytes[shard] -= size / 8;
+            }
+        }
+        assert_eq!(world.changes, []);
+    }
+}
+
+/// Plans and carries out moves until there are none. The tables have these nodes, and these bytes
+/// in each shard. Returns how many replicas of each table the nodes hold then.
+fn balanced<const N: usize>(zones: &str, tables: &[(Vec<&[u64]>, u64)]) -> Vec<[usize; N]> {
+    let mut worlds: Vec<_> = tables.iter().map(|it| World::new(zones, &it.0)).collect();
+    let mut snapshot = worlds[0].snapshot.clone();
+    for _ in 0..500 {
+        let mut answers = BTreeMap::<_, DescribeResponse>::new();
+        for (table, world) in (0..).zip(&mut worlds) {
+            world.table.id = TableId(table);
+            world.table.name = format!("table-{table}").parse().unwrap();
+            world.bytes.fill(tables[table as usize].1);
+            let value = world.table.clone();
+            snapshot.set_table(value.id, Some(Arc::new(TableEntry { value, version: 0 })));
+            for &node in &snapshot.live {
+                let replicas = world.describe(node.0).replicas.into_iter();
+                let replicas = replicas.map(|it| ReplicaStatus { table, ..it });
+                answers.entry(node).or_default().replicas.extend(replicas);
+            }
+        }
+        let answers = answers.into_iter().map(|(id, it)| (id, Ok(it))).collect();
+        let cluster = &mut Cluster::new(&snapshot, &answers);
+        let plan = Planner::default().plan(Duration::from_hours(1), cluster);
+        if plan.tables.is_empty() {
+            return worlds.iter().map(World::held).collect();
+        }
+        for (id, shard) in plan.tables.iter().flat_map(Table::shard_ids) {
+            let (world, number) = (&mut worlds[id.table.0 as usize], id.number as usize);
+            world.table.shards[number].nodes = after_move(shard).collect();
+            world.groups[number].0.voters = after_move(shard).map(|it| member(it.0)).collect();
+        }
+    }
+    panic!("the moves don't end");
+}
+
+#[test]
+fn each_table_is_spread_and_so_are_tables_of_one_shard() {
+    let others: &[u64] = &[4, 5, 6];
+    for bytes in [0, GIB] {
+        let tables = [(vec![FIRST; 8], GIB), (vec![others; 8], bytes)];
+        assert_eq!(balanced("abcabc", &tables), [[4; 6]; 2]);
+    }
+    let held = balanced::<6>("abcabc", &vec![(vec![FIRST], 0); 8]);
+    assert!((0..6).all(|node| held.iter().map(|table| table[node]).sum::<usize>() == 4));
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(32))]
+    #[test]
+    fn balancing_ends_whatever_the_zones_and_sizes(
+        zones in "[a-d]{7}",
+        tables in proptest::collection::vec((1..10usize, 10..33u32), 1..5),
+    ) {
+        let table = |&(shards, bits): &(usize, u32)| (vec![FIRST; shards], 1 << bits);
+        let held = balanced::<7>(&zones, &tables.iter().map(table).collect::<Vec<_>>());
+        for (held, (shards, _)) in held.iter().zip(tables) {
+            assert_eq!(held.iter().sum::<usize>(), 3 * shards);
+        }
+    }
+}
+
+#[test]
+fn a_copy_holds_back_balancing_but_no_repair_and_a_retired_parent_gets_neither() {
+    let mut world = World::new("abcd", &[FIRST; 4]);
+    world.report = |node, replicas| {
+        for replica in replicas.iter_mut().filter(|_| node == 3) {
+            replica.copy = (replica.shard > 0).then(Cut::default);
+            replica.retired_at = (replica.shard == 0).then_some(1);
+        }
+    };
+    world.run(200);
+    assert_eq!(world.changes, []);
+    let parent = world.table.shards[0].clone();
+    world.forget(1);
+    world.run(30);
+    assert_eq!(world.held(), [1, 4, 4, 3]);
+    assert_eq!(world.table.shards[0], parent);
+}
+
+#[test]
+fn a_node_has_time_to_build_its_children_and_is_former_while_it_has_their_parent() {
+    fn only_parent(node: u64, replicas: &mut Vec<ReplicaStatus>, copy: Option<Cut>) {
+        if node == 3 {
+            *replicas = vec![ReplicaStatus {
+                table: 7,
+                retired_at: Some(1 << 63),
+                copy,
+                ..ReplicaStatus::default()
+            }];
+        }
+    }
+    let mut world = World::new("abcd", &[FIRST; 2]);
+    world.table.shards[0].number = 4096;
+    world.table.shards[1].number = 4097;
+    world.report = |node, replicas| only_parent(node, replicas, Some(Cut::default()));
+    world.run(200);
+    assert_eq!(world.changes, []);
+    world.report = |node, replicas| only_parent(node, replicas, None);
+    world.run(200);
+    assert_eq!(world.held(), [2, 2, 0, 2]);
+    assert_eq!(world.table.former, [NodeId(3)].into());
+    world.report = |_, _| {};
+    world.run(1);
+    assert_eq!(world.table.former, [].into());
 }
