@@ -11,3 +11,8 @@ pub(crate) const DYNAMODB_PORT: u16 = 8000;
 pub(crate) fn grpc_address(router: HostId) -> String {
     router.at(PORT).to_string()
 }
+
+/// The zone of a node in a large cluster: 0 to 4 for the first hundred, and 5 for the others.
+pub(crate) fn zone_of(node: HostId) -> u8 {
+    (node.0 - 1) / 20
+}

@@ -3,7 +3,7 @@
 //! | host | process |
 //! |---|---|
 //! | 1, 2, 3, … | data nodes; each has its own disks, which outlive its processes |
-//! | 101, 102, … | routers |
+//! | 101, 102, … | routers; they follow the nodes if there are more than 100 |
 //! | 200 | all clients |
 //! | 201 | an operator, only at times: changes ZooKeeper's records or uses the operator commands |
 
@@ -25,7 +25,7 @@ use storage::disk::SimDisk;
 
 use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
-use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address};
+use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address, zone_of};
 use crate::archives::{Auditor, SharedJournal};
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
@@ -77,6 +77,7 @@ pub struct Cluster {
     /// `None` unless the scenario has backups.
     pub backup_store: Option<Arc<SimulatedStore>>,
     has_jobs: bool,
+    is_large: bool,
     split_bytes: u64,
     journal: Option<SharedJournal>,
     /// Faults of the messages between replicas.
@@ -106,8 +107,8 @@ impl Cluster {
         let mut rng = Rng::new(seed, "cluster");
         let trace = Trace::default();
         let node_hosts: Vec<HostId> = (1..=scenario.nodes).map(HostId).collect();
-        let others = (101..=100 + scenario.routers)
-            .map(HostId)
+        let others = (1..=scenario.routers)
+            .map(|router| HostId(scenario.nodes.max(100) + router))
             .chain([CLIENTS, OPERATOR]);
         let hosts = node_hosts.iter().copied().chain(others);
         let hosts = hosts.map(|id| (id, Host::new(id, rng.split()))).collect();
@@ -130,6 +131,7 @@ impl Cluster {
             seed,
             backup_store: backups.map(store).map(Arc::new),
             has_jobs: scenario.workload.jobs,
+            is_large: scenario.is_large(),
             split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
             journal,
             tuning: tuning(scenario),
@@ -249,7 +251,7 @@ impl Cluster {
             self.tamper.clone(),
             self.leaders.clone(),
         );
-        let storage = Arc::new(disks.clone());
+        let (storage, is_large) = (Arc::new(disks.clone()), self.is_large);
         let (tuning, in_flight) = (self.tuning.clone(), self.in_flight.clone());
         host.start(&self.network, move |environment, exit| {
             let mut options = datanode::Options::new(coordination, "/data".into(), id.at(PORT));
@@ -260,7 +262,11 @@ impl Cluster {
             options.min_free_bytes = Some(0);
             options.environment = environment;
             options.storage = storage;
-            options.probe = Some(Arc::new(probe));
+            if is_large {
+                settings::join_large_cluster(&mut options, zone_of(id));
+            } else {
+                options.probe = Some(Arc::new(probe));
+            }
             run_node(options, exit, move |count| {
                 in_flight.lock().insert(id, count);
             })

@@ -60,6 +60,9 @@ pub(crate) struct Arguments {
     /// List scenarios and mutants.
     #[arg(long)]
     list: bool,
+    /// Measure how long the controller takes to plan for 10,000 shards on 100 nodes.
+    #[arg(long)]
+    time_plans: bool,
     /// Do one run in this process and print its report as JSON. The command uses this in its child
     /// processes.
     #[arg(long, hide = true)]
@@ -74,6 +77,10 @@ fn main() -> ExitCode {
     }
     if arguments.list {
         list();
+        return ExitCode::SUCCESS;
+    }
+    if arguments.time_plans {
+        time_plans();
         return ExitCode::SUCCESS;
     }
     if arguments.one || arguments.trace {
@@ -101,6 +108,14 @@ fn check(arguments: &Arguments) -> Result<(), String> {
             .map_err(|unknown| unknown.to_string())?;
     }
     Ok(())
+}
+
+fn time_plans() {
+    for (tables, shards) in [(4, 2500), (200, 50)] {
+        for (situation, time, moves) in router::bench_support::time_plans(tables, shards) {
+            println!("plan for {tables} × {shards} shards, {situation}: {time:.1?}, {moves} moves");
+        }
+    }
 }
 
 fn list() {

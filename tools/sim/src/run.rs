@@ -1,5 +1,6 @@
 //! One run of a scenario with a seed, optionally with a mutant, and its report.
 
+mod large;
 mod rest;
 
 use std::collections::BTreeMap;
@@ -87,8 +88,12 @@ const LOOK_AT_TABLES: u64 = 50_000;
 pub fn run(seed: u64, scenario: &Scenario, print: bool) -> Report {
     panics::keep();
     let mut run = Run::new(seed, scenario, print);
-    let failure = run.whole().err();
-    run.report(failure)
+    let result = if scenario.is_large() {
+        run.large()
+    } else {
+        run.whole()
+    };
+    run.report(result.err())
 }
 
 struct Run<'a> {

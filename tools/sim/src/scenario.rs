@@ -4,6 +4,7 @@ mod backups;
 mod disks;
 mod features;
 mod jobs;
+mod large;
 mod replication;
 mod splits;
 mod tables;
@@ -53,6 +54,12 @@ pub struct Scenario {
 }
 
 impl Scenario {
+    /// Whether the cluster is too large for checks at each turn. It then has zones, and a fixed
+    /// course instead of random faults.
+    pub fn is_large(&self) -> bool {
+        self.nodes > 100
+    }
+
     /// How long shards may refuse writes after the last fault because of clock faults, in
     /// milliseconds.
     ///
@@ -136,6 +143,7 @@ pub fn all() -> Vec<Scenario> {
         splits::calm_splits(),
         splits::lost_splits(),
         splits::split_recovery(),
+        large::hundred_nodes(),
     ]
 }
 

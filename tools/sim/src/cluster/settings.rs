@@ -35,6 +35,20 @@ pub(super) fn tuning(scenario: &Scenario) -> Tuning {
     }
 }
 
+/// Each worker sends heartbeats to every other node. With the usual ten a second, they would take
+/// most of a run's time.
+pub(super) fn join_large_cluster(options: &mut datanode::Options, zone: u8) {
+    options.zone = Some(format!("zone-{zone}"));
+    options.tuning = Tuning {
+        tick_millis: 250,
+        heartbeat_ticks: 4,
+        election_ticks: 12,
+        quiesce_ticks: 24,
+        preferred_leader_ticks: 24,
+        ..Tuning::default()
+    };
+}
+
 /// The timing of production, except for what a scenario makes happen sooner.
 pub(super) fn timing(scenario: &Scenario) -> router::Timing {
     let mut timing = router::Timing::default();
