@@ -1,0 +1,94 @@
+"""Starts and calls the processes of a cluster, for the benchmarks that need ZooKeeper."""
+
+import http.client
+import json
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+ZOOKEEPER_JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+ZOOKEEPER, ROUTER, DYNAMODB = free_address(), free_address(), free_address()
+
+
+def report(line: str) -> None:
+    print(line, flush=True)
+
+
+def call(operation: str, request: dict[str, Any], service: str = "DynamoDB") -> bytes:
+    connection = http.client.HTTPConnection(DYNAMODB)
+    headers = {"Content-Type": "application/x-amz-json-1.0", "X-Amz-Target": f"{service}_20120810.{operation}"}
+    connection.request("POST", "/", json.dumps(request).encode(), headers)
+    response = connection.getresponse()
+    answer = response.read()
+    connection.close()
+    if response.status != http.client.OK:
+        sys.exit(f"{operation}: {answer[:200]!r}")
+    return answer
+
+
+@contextmanager
+def started(command: list[str]) -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def start_zookeeper(directory: Path, processes: ExitStack) -> None:
+    host, port = ZOOKEEPER.split(":")
+    settings = directory / "zoo.cfg"
+    settings.write_text(
+        f"clientPortAddress={host}\nclientPort={port}\ndataDir={directory}/zookeeper\nadmin.enableServer=false\n"
+    )
+    java = ["java", "-Xmx128m", "-cp", ZOOKEEPER_JARS, "org.apache.zookeeper.server.ZooKeeperServerMain"]
+    zookeeper = processes.enter_context(started([*java, str(settings)]))
+    while True:
+        with socket.socket() as probe:
+            if probe.connect_ex((host, int(port))) == 0:
+                break
+        if zookeeper.poll() is not None:
+            sys.exit("ZooKeeper did not start: apt-get install zookeeper")
+        time.sleep(0.1)
+
+
+def megabytes(pid: int, name: str) -> float:
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(name)) * 1024 / 10**6
+
+
+class Binary:
+    def __init__(self, path: str) -> None:
+        self.path = path
+        self.command = [path, "--router", f"http://{ROUTER}", "--output", "json"]
+
+    def run(self, *arguments: str) -> str:
+        done = subprocess.run([*self.command, *arguments], capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            sys.exit(f"{' '.join(arguments)}: {done.stderr}")
+        return done.stdout
+
+    def timed(self, *arguments: str) -> float:
+        begun = time.monotonic()
+        self.run(*arguments)
+        return time.monotonic() - begun
+
+    @contextmanager
+    def server(self, role: str, *flags: str) -> Iterator[subprocess.Popen[bytes]]:
+        command = [self.path, role, "--zookeeper", f"{ZOOKEEPER}/bench", "--admin-listen", "127.0.0.1:0", *flags]
+        with started(command) as process:
+            if not (process.stdout and process.stdout.readline().startswith(b"ready")):
+                sys.exit(f"the {role} did not start")
+            yield process
