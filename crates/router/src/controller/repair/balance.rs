@@ -199,6 +199,8 @@ impl Balancer<'_, '_> {
             && !node.has_failed
             && node.arriving.admit(replica.bytes, MOVES_AT_ONCE)
             && self.cluster.obstacle(*id, shard, node.id).is_none()
+            // A node refuses a child that it has yet to build from its parent.
+            && self.cluster.ancestors(*id, node.id).next().is_none()
     }
 
     fn begin(&mut self, table: &mut Spread<'_>, position: usize, to: usize) {
