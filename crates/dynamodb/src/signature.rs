@@ -116,22 +116,7 @@ impl Verifier {
             TOLERANCE
         };
         check_time(&date, lifetime, now_seconds)?;
-        let is_signed = |wanted| signed_headers.split(';').any(|name| name == wanted);
-        if !is_signed("host") {
-            return Err(invalid(
-                "'Host' must be a 'SignedHeader' in the AWS Authorization.",
-            ));
-        }
-        // Otherwise a presigned URL for one operation would be valid for all of them.
-        if request.headers.contains_key("x-amz-target") && !is_signed("x-amz-target") {
-            return Err(invalid(
-                "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
-            ));
-        }
-        // Otherwise, a short request could sign the same long header many thousand times.
-        if has_repetitions(&signed_headers) {
-            return Err(invalid("'SignedHeaders' names a header more than once."));
-        }
+        check_signed_headers(&signed_headers, request.headers)?;
         let (id, scope) = credential.split_once('/').unwrap_or_default();
         let region = scope.split('/').nth(1).unwrap_or_default();
         let expected = [&date[..8], "/", region, "/dynamodb/aws4_request"].concat();
@@ -178,6 +163,26 @@ impl Verifier {
         }
         Ok(key)
     }
+}
+
+fn check_signed_headers(signed_headers: &str, headers: &HeaderMap) -> Result<(), Error> {
+    let is_signed = |wanted| signed_headers.split(';').any(|name| name == wanted);
+    if !is_signed("host") {
+        return Err(invalid(
+            "'Host' must be a 'SignedHeader' in the AWS Authorization.",
+        ));
+    }
+    // Otherwise a presigned URL for one operation would be valid for all of them.
+    if headers.contains_key("x-amz-target") && !is_signed("x-amz-target") {
+        return Err(invalid(
+            "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
+        ));
+    }
+    // Otherwise, a short request could sign the same long header many thousand times.
+    if has_repetitions(signed_headers) {
+        return Err(invalid("'SignedHeaders' names a header more than once."));
+    }
+    Ok(())
 }
 
 /// The id of the access key that the header `Authorization` names. Nothing is verified.

@@ -65,13 +65,16 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     }
     let listen = options.listen;
     check_advertised(&options)?;
-    let failed = |source| StartError::Listen {
+    let cant_listen = |source| StartError::Listen {
         address: listen,
         source,
     };
     let network = &options.environment.network;
-    let mut incoming = network.listen_for_http2(listen).await.map_err(failed)?;
-    let address = incoming.local_addr().map_err(failed)?;
+    let mut incoming = network
+        .listen_for_http2(listen)
+        .await
+        .map_err(cant_listen)?;
+    let address = incoming.local_addr().map_err(cant_listen)?;
     if let Some(also) = options.also_listen {
         match network.listen_for_http2(also).await {
             Ok(second) => incoming = incoming.and(second),
@@ -111,36 +114,14 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     let serving = async { serving.await.map_err(|error| error.to_string()) };
     let server = tokio::spawn(vital("the gRPC server of the router").watch(serving));
     let dynamodb_address = dynamodb_listeners.first().map(Incoming::local_addr);
-    let dynamodb_address = dynamodb_address.transpose();
-    let dynamodb_address = dynamodb_address.map_err(|source| StartError::Listen {
-        address: listen,
-        source,
-    })?;
+    let dynamodb_address = dynamodb_address.transpose().map_err(cant_listen)?;
     let open_dynamodb = CancellationToken::new();
     let dynamodb = dynamodb
         .filter(|_| dynamodb_address.is_some())
         .map(|options| {
             let service = dynamodb::Service::new(Arc::clone(&database));
-            let (service, open, stop) = (
-                Arc::new(service),
-                open_dynamodb.clone(),
-                stop_server.clone(),
-            );
-            let serving = async move {
-                if options.opens_later {
-                    stop.run_until_cancelled(open.cancelled()).await;
-                }
-                let serve = |incoming| {
-                    dynamodb::server::serve(
-                        service.clone(),
-                        options.clone(),
-                        incoming,
-                        stop.clone(),
-                    )
-                };
-                join_all(dynamodb_listeners.into_iter().map(serve)).await;
-                Ok(())
-            };
+            let (open, stop) = (open_dynamodb.clone(), stop_server.clone());
+            let serving = serve_dynamodb(service.into(), options, dynamodb_listeners, open, stop);
             tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
         });
     let health = server::report_health(reporter, database.health.subscribe());
@@ -175,6 +156,23 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         stop_server,
         stop_session,
     })
+}
+
+async fn serve_dynamodb(
+    service: Arc<dynamodb::Service>,
+    options: Arc<DynamoDb>,
+    listeners: Vec<Incoming>,
+    open: CancellationToken,
+    stop: CancellationToken,
+) -> Result<(), String> {
+    if options.opens_later {
+        stop.run_until_cancelled(open.cancelled()).await;
+    }
+    let serve = |incoming| {
+        dynamodb::server::serve(service.clone(), options.clone(), incoming, stop.clone())
+    };
+    join_all(listeners.into_iter().map(serve)).await;
+    Ok(())
 }
 
 /// The first listener has the configured address. There is none if that is in use and the router

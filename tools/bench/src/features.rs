@@ -238,7 +238,7 @@ pub async fn run(options: &Options) -> Result<String, Failure> {
         Flags::default(),
     )
     .await?;
-    let mut cluster = Cluster {
+    let cluster = Cluster {
         clients: Items::clients(&[ours.dynamodb().clone()], Work::PutItem, KEYS, CLIENTS),
         own: Items::new(ours.dynamodb(), Work::PutItem, KEYS),
         ours,
@@ -307,12 +307,19 @@ pub async fn run(options: &Options) -> Result<String, Failure> {
     let rows = rows
         .map(|(name, values)| format!("{name:<70} {}\n", spread(values)))
         .concat();
+    Ok(rows + &backfill(cluster, wait()).await?)
+}
 
+/// The row of a backfill. The throughput without it is measured until `wait` ends.
+async fn backfill(
+    mut cluster: Cluster,
+    wait: impl Future<Output = Result<(), Failure>>,
+) -> Result<String, Failure> {
     eprintln!("writing {BACKFILL_ITEMS} items for a backfill");
     cluster.fill("none", BACKFILL_ITEMS).await?;
     // The server has closed the idle connection by now.
     cluster.own = Items::new(cluster.ours.dynamodb(), Work::PutItem, KEYS);
-    let ((), before, _) = cluster.load(|| put("none"), None, wait()).await?;
+    let ((), before, _) = cluster.load(|| put("none"), None, wait).await?;
     let backfill = async {
         let request = json!({
             "TableName": "none",
@@ -329,7 +336,7 @@ pub async fn run(options: &Options) -> Result<String, Failure> {
     };
     let ((took, entries), during, _) = cluster.load(|| put("none"), None, backfill).await?;
     Ok(format!(
-        "{rows}backfill of {entries} items under full load: {:.0} s, with {:.2} of the throughput before\n",
+        "backfill of {entries} items under full load: {:.0} s, with {:.2} of the throughput before\n",
         took.as_secs_f64(),
         during / before
     ))

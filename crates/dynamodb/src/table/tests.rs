@@ -86,6 +86,7 @@ fn described(operation: OperationName, settings: &TableSettings) -> Value {
 }
 
 #[test]
+#[allow(clippy::too_many_lines)] // A list of cases.
 fn terraform_creates_reads_changes_and_deletes_a_table() {
     // create: CreateTable, then DescribeTable until everything is ACTIVE
     let created = create(&json!({

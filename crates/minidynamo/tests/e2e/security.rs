@@ -11,6 +11,7 @@ use crate::metrics::CERTIFICATE_EXPIRY;
 use crate::support::{BINARY, Directory, Machine, Output, dev, eventually, metrics_of};
 
 #[tokio::test(flavor = "multi_thread")]
+#[allow(clippy::too_many_lines)] // One session, step by step.
 async fn one_switch_secures_dev_and_its_files_are_read_again() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();

@@ -32,6 +32,7 @@ const MILLIS: u64 = 1_000_000_000_000;
 const WITHOUT_TABLE: [&str; 3] = ["DescribeEndpoints", "DescribeLimits", "ListTables"];
 
 /// Valid requests of an operation for this table, and the right that they need.
+#[allow(clippy::too_many_lines)] // A list of cases.
 fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
     use Right::{Admin, Operator, Read, Write};
     let key = json!({"key": {"B": "YQ=="}});
