@@ -20,6 +20,7 @@ pub struct Definition {
     /// Its keys, tags, protection and billing.
     pub settings: TableSettings,
     /// Its indexes, streams and expiry.
+    #[serde(with = "with_sections")]
     pub features: Features,
     /// Its recovery period, if it has point-in-time restore.
     pub recovery_days: Option<u32>,
@@ -128,6 +129,32 @@ pub struct Origin {
     pub follows: Rounds,
     /// Whether all shards of the table have noted it.
     pub has_all_shards: bool,
+}
+
+/// The encoding of [`Features`] omits their sections, but a restore needs them.
+mod with_sections {
+    use model::{Features, Sections};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Whole {
+        #[serde(default, skip_serializing_if = "Sections::is_empty")]
+        sections: Sections,
+        #[serde(flatten)]
+        features: Features,
+    }
+
+    pub(super) fn serialize<S: Serializer>(features: &Features, to: S) -> Result<S::Ok, S::Error> {
+        Whole {
+            sections: features.sections.clone(),
+            features: features.clone(),
+        }
+        .serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Features, D::Error> {
+        Whole::deserialize(from).map(|it| it.features.with_sections(it.sections))
+    }
 }
 
 impl Definition {

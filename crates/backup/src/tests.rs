@@ -458,3 +458,14 @@ async fn a_file_that_goes_during_a_restore_counts_only_if_it_has_changes() {
         assert_eq!(restored.ok().as_deref(), expected);
     }
 }
+
+#[test]
+fn a_definition_keeps_the_sections_of_its_features() {
+    let mut written = definition();
+    written
+        .features
+        .sections
+        .insert(model::Level(99), "later".into());
+    let text = serde_json::to_string(&written).unwrap();
+    assert_eq!(serde_json::from_str::<Definition>(&text).unwrap(), written);
+}

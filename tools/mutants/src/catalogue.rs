@@ -1494,19 +1494,19 @@ catalogue! {
         mistake: "A shard applies writes that follow its split in the log.",
         violates: "no hash is served by two shards",
         needs: "writes during a split",
-        caught_by: Soak("split-races"),
+        caught_by: Ci("calm-splits", "one-owner-per-hash"),
     }
     RetiredParentReads "retired-parent-reads" {
         mistake: "A shard answers consistent reads after its split.",
         violates: "linearizability",
         needs: "a router that does not know the children",
-        caught_by: Soak("split-races"),
+        caught_by: Soak("lost-splits"),
     }
     RetiredParentTrims "retired-parent-trims" {
         mistake: "Entries after a split still move the clock and drop old requests.",
         violates: "the children together hold what the parent held",
         needs: "a replica that builds the children late",
-        caught_by: Soak("splits"),
+        caught_by: Soak("calm-splits"),
     }
     RetiredParentReleasesCommits "retired-parent-releases-commits" {
         mistake: "A shard says after its split that it has no prepared transaction.",
@@ -1518,19 +1518,19 @@ catalogue! {
         mistake: "A leader changes the members of a shard that was split.",
         violates: "the replicas of a child agree on its members",
         needs: "a repair that meets a split",
-        caught_by: Soak("split-races"),
+        caught_by: Test("datanode"),
     }
     WriteNotRepeated "write-not-repeated" {
         mistake: "A write of a record that is already copied does not reach the children.",
         violates: "the children together hold what the parent held",
         needs: "writes during a copy",
-        caught_by: Soak("splits"),
+        caught_by: Soak("calm-splits"),
     }
     NotedKeyOverwritten "noted-key-overwritten" {
         mistake: "A copy takes a record as it was read, although it has changed since.",
         violates: "the children together hold what the parent held",
         needs: "a write during a step of a copy",
-        caught_by: Soak("split-races"),
+        caught_by: Test("shard"),
     }
     LocalTotalsCopied "local-totals-copied" {
         mistake: "Both children get the totals of their parent's local indexes.",
@@ -1548,19 +1548,19 @@ catalogue! {
         mistake: "After a restart, a node takes its children for unfinished.",
         violates: "a replica is created once",
         needs: "a restart after a split",
-        caught_by: Soak("splits"),
+        caught_by: Soak("lost-splits"),
     }
     ChildWithoutWindow "child-without-window" {
         mistake: "Children don't get the request window.",
         violates: "a repeated write is applied once",
         needs: "a lost answer just before a split",
-        caught_by: Soak("splits"),
+        caught_by: Ci("calm-splits", "children-equal-parent"),
     }
     ChildWithoutTokens "child-without-tokens" {
         mistake: "Children don't get the tokens.",
         violates: "a token takes effect once",
         needs: "a transaction that is repeated after a split",
-        caught_by: Soak("splits"),
+        caught_by: Ci("splits", "children-equal-parent"),
     }
     SplitWhilePrepared "split-while-prepared" {
         mistake: "A shard splits although a transaction is prepared.",
@@ -1596,13 +1596,13 @@ catalogue! {
         mistake: "A node starts children only after it has heard from ZooKeeper.",
         violates: "writes go on",
         needs: "a split while no record changes",
-        caught_by: Soak("calm-splits"),
+        caught_by: Ci("calm-splits", "writes-throughout"),
     }
     SnapshotSkipsChildren "snapshot-skips-children" {
         mistake: "A replica that gets its retired state as a snapshot does not notice the split.",
         violates: "redundancy returns",
         needs: "a replica that is far behind during a split",
-        caught_by: Soak("split-races"),
+        caught_by: Test("shard"),
     }
     ParentRemovedEarly "parent-removed-early" {
         mistake: "A node destroys a parent as soon as the children are listed.",
@@ -1614,7 +1614,7 @@ catalogue! {
         mistake: "An upper child sends its parent's changes to an index under its own source.",
         violates: "indexes equal their tables",
         needs: "a split while an index lags",
-        caught_by: Soak("splits"),
+        caught_by: Test("shard"),
     }
     CursorSumsCopied "cursor-sums-copied" {
         mistake: "Both children of an index's shard get the sums of its cursors.",

@@ -148,8 +148,8 @@ impl From<&Table> for Encoded {
         Self {
             sections: table.features.sections.clone(),
             format: if !table.features.sections.is_empty() {
-FORMAT_WITH_SECTIONS
-} else if backups.is_empty() {
+                FORMAT_WITH_SECTIONS
+            } else if backups.is_empty() {
                 FORMAT
             } else {
                 FORMAT_WITH_BACKUPS
@@ -235,7 +235,10 @@ impl TryFrom<Encoded> for Table {
             state: encoded.state,
             settings: encoded.settings,
             settings_version: encoded.settings_version,
-            features: encoded.features.with_backups(encoded.backups).with_sections(encoded.sections),
+            features: encoded
+                .features
+                .with_backups(encoded.backups)
+                .with_sections(encoded.sections),
             configured: encoded.configured,
             replicas: encoded.replicas,
             created_millis: encoded.created_millis,

@@ -58,7 +58,11 @@ async fn balanced(cluster: &Cluster) {
         for node in tables[0].shards.iter().flat_map(model::Shard::holders) {
             *counts.entry(node).or_insert(0) += 1;
         }
-        counts.values().eq(&[3; 4]).then_some(()).ok_or(format!("{counts:?}"))
+        counts
+            .values()
+            .eq(&[3; 4])
+            .then_some(())
+            .ok_or(format!("{counts:?}"))
     })
     .await;
 }

@@ -19,10 +19,15 @@ async fn recovered(shards: u32) -> Cluster {
     cluster.assert_verified("people").await;
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    let (cli, seed) = (cluster.cli(), cluster.nodes[0].address().trim_start_matches("http://"));
+    let (cli, seed) = (
+        cluster.cli(),
+        cluster.nodes[0].address().trim_start_matches("http://"),
+    );
     for shard in ["0", "1"] {
         eventually("the shard is recovered", PATIENCE, || async {
-            let output = cli.run(&["recover-shard", "people", shard, "--from", seed]).await;
+            let output = cli
+                .run(&["recover-shard", "people", shard, "--from", seed])
+                .await;
             (output.code == 0).then_some(()).ok_or(output.stderr)
         })
         .await;
@@ -37,20 +42,40 @@ async fn an_operator_cannot_cancel_what_a_shard_has_committed() {
     let table = cluster.tables(0).describe("people", false).await.unwrap();
     let (shards, node, transaction) = (table.all(), cluster.direct(0), TransactionId(1));
     let keys = [0, 1, 2].map(|it| Key::new(table.key_in(shards[it], 0).into()).unwrap());
-    let timestamp = Timestamp::from_millis(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64);
+    let timestamp =
+        Timestamp::from_millis(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64);
     let prepare = |it: usize| Command::Prepare {
         transaction,
         timestamp,
-        writes: vec![Write::new(keys[it].clone(), Action::Delete, Condition::Always)],
-        participants: keys.clone().map(|key| Participant { table: shards[0].table, key }).into(),
+        writes: vec![Write::new(
+            keys[it].clone(),
+            Action::Delete,
+            Condition::Always,
+        )],
+        participants: keys
+            .clone()
+            .map(|key| Participant {
+                table: shards[0].table,
+                key,
+            })
+            .into(),
         token: None,
     };
     let commit = Command::decide(transaction, timestamp, Decision::Committed);
     for (shard, command) in [(0, prepare(0)), (1, prepare(1)), (0, commit)] {
         node.operate(shards[shard], command.into()).await.unwrap();
     }
-    let words = ["transaction", &transaction.to_string(), "--decide", "cancel"];
-    cluster.cli().run(&words).await.assert_failed(4, "a shard has committed it");
+    let words = [
+        "transaction",
+        &transaction.to_string(),
+        "--decide",
+        "cancel",
+    ];
+    cluster
+        .cli()
+        .run(&words)
+        .await
+        .assert_failed(4, "a shard has committed it");
 }
 
 #[tokio::test(flavor = "multi_thread")]

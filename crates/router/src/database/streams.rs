@@ -5,7 +5,9 @@
 
 use api::{Error, Reason};
 use bytes::Bytes;
-use model::{ChangePage, Consistency, Operation, Progress, Read, Response, Shard};
+use model::{
+    ChangePage, Consistency, Key, Operation, Progress, Read, Response, Shard, Table, split,
+};
 use tokio::time::Instant;
 
 use super::call::Call;
@@ -84,7 +86,11 @@ impl Database {
                 limit,
                 consistency,
             };
-            page_in(self.read_log((table, shard), &read, deadline).await?)
+            let mut answer = self.read_log((table, shard), &read, deadline).await?;
+            if let Some((Response::Changes(page), place)) = &mut answer {
+                drop_foreign(page, &place.table, shard);
+            }
+            page_in(answer)
         };
         let request = self.requests.begin(Kind::ReadStream);
         let page = if self.own_writes.touch(table.value.id, None)
@@ -154,10 +160,53 @@ fn by_source<'a>(
     Ok((row, Operation::Read(read)))
 }
 
+/// A recovered shard repeats the change log of its seed, which may be older than a split. Those
+/// records would take the keys of other shards back to old states.
+fn drop_foreign(page: &mut ChangePage, table: &Table, shard: u32) {
+    if split::parent(shard).is_none() {
+        let is_own = |key: &Key| {
+            table
+                .shard_of(key.hash())
+                .is_some_and(|it| it.1.stems_from(shard))
+        };
+        page.changes.retain(|(_, change)| is_own(&change.key));
+    }
+}
+
 fn page_in(answer: Option<(Response, Place)>) -> Result<Option<ChangePage>, Error> {
     match answer {
         Some((Response::Changes(page), _)) => Ok(Some(page)),
         Some(_) => Err(unexpected_response("read of a change log")),
         None => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Cause, Change, NodeId, TableId};
+
+    use super::*;
+
+    #[test]
+    fn a_recovered_child_does_not_repeat_the_records_of_its_sibling() {
+        let mut table = Table::new(TableId(1), "people".parse().unwrap(), vec![vec![NodeId(1)]]);
+        let key = Key::new("a".into()).unwrap();
+        table.split(0, key.hash().0);
+        table.place(table.shards[0].recovered(NodeId(1), 0));
+        let change = Change {
+            millis: 0,
+            cause: Cause::Write,
+            key,
+            old: None,
+            new: None,
+        };
+        for (shard, left) in [(0, 1), (4097, 1), (table.shards[0].number, 0)] {
+            let mut page = ChangePage {
+                changes: vec![(1, change.clone())],
+                ..ChangePage::default()
+            };
+            drop_foreign(&mut page, &table, shard);
+            assert_eq!(page.changes.len(), left);
+        }
     }
 }

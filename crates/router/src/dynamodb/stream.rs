@@ -74,7 +74,13 @@ impl Service {
             let ask =
                 |shard| async move { (shard, self.progress(open, shard, consistency, call).await) };
             for (shard, answer) in some_at_a_time(missing.into_iter().map(ask)).await {
-                let (progress, at) = answer?;
+                let (mut progress, mut at) = answer?;
+                // A follower that lacks the stream can't tell where an ancestor's part ends.
+                if at.is_some() && progress.stream(stream.id).is_none() {
+                    (progress, at) = self
+                        .progress(open, shard, Consistency::Strong, call)
+                        .await?;
+                }
                 known.insert(shard, progress);
                 if let Some(at) = at.filter(|_| table.shard(shard).is_some()) {
                     table.to_mut().split(shard, at);

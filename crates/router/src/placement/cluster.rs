@@ -150,9 +150,15 @@ impl<'a> Cluster<'a> {
 
     /// A node's retired replicas of a shard's ancestors. It accepts no new replica of a shard that
     /// it can build from them.
-    pub(crate) fn ancestors(&self, id: ShardId, node: NodeId) -> impl Iterator<Item = &'a ReplicaStatus> {
+    pub(crate) fn ancestors(
+        &self,
+        id: ShardId,
+        node: NodeId,
+    ) -> impl Iterator<Item = &'a ReplicaStatus> {
         let unlisted = self.unlisted.get(&(id.table, node)).into_iter().flatten();
-        unlisted.copied().filter(move |it| it.retired_at.is_some() && split::is_within(id.number, it.shard))
+        unlisted
+            .copied()
+            .filter(move |it| it.retired_at.is_some() && split::is_within(id.number, it.shard))
     }
 
     /// Whether a node is building its replica of a shard, because it has missed a split.
@@ -192,7 +198,8 @@ impl<'a> Cluster<'a> {
     /// Whether a shard has a leader, or may still elect one.
     pub(crate) fn may_have_majority(&self, id: ShardId, shard: &Shard) -> bool {
         let may_work = |node| {
-            self.works(id, node) || self.builds(id, node)
+            self.works(id, node)
+                || self.builds(id, node)
                 || self.snapshot.live.contains(&node) && self.answer(node).is_none()
         };
         let replicas = self.reports(id).iter();

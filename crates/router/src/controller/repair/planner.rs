@@ -158,7 +158,8 @@ impl Planner {
         }
         for (_, id, shard) in changeable(cluster) {
             let nodes = shard.nodes.iter().copied();
-            let nodes = nodes.filter(|&node| cluster.is_damaged(id, node) && !cluster.builds(id, node));
+            let nodes =
+                nodes.filter(|&node| cluster.is_damaged(id, node) && !cluster.builds(id, node));
             damaged.extend(nodes.map(|node| (id, node)));
             let Some(new) = cluster.group(id).and_then(|it| new_node(shard, it.1)) else {
                 continue;
@@ -225,7 +226,8 @@ impl Planner {
         // A damaged replica stays until the new one is there, so its node needs room for both.
         let unfit = damaged.filter(|&node| {
             self.failed.contains_key(&node)
-                || !cluster.has_room(id, node) || cluster.ancestors(id, node).next().is_some()
+                || !cluster.has_room(id, node)
+                || cluster.ancestors(id, node).next().is_some()
         });
         let lost = shard
             .nodes

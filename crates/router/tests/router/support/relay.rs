@@ -230,7 +230,10 @@ impl DataNode for Passage {
         self.node.clone().change_members(request).await
     }
 
-    async fn split(&self, request: Request<internal::SplitRequest>) -> Results<internal::SplitResponse> {
+    async fn split(
+        &self,
+        request: Request<internal::SplitRequest>,
+    ) -> Results<internal::SplitResponse> {
         self.node.clone().split(request).await
     }
 
