@@ -177,12 +177,21 @@ pub struct Batch {
     // Sorted, because stores write sorted keys fastest, and so that the order is deterministic.
     operations: BTreeMap<Bytes, Option<Bytes>>,
     bytes: usize,
+    is_cold: bool,
 }
 
 impl Batch {
     /// An empty batch.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An empty batch for values that nobody is about to read. They take no space in caches.
+    pub fn cold() -> Self {
+        Self {
+            is_cold: true,
+            ..Self::default()
+        }
     }
 
     /// Sets a key.

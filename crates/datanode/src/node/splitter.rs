@@ -16,7 +16,7 @@ use shard::StateMachine;
 use storage::snapshot::clean_generations;
 use storage::state::StateStore;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::replicas::SharedReplicas;
 use crate::failure::Failed;
@@ -29,6 +29,12 @@ const POLL: Duration = Duration::from_millis(500);
 /// A retired replica whose copy has failed waits this long. If the copy has filled the disk, it
 /// also waits ten times as long as that took.
 const RETRY: Duration = Duration::from_secs(1);
+/// Beside writers, a copy rests this many times as long as its last step took. Compactions do most
+/// of a step's work later.
+const REST_FACTOR: u32 = 8;
+const LONGEST_REST: Duration = Duration::from_millis(100);
+/// It takes this many steps without a rest, so that small shards keep up with their growth.
+const QUICK_STEPS: u64 = 128;
 
 /// See the [module](self).
 pub(super) struct Splitter {
@@ -143,24 +149,7 @@ impl Splitter {
         self.clean(children).await?;
         self.change(shard, move |it| it.begin_copy(cut, children))
             .await?;
-        let (mut step, bytes) = (
-            self.change(shard, StateMachine::copy_step).await?,
-            self.links.tuning.split_step_bytes,
-        );
-        while let Some(next) = step {
-            self.go_on(shard, cut).await?;
-            if self.links.readers.retired(shard).is_none() {
-                self.remove_parents().await;
-            }
-            let store = Arc::clone(&self.store);
-            let read = self.links.offload.run(move || {
-                store.wait_before_bulk(bytes);
-                next.read(bytes)
-            });
-            let records = read.await.ok()?;
-            let write = |it: &mut StateMachine| it.copy_records(&records?).map(|()| it.copy_step());
-            step = self.workers.with_machine(shard, write).await?;
-        }
+        self.copy(shard, cut).await?;
         while self.links.readers.retired(shard).is_none() {
             self.go_on(shard, cut).await?;
             self.change(shard, move |it| it.has_copy(cut).then_some(()))
@@ -198,6 +187,32 @@ impl Splitter {
                 |error| tracing::warn!(%shard, error, "can't start the children of a split"),
             )
             .ok()
+    }
+
+    /// Takes the steps of a copy. It leaves most of the time to the shard's writers, if it has any.
+    async fn copy(&mut self, shard: ShardId, cut: Cut) -> Option<()> {
+        let (bytes, mut steps) = (self.links.tuning.split_step_bytes, 0);
+        let begin = |it: &mut StateMachine| (it.copy_step(), it.meta().applied_index);
+        let (mut step, mut applied) = self.change(shard, begin).await?;
+        while let Some(next) = step {
+            self.go_on(shard, cut).await?;
+            let (store, begun, before) = (Arc::clone(&self.store), Instant::now(), applied);
+            let read = self.links.offload.run(move || {
+                store.wait_before_bulk(bytes);
+                next.read(bytes)
+            });
+            let records = read.await.ok()?;
+            let write = move |it: &mut StateMachine| it.copy_records(&records?).map(|()| begin(it));
+            (step, applied) = self.workers.with_machine(shard, write).await?;
+            steps += 1;
+            if self.links.readers.retired(shard).is_none() {
+                if applied != before && steps > QUICK_STEPS {
+                    sleep((REST_FACTOR * begun.elapsed()).min(LONGEST_REST)).await;
+                }
+                self.remove_parents().await;
+            }
+        }
+        Some(())
     }
 
     /// Returns `None` if the copy must end.

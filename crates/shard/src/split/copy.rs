@@ -106,7 +106,7 @@ impl StateMachine {
             Some((key, _)) if !read.is_last => [&key[..], &[0]].concat(),
             _ => copy.rest.end.clone(),
         };
-        let (noted, mut batch) = (std::mem::take(&mut copy.noted), Batch::new());
+        let (noted, mut batch) = (std::mem::take(&mut copy.noted), Batch::cold());
         for (key, value) in read.records.iter().filter(|(key, _)| !noted.contains(key)) {
             copy.children.change(key, [None, Some(value)], &mut batch)?;
         }

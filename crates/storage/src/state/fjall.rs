@@ -307,14 +307,14 @@ impl StateStore for FjallStore {
         let bytes = batches.iter().map(Batch::bytes).sum();
         let count = batches.iter().map(Batch::len).sum();
         let mut operations = fjall::OwnedWriteBatch::with_capacity(self.database.clone(), count);
-        let mut recent = Vec::new();
+        let (mut recent, is_cold) = (Vec::new(), batches.iter().all(|it| it.is_cold));
         {
             let _one_by_one = self.shared.writing.lock();
             self.wait_for_background(bytes)?;
             let mut shortcuts = self.shared.shortcuts.upgradable_read();
             for (key, value) in batches.into_iter().flatten() {
                 if self.recent.wants(&key) {
-                    recent.push((key.clone(), value.clone()));
+                    recent.push((key.clone(), value.clone().filter(|_| !is_cold)));
                 }
                 let Some(value) = value else {
                     operations.remove(&self.keyspace, key);
