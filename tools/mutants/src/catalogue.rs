@@ -332,7 +332,7 @@ catalogue! {
         mistake: "A deletion takes a retired shard for sealed, although its children serve.",
         violates: "a deleted table serves nothing",
         needs: "a deletion before the children are listed, and nodes that the controller then can't reach",
-        caught_by: Soak("splits"),
+        caught_by: Test("router"),
     }
     TargetAfterChange "target-after-change" {
         mistake: "The controller adds a replica to a group before ZooKeeper names its node.",
@@ -1512,7 +1512,7 @@ catalogue! {
         mistake: "A shard says after its split that it has no prepared transaction.",
         violates: "a commit is kept while a participant is prepared",
         needs: "a controller that does not know the children",
-        caught_by: Soak("split-races"),
+        caught_by: Test("datanode"),
     }
     MembersChangeAfterSplit "members-change-after-split" {
         mistake: "A leader changes the members of a shard that was split.",
@@ -1542,7 +1542,7 @@ catalogue! {
         mistake: "Children start before their records are durable.",
         violates: "a replica is created once",
         needs: "a power failure just after a split",
-        caught_by: Soak("splits"),
+        caught_by: Test("datanode"),
     }
     ChildMadeTwice "child-made-twice" {
         mistake: "After a restart, a node takes its children for unfinished.",
@@ -1578,19 +1578,19 @@ catalogue! {
         mistake: "A router sends a decision for a shard that has split to only one child.",
         violates: "transactions are whole",
         needs: "a recovery by a router that does not know the children",
-        caught_by: Soak("split-races"),
+        caught_by: Test("router"),
     }
     StatusWithForeignKeys "status-with-foreign-keys" {
         mistake: "A recovery asks one child about the keys of both.",
         violates: "transactions are whole",
         needs: "a recovery of an old transaction by a router that does not know the children",
-        caught_by: Soak("split-races"),
+        caught_by: Test("router"),
     }
     OneShardCommitDenied "one-shard-commit-denied" {
         mistake: "A router repeats a transaction in the children that their parent may have committed.",
         violates: "a transaction takes effect once",
         needs: "a lost answer just before a split",
-        caught_by: Soak("split-races"),
+        caught_by: Test("router"),
     }
     StartNeedsZookeeper "start-needs-zookeeper" {
         mistake: "A node starts children only after it has heard from ZooKeeper.",
@@ -1608,7 +1608,7 @@ catalogue! {
         mistake: "A node destroys a parent as soon as the children are listed.",
         violates: "a node that was away builds the children",
         needs: "a node that misses a split",
-        caught_by: Soak("splits"),
+        caught_by: Test("datanode"),
     }
     ParentChangesAsOwn "parent-changes-as-own" {
         mistake: "An upper child sends its parent's changes to an index under its own source.",

@@ -39,8 +39,10 @@ pub(super) async fn run(
         for parent in parents {
             if let Some(table) = tables.get(&parent.table)
                 && table.shard(parent.number).is_none()
-                && (mutant!(ParentRemovedEarly)
-                    || !is_needed(&links, table, parent.number, &mut answers).await)
+                && !is_needed(table, parent.number, &mut answers, |node| {
+                    ask(&links, node, table.id)
+                })
+                .await
             {
                 found.insert(parent);
             }
@@ -51,7 +53,12 @@ pub(super) async fn run(
     }
 }
 
-async fn is_needed(links: &Links, table: &Table, parent: u32, answers: &mut Answers) -> bool {
+async fn is_needed<F: Future<Output = BTreeSet<u32>>>(
+    table: &Table,
+    parent: u32,
+    answers: &mut Answers,
+    ask: impl Fn(NodeId) -> F,
+) -> bool {
     for row in table
         .shards
         .iter()
@@ -62,9 +69,9 @@ async fn is_needed(links: &Links, table: &Table, parent: u32, answers: &mut Answ
         for &node in &row.nodes {
             let held = match answers.entry((node, table.id)) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(ask(links, node, table.id).await),
+                Entry::Vacant(new) => new.insert(ask(node).await),
             };
-            if held.is_disjoint(&beyond) {
+            if held.is_disjoint(&beyond) && !mutant!(ParentRemovedEarly) {
                 return true;
             }
         }
@@ -81,4 +88,45 @@ async fn ask(links: &Links, node: NodeId, table: TableId) -> BTreeSet<u32> {
     let answer = links.pool.call(node, ASK_TIMEOUT, describe).await.ok();
     let answer = answer.filter(|it| it.node == node.0).unwrap_or_default();
     answer.replicas.iter().map(|it| it.shard).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_parent_stays_until_every_node_has_got_beyond_its_split() {
+        let nodes = (1..=3).map(NodeId).collect();
+        let mut table = Table::new(TableId(7), "people".parse().unwrap(), vec![nodes]);
+        let [lower, upper] = model::split::children(0).unwrap();
+        assert!(table.split(0, 100) && table.split(upper, 200));
+        let listed: Vec<_> = table.shards.iter().map(|it| it.number).collect();
+        for (on_last_node, expected) in [
+            (vec![], true),
+            (vec![0], true),
+            (vec![0, lower], true),
+            (vec![0, lower, upper], false),
+            (listed.clone(), false),
+        ] {
+            let ask = |node| {
+                let held = if node == NodeId(3) {
+                    &on_last_node
+                } else {
+                    &listed
+                };
+                std::future::ready(held.iter().copied().collect())
+            };
+            let found = is_needed(&table, 0, &mut Answers::new(), ask).await;
+            assert_eq!(found, expected, "{on_last_node:?}");
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::ParentRemovedEarly,
+            a_parent_stays_until_every_node_has_got_beyond_its_split
+        ));
+    }
 }

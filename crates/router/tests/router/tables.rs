@@ -1,5 +1,6 @@
 //! The life cycle of tables, with failures of the processes involved.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use api::Reason;
 use api::v1::{ReplicaState, TableState};
 use coordination::registry;
 use environment::{Clock, Now};
-use model::{Command, Operation};
+use model::{Command, Operation, ShardId};
 
 use crate::support::cluster::{Client, Cluster};
 use crate::support::flaky::Flaky;
@@ -345,4 +346,38 @@ async fn a_creation_whose_nodes_died_waits_for_them_or_is_deleted_without_them()
         held.iter()
             .all(|node| (node.replica_count, node.quarantined) == (2, 0))
     );
+}
+
+#[tokio::test]
+async fn a_deletion_seals_the_unlisted_children_of_a_split() {
+    let cluster = Cluster::start(1).await;
+    cluster.relay.hide_splits();
+    cluster.relay.refuse_destroy();
+    let mut options = cluster.options();
+    options.allow_single_replica = true;
+    options.timing.destroy_timeout = Duration::from_millis(50);
+    let client = Client::start(options).await;
+    let created = client
+        .create_with("people", 1, 1, Duration::from_secs(20))
+        .await;
+    let table = created.unwrap().summary.unwrap().id.parse().unwrap();
+    cluster.nodes[0]
+        .split(ShardId { table, number: 0 }, 100)
+        .await;
+
+    let seals = cluster
+        .relay
+        .record(|it| matches!(it, Command::Seal), Fate::Pass);
+    client.drop_table("people").await.unwrap();
+    let sealed: BTreeSet<_> = seals.lock().iter().map(|it| it.0.number).collect();
+    assert_eq!(sealed, [0, 4096, 4097].into());
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_deletion_that_misses_a_split_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::DeletionMissesChildren,
+        a_deletion_seals_the_unlisted_children_of_a_split
+    ));
 }

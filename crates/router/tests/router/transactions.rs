@@ -133,9 +133,13 @@ struct Stage {
 }
 
 async fn stage() -> Stage {
+    stage_with(hurried).await
+}
+
+async fn stage_with(timed: fn(Options) -> Options) -> Stage {
     let cluster = Cluster::start(3).await;
     let way = Flaky::new(&cluster.store);
-    let options = hurried(cluster.options_through(&way));
+    let options = timed(cluster.options_through(&way));
     let client = Client::start(options).await;
     let table = client.create("people", SHARDS).await.unwrap();
     Stage {

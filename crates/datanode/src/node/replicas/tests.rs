@@ -228,10 +228,46 @@ async fn a_replica_is_not_gone_before_its_applier_has_finished() {
     replicas.hands.runtime.stop();
 }
 
+/// Otherwise the node would build them again, and they would forget their votes.
+#[tokio::test]
+async fn children_that_run_after_a_split_survive_a_power_failure() {
+    let store = MemoryStore::new();
+    let mut replicas = replicas(&store);
+    replicas.hands.offload = environment::Offload::Inline;
+    let listed = listed();
+    let wanted = plan(OWN, &listed, &BTreeMap::new());
+    replicas.carry_out(&wanted, &listed.tables).await.unwrap();
+    let parent = *wanted.create.first().unwrap();
+    let children = replicas.claim_children(parent).map(Option::unwrap);
+    let record = replicas.record(parent, &listed.tables[&TABLE]).unwrap();
+    let built = children.map(|child| {
+        let generation = received(&store, child, &[1, 2, 3], 1);
+        let complete = Complete {
+            record: record.clone(),
+            generation,
+            meta: meta_of(&*store.view(), child, generation).unwrap().unwrap(),
+            term: Term(0),
+        };
+        (child, complete)
+    });
+    replicas.host(built.into()).await.unwrap();
+    store.crash();
+    replicas.hands.runtime.stop();
+    for child in children {
+        let stored = store.get(&Key::Replica(child).encode()).unwrap().unwrap();
+        assert_eq!(
+            ReplicaRecord::decode(&stored).unwrap().state,
+            ReplicaState::Hosted
+        );
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
+    let durable = children_that_run_after_a_split_survive_a_power_failure;
+    assert!(is_noticed(Mutant::ChildRunsBeforeDurable, durable));
     let waits = a_replica_is_not_gone_before_its_applier_has_finished;
     assert!(is_noticed(Mutant::CompletionForSuccessor, waits));
     for mutant in [

@@ -124,19 +124,19 @@ pub(super) fn writers_wait_for_a_learner_that_the_log_has_outrun_twice() {
     assert_eq!(accepted(&mut harness), 10);
 }
 
+fn ask_for_split(harness: &mut Harness, leader: NodeId) -> u64 {
+    let levels = (1..5).map(|id| (NodeId(id), Level::SPLITS));
+    harness.input(leader, Input::Levels(levels.collect()));
+    let cut = model::Cut { at: 1, from: 0 };
+    let split = model::Command::from(model::Upkeep::Split { version: 0, cut });
+    harness.ask(leader, split.into())
+}
+
 #[test]
 pub(super) fn no_member_changes_during_or_after_a_split() {
     let mut harness = Harness::new(3);
     let leader = harness.elect();
-    harness.input(
-        leader,
-        Input::Levels((1..5).map(|id| (NodeId(id), Level::SPLITS)).collect()),
-    );
-    let cut = model::Cut { at: 1, from: 0 };
-    let asked = harness.ask(
-        leader,
-        model::Command::from(model::Upkeep::Split { version: 0, cut }).into(),
-    );
+    let asked = ask_for_split(&mut harness, leader);
     for _ in 0..2 {
         assert!(
             change(&mut harness, add(3), 0)
@@ -146,4 +146,18 @@ pub(super) fn no_member_changes_during_or_after_a_split() {
         harness.settle();
     }
     assert_eq!(harness.reason(asked), Some(Reason::ShardNotHosted));
+}
+
+#[test]
+pub(super) fn a_split_shard_does_not_say_what_is_prepared() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    ask_for_split(&mut harness, leader);
+    harness.settle();
+    let asked = harness.ask(leader, model::Operation::Read(model::Read::Prepared));
+    harness.settle();
+    assert_eq!(
+        harness.answer(asked).unwrap().unwrap_err().moved_at(),
+        Some(1)
+    );
 }

@@ -24,7 +24,14 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 #[allow(clippy::too_many_lines)] // A list of cases.
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
-(Mutant::MembersChangeAfterSplit, members::no_member_changes_during_or_after_a_split),
+        (
+            Mutant::MembersChangeAfterSplit,
+            members::no_member_changes_during_or_after_a_split,
+        ),
+        (
+            Mutant::RetiredParentReleasesCommits,
+            members::a_split_shard_does_not_say_what_is_prepared,
+        ),
         (
             Mutant::LevelUnchecked,
             members::a_leader_uses_only_what_all_members_know,

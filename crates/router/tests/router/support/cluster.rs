@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
+use api::internal::split_request::Step;
 use api::internal::{self, DescribeRequest, DescribeResponse};
 use api::v1::cluster_client::ClusterClient;
 use api::v1::key_value_client::KeyValueClient;
@@ -234,6 +235,37 @@ impl Node {
         node.ready().await.unwrap();
         (self.id, self.options.listen) = (node.node_id(), node.address());
         self.running = Some(node);
+    }
+
+    /// Splits a shard whose only replica is here, past all routers.
+    pub async fn split(&self, shard: ShardId, at: u64) {
+        let network: Arc<dyn Network> = Arc::new(Tcp);
+        let address = self.options.listen.to_string();
+        let channel = rpc::connect(&network, &address, &rpc::Timing::default()).await;
+        let mut client = rpc::client_of(channel.unwrap());
+        let cut = internal::Cut { at, from: 0 };
+        let retire = internal::Retire {
+            cut: Some(cut),
+            version: 0,
+            wait_millis: 500,
+        };
+        for step in [Step::Copy(cut), Step::Retire(retire)] {
+            let request = internal::SplitRequest {
+                table: shard.table.0,
+                shard: shard.number,
+                step: Some(step),
+            };
+            eventually("the step is done", async || {
+                client
+                    .split(request)
+                    .await
+                    .unwrap()
+                    .get_ref()
+                    .done
+                    .is_some()
+            })
+            .await;
+        }
     }
 
     /// Lets a router call this node directly.

@@ -4,14 +4,15 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use api::internal::data_node_server::{DataNode, DataNodeServer};
 use api::internal::{self, OperationBatch, ResultBatch};
 use environment::{Incoming, Network, Socket, Tcp};
 use futures::future::BoxFuture;
 use futures::stream;
-use model::{Operation, ShardId, TableId};
+use model::{Command, Operation, ShardId, TableId};
+use parking_lot::Mutex;
 use tokio::io::{copy_bidirectional, duplex};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -65,6 +66,8 @@ pub enum Fate {
     Spoil,
 }
 
+pub type Sent = Arc<Mutex<Vec<(ShardId, Command)>>>;
+
 type Rule = Arc<dyn Fn(ShardId, &Operation) -> Fate + Send + Sync>;
 
 /// The network between routers and data nodes. A rule decides what happens to each operation.
@@ -80,6 +83,8 @@ struct Shared {
     last_asked: watch::Sender<String>,
     /// The address of a node whose operations are held, whatever the rule says.
     silent: watch::Sender<Option<String>>,
+    hides_splits: AtomicBool,
+    refuses_destroy: AtomicBool,
 }
 
 impl Default for Relay {
@@ -91,6 +96,8 @@ impl Default for Relay {
             cancelled: AtomicU64::new(0),
             last_asked: watch::Sender::default(),
             silent: watch::Sender::default(),
+            hides_splits: AtomicBool::new(false),
+            refuses_destroy: AtomicBool::new(false),
         }))
     }
 }
@@ -112,6 +119,30 @@ impl Relay {
     /// From now on, holds all operations for the node at this address.
     pub fn silence(&self, address: &str) {
         self.0.silent.send_replace(Some(address.to_owned()));
+    }
+
+    /// From now on, the nodes name no table whose splits the controller should finish.
+    pub fn hide_splits(&self) {
+        self.0.hides_splits.store(true, Ordering::SeqCst);
+    }
+
+    /// From now on, no request to destroy replicas arrives.
+    pub fn refuse_destroy(&self) {
+        self.0.refuses_destroy.store(true, Ordering::SeqCst);
+    }
+
+    /// Sets a rule for these commands, and collects them. Held ones may appear more than once.
+    pub fn record(&self, wanted: fn(&Command) -> bool, fate: Fate) -> Sent {
+        let sent = Sent::default();
+        let seen = Arc::clone(&sent);
+        self.rule(move |shard, operation| match operation {
+            Operation::Command(command) if wanted(command) => {
+                seen.lock().push((shard, Command::clone(command)));
+                fate
+            }
+            _ => Fate::Pass,
+        });
+        sent
     }
 
     /// The address of the node to which a router has sent the last operation.
@@ -199,7 +230,11 @@ impl DataNode for Passage {
         &self,
         request: Request<internal::DescribeRequest>,
     ) -> Results<internal::DescribeResponse> {
-        self.node.clone().describe(request).await
+        let mut answer = self.node.clone().describe(request).await?;
+        if self.shared.hides_splits.load(Ordering::SeqCst) {
+            answer.get_mut().splitting_tables.clear();
+        }
+        Ok(answer)
     }
 
     async fn verify(
@@ -213,6 +248,9 @@ impl DataNode for Passage {
         &self,
         request: Request<internal::DestroyRequest>,
     ) -> Results<internal::DestroyResponse> {
+        if self.shared.refuses_destroy.load(Ordering::SeqCst) {
+            return Err(Status::unavailable("refused by the test"));
+        }
         self.node.clone().destroy(request).await
     }
 

@@ -1,9 +1,18 @@
 //! Transactions that meet a split.
 
+use std::collections::BTreeSet;
+
 use model::{Action, Condition, Decision, Participant, Timestamp, TransactionId, Write};
 
 use super::*;
 use crate::support::now_millis;
+
+/// No recovery starts by itself.
+fn patient(mut options: Options) -> Options {
+    options.timing.transactions.sweep_interval = Duration::from_hours(1);
+    options.timing.transactions.decide_timeout = DEADLINE;
+    options
+}
 
 fn model_key(key: &str) -> Key {
     Key::new(key.to_owned().into()).unwrap()
@@ -66,39 +75,104 @@ async fn a_router_with_an_old_record_plans_again() {
     stage.at_rest().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_transaction_that_the_parent_has_not_answered_takes_effect_once() {
-    let stage = stage().await;
-    let other = stage.another().await;
-    for (shard, first, applied) in [(0, Fate::LoseAnswer, 2), (1, Fate::Hold, 0)] {
-        assert_eq!(count(&other, shard).await, 0);
-        let is_sent = Arc::new(AtomicBool::new(false));
-        let seen = Arc::clone(&is_sent);
-        stage
-            .cluster
-            .relay
-            .rule(move |_, operation| match operation {
-                Operation::Command(it) if matches!(**it, Command::TransactWrite { .. }) => {
-                    if seen.swap(true, Ordering::SeqCst) {
-                        Fate::Hold
-                    } else {
-                        first
-                    }
-                }
-                _ => Fate::Pass,
-            });
+    let stage = stage_with(patient).await;
+    let (client, relay) = (&stage.client, &stage.cluster.relay);
+    for (shard, is_applied) in [(0, true), (1, false)] {
+        let held = relay.record(|it| matches!(it, Command::TransactWrite { .. }), Fate::Hold);
         let meanwhile = async {
-            eventually("the first attempt is made", async || {
-                is_sent.load(Ordering::SeqCst) && count(&stage.client, shard).await == applied
+            eventually("the router makes a second attempt", async || {
+                held.lock().len() > 1
             })
             .await;
-            split(&stage.client, shard).await;
+            if is_applied {
+                let (parent, command) = held.lock()[0].clone();
+                stage.cluster.command(parent, command).await;
+            }
+            split(client, shard).await;
             stage.release();
         };
-        let (result, ()) = tokio::join!(transact(&other, inserts(&[shard])), meanwhile);
+        let (result, ()) = tokio::join!(transact(client, inserts(&[shard])), meanwhile);
         result.unwrap();
-        assert_eq!(count(&other, shard).await, 2);
+        assert_eq!(count(client, shard).await, 2);
     }
+}
+
+#[tokio::test]
+async fn a_decision_for_the_parent_goes_to_both_children() {
+    let stage = stage_with(patient).await;
+    let (client, relay) = (&stage.client, &stage.cluster.relay);
+    let held = relay.record(decides, Fate::Hold);
+    let meanwhile = async {
+        eventually("it is decided", async || !held.lock().is_empty()).await;
+        // A shard splits only while nothing is prepared in it.
+        let (table, decision) = (stage.table, held.lock()[0].1.clone());
+        stage
+            .cluster
+            .command(ShardId { table, number: 0 }, decision)
+            .await;
+        split(client, 0).await;
+        relay.record(decides, Fate::Pass)
+    };
+    let (result, sent) = tokio::join!(transact(client, inserts(&[0, 1])), meanwhile);
+    result.unwrap();
+    stage.at_rest().await;
+    let told: BTreeSet<_> = sent.lock().iter().map(|it| it.0.number).collect();
+    assert!(told.is_superset(&[4096, 4097].into()), "{told:?}");
+}
+
+#[tokio::test]
+async fn a_router_with_an_old_record_asks_each_child_about_its_own_keys() {
+    let stage = stage_with(patient).await;
+    let way = Flaky::new(&stage.cluster.store);
+    let old = Client::start(patient(stage.cluster.options_through(&way))).await;
+    assert_eq!(count(&old, 0).await, 0);
+    way.mute();
+    split(&stage.client, 0).await;
+    let (table, transaction) = (stage.table, TransactionId(1));
+    let [lower, upper] = halves(0).map(|key| model_key(&key));
+    let prepare = Command::Prepare {
+        transaction,
+        timestamp: Timestamp::from_millis(now_millis()),
+        writes: vec![Write::new(lower.clone(), Action::Delete, Condition::Always)],
+        participants: [lower.clone(), upper.clone()]
+            .map(|key| Participant { table, key })
+            .into(),
+        token: None,
+    };
+    stage
+        .cluster
+        .command(
+            ShardId {
+                table,
+                number: 4096,
+            },
+            prepare,
+        )
+        .await;
+
+    let sent = stage.cluster.relay.record(|_| true, Fate::Pass);
+    eventually("it is examined", async || {
+        let request = v1::TransactionRequest {
+            id: transaction.to_string(),
+            commit: None,
+        };
+        old.operator()
+            .transaction(within(DEADLINE, request))
+            .await
+            .is_ok()
+    })
+    .await;
+    let mut asked = BTreeSet::new();
+    for (shard, command) in sent.lock().drain(..) {
+        if let Command::GetTransactionStatus { keys, .. } = command
+            && shard.number != 0
+        {
+            asked.insert((shard.number, keys));
+        }
+    }
+    assert_eq!(asked, [(4096, vec![lower]), (4097, vec![upper])].into());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,4 +211,17 @@ async fn a_recovery_with_an_old_record_commits_in_both_children() {
     })
     .await;
     stage.at_rest().await;
+}
+
+/// A mutant is active on one thread, so these tests run their routers on it.
+#[cfg(feature = "mutants")]
+#[test]
+fn the_mutants_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    let once = a_transaction_that_the_parent_has_not_answered_takes_effect_once;
+    assert!(is_noticed(Mutant::OneShardCommitDenied, once));
+    let both = a_decision_for_the_parent_goes_to_both_children;
+    assert!(is_noticed(Mutant::DecidedByOneChild, both));
+    let own = a_router_with_an_old_record_asks_each_child_about_its_own_keys;
+    assert!(is_noticed(Mutant::StatusWithForeignKeys, own));
 }
