@@ -192,8 +192,8 @@ impl Splitter {
     /// Takes the steps of a copy. It leaves most of the time to the shard's writers, if it has any.
     async fn copy(&mut self, shard: ShardId, cut: Cut) -> Option<()> {
         let (bytes, mut steps) = (self.links.tuning.split_step_bytes, 0);
-        let begin = |it: &mut StateMachine| (it.copy_step(), it.meta().applied_index);
-        let (mut step, mut applied) = self.change(shard, begin).await?;
+        let next_step = |it: &mut StateMachine| (it.copy_step(), it.meta().applied_index);
+        let (mut step, mut applied) = self.change(shard, next_step).await?;
         while let Some(next) = step {
             self.go_on(shard, cut).await?;
             let (store, begun, before) = (Arc::clone(&self.store), Instant::now(), applied);
@@ -202,7 +202,8 @@ impl Splitter {
                 next.read(bytes)
             });
             let records = read.await.ok()?;
-            let write = move |it: &mut StateMachine| it.copy_records(&records?).map(|()| begin(it));
+            let write =
+                move |it: &mut StateMachine| it.copy_records(&records?).map(|()| next_step(it));
             (step, applied) = self.workers.with_machine(shard, write).await?;
             steps += 1;
             if self.links.readers.retired(shard).is_none() {

@@ -304,6 +304,7 @@ admin_listen = \"127.0.0.1:7480\"
 session_timeout = \"6s\"
 request_memory = \"256MiB\"
 replace_after = \"10m\"
+split_size = \"2GiB\"
 
 [dynamodb]
 
