@@ -5,6 +5,7 @@ import json
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -20,22 +21,53 @@ def free_address() -> str:
 
 
 ZOOKEEPER, ROUTER, DYNAMODB = free_address(), free_address(), free_address()
+DYNAMODB_OF_SERVERS = [DYNAMODB, free_address(), free_address()]
+INDEX = {
+    "IndexName": "other",
+    "KeySchema": [{"AttributeName": "other", "KeyType": "HASH"}],
+    "Projection": {"ProjectionType": "ALL"},
+}
 
 
 def report(line: str) -> None:
     print(line, flush=True)
 
 
+def headers(operation: str, service: str = "DynamoDB") -> dict[str, str]:
+    return {"Content-Type": "application/x-amz-json-1.0", "X-Amz-Target": f"{service}_20120810.{operation}"}
+
+
 def call(operation: str, request: dict[str, Any], service: str = "DynamoDB") -> bytes:
     connection = http.client.HTTPConnection(DYNAMODB)
-    headers = {"Content-Type": "application/x-amz-json-1.0", "X-Amz-Target": f"{service}_20120810.{operation}"}
-    connection.request("POST", "/", json.dumps(request).encode(), headers)
+    connection.request("POST", "/", json.dumps(request).encode(), headers(operation, service))
     response = connection.getresponse()
     answer = response.read()
     connection.close()
     if response.status != http.client.OK:
         sys.exit(f"{operation}: {answer[:200]!r}")
     return answer
+
+
+def describe(table: str) -> Any:
+    return json.loads(call("DescribeTable", {"TableName": table}))["Table"]
+
+
+def create_with_index_and_stream(table: str) -> None:
+    request = {
+        "TableName": table,
+        "BillingMode": "PAY_PER_REQUEST",
+        "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+        "AttributeDefinitions": [{"AttributeName": name, "AttributeType": "S"} for name in ("id", "other")],
+        "GlobalSecondaryIndexes": [INDEX],
+        "StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"},
+    }
+    deadline = time.monotonic() + 60
+    described = json.loads(call("CreateTable", request))["TableDescription"]
+    while described["TableStatus"] != "ACTIVE":
+        if time.monotonic() > deadline:
+            sys.exit(f"the table {table} is not active after a minute")
+        time.sleep(0.01)
+        described = describe(table)
 
 
 @contextmanager
@@ -92,3 +124,29 @@ class Binary:
             if not (process.stdout and process.stdout.readline().startswith(b"ready")):
                 sys.exit(f"the {role} did not start")
             yield process
+
+    @contextmanager
+    def cluster(self, *flags: str) -> Iterator["Cluster"]:
+        """ZooKeeper, a backup store, and three servers with these flags."""
+        with tempfile.TemporaryDirectory() as name, ExitStack() as processes:
+            directory = Path(name)
+            (directory / "store").mkdir()
+            start_zookeeper(directory, processes)
+            cluster = Cluster(self, directory, processes, flags)
+            for address in DYNAMODB_OF_SERVERS:
+                cluster.add_server(address)
+            yield cluster
+
+
+class Cluster:
+    def __init__(self, binary: Binary, directory: Path, processes: ExitStack, flags: tuple[str, ...]) -> None:
+        self.binary, self.directory, self.processes, self.flags = binary, directory, processes, flags
+        # The data directory of each server, by its process id.
+        self.servers: dict[int, Path] = {}
+
+    def add_server(self, dynamodb: str = "off") -> None:
+        data = self.directory / f"server-{len(self.servers)}"
+        port = "0" if self.servers else ROUTER.split(":")[1]
+        flags = ["--grpc-port", port, "--datanode-port", "0", "--dynamodb-listen", dynamodb, "--data-dir", str(data)]
+        flags += ["--backup-store", f"file://{self.directory}/store", "--min-free-space", "256MiB", *self.flags]
+        self.servers[self.processes.enter_context(self.binary.server("server", *flags)).pid] = data
