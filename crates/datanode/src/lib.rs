@@ -44,6 +44,7 @@ pub mod peers;
 mod quarantine;
 pub mod replica_readers;
 pub mod runtime;
+mod scope;
 mod senders;
 pub mod service;
 mod settings;

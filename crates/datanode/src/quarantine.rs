@@ -14,6 +14,7 @@ use storage::meta::{ReplicaRecord, SettingsRecord, ShardMeta};
 use storage::snapshot::load_meta;
 use storage::state::StateView;
 
+use crate::scope::Scope;
 use crate::wire;
 
 /// See the [module](self). The reconciler updates it after each comparison.
@@ -35,9 +36,11 @@ pub(crate) struct KeptOut {
 }
 
 impl Quarantine {
-    /// Replaces the list.
-    pub(crate) fn set(&self, replicas: BTreeMap<ShardId, KeptOut>) {
-        *self.replicas.write() = replicas;
+    /// Replaces the replicas of these tables.
+    pub(crate) fn set(&self, scope: &Scope, new: BTreeMap<ShardId, KeptOut>) {
+        let mut replicas = self.replicas.write();
+        replicas.retain(|shard, _| !scope.contains(shard.table));
+        replicas.extend(new);
     }
 
     pub(crate) fn count(&self) -> u32 {
@@ -188,7 +191,10 @@ mod tests {
     #[test]
     fn one_table_or_all_can_be_asked_for() {
         let quarantine = Quarantine::default();
-        quarantine.set([7, 8].map(|table| (shard(table), kept_out())).into());
+        quarantine.set(
+            &Scope::All,
+            [7, 8].map(|table| (shard(table), kept_out())).into(),
+        );
         assert_eq!((quarantine.count(), quarantine.of(None).len()), (2, 2));
         let of_one = quarantine.of(Some(TableId(7)));
         assert_eq!(of_one.into_keys().collect::<Vec<_>>(), [shard(7)]);

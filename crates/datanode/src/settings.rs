@@ -4,6 +4,7 @@
 //! A replica's record has the settings of its creation, so only later ones need a record.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api::internal::KeptSettings;
 use model::{Table, TableId, TableSettings, codec};
@@ -19,13 +20,13 @@ pub(crate) struct Settings(Mutex<Reported>);
 
 #[derive(Default)]
 struct Reported {
-    records: Records,
+    records: Arc<Records>,
     /// The tables that ZooKeeper lists with older settings.
     outdated: BTreeSet<TableId>,
 }
 
 impl Settings {
-    pub(crate) fn set(&self, records: Records, listed: &crate::upkeep::TableMap) {
+    pub(crate) fn set(&self, records: Arc<Records>, listed: &crate::upkeep::TableMap) {
         let outdated = records.iter().filter_map(|(id, record)| {
             (listed.get(id)?.settings_version < record.version).then_some(*id)
         });

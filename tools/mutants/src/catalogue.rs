@@ -176,6 +176,30 @@ catalogue! {
         caught_by: Soak("idle"),
         seen_in: "TiKV, CockroachDB",
     }
+    ReturnUnnoticed "return-unnoticed" {
+        mistake: "A group that quiesced without a member stays quiesced when that member's node is heard again.",
+        violates: "a returning replica catches up at once",
+        needs: "a node that returns with quiesced replicas",
+        caught_by: Test("datanode"),
+    }
+    LeaderUnwarned "leader-unwarned" {
+        mistake: "A quiesced follower does not wake its leader when another member asks for its vote.",
+        violates: "one broken link causes no election",
+        needs: "an idle group, and a member that reaches only a follower",
+        caught_by: Test("datanode"),
+    }
+    LeadershipNotRechecked "leadership-not-rechecked" {
+        mistake: "A leader that quiesced without a member never checks that it still leads.",
+        violates: "a replica with old data refuses eventual reads",
+        needs: "a broken link, and an election whose messages to the old leader are lost",
+        caught_by: Test("datanode"),
+    }
+    QuiesceWithSilentNode "quiesce-with-silent-node" {
+        mistake: "A leader that a silent node has woken quiesces again, because of answers from before its rest.",
+        violates: "a leader without a majority steps down in time",
+        needs: "an idle group that loses its majority",
+        caught_by: Test("datanode"),
+    }
     LostAppendNotResent "lost-append-not-resent" {
         mistake: "A leader trusts the network with what it has sent once.",
         violates: "at rest, replicas are equal",
@@ -872,6 +896,12 @@ catalogue! {
         needs: "a coordination store that is restored from a backup, replaced, or read at a server that lags",
         caught_by: Soak("old-backup"),
     }
+    PlanBeyondScope "plan-beyond-scope" {
+        mistake: "A node compares all listed tables with the replicas of only the changed ones.",
+        violates: "a replica is created once",
+        needs: "a change of one table while another one exists",
+        caught_by: Test("datanode"),
+    }
     OrphanDeletedUnasked "orphan-deleted-unasked" {
         mistake: "An index table that no listed table names is deleted, although the nodes hold its owner.",
         violates: "no intact index is built again",
@@ -1113,6 +1143,18 @@ catalogue! {
         needs: "updates of index keys",
         caught_by: Clients("indexes", "index-equals-table"),
     }
+    BackfillOvertakesChanges "backfill-overtakes-changes" {
+        mistake: "A backfill moves the cursors of an index past changes that it lacks.",
+        violates: "an index equals its table once writes have stopped",
+        needs: "an index that is created on a table with items",
+        caught_by: Soak("indexes"),
+    }
+    BackfillOutlivesSplit "backfill-outlives-split" {
+        mistake: "An index accepts a late page of a backfill after the changes of an upper child.",
+        violates: "an index equals its table once writes have stopped",
+        needs: "a page that is delayed until after a split",
+        caught_by: Test("shard"),
+    }
     BackfillEndsEarly "backfill-ends-early" {
         mistake: "A backfill counts as complete after its first step.",
         violates: "an index equals its table once writes have stopped",
@@ -1229,6 +1271,24 @@ catalogue! {
         needs: "two controllers at once",
         caught_by: Soak("backup-races"),
     }
+    BulkMissesOwnWrites "bulk-misses-own-writes" {
+        mistake: "A load takes a key for new although its own batch has written it.",
+        violates: "a shard's counters and content hash fit its items",
+        needs: "two writes of a new key in one batch",
+        caught_by: Test("shard"),
+    }
+    LoadSortedAcrossCommands "load-sorted-across-commands" {
+        mistake: "A router sorts the writes of a load by key before it divides them into commands.",
+        violates: "a restore has exactly the writes up to its time",
+        needs: "more than one command for a shard from one file",
+        caught_by: Test("router"),
+    }
+    PartSkipsSharedFile "part-skips-shared-file" {
+        mistake: "A part of a restore skips the file that it shares with the part before it.",
+        violates: "a restore has exactly the writes up to its time",
+        needs: "a copy of several files",
+        caught_by: Soak("backups"),
+    }
     LoadIgnoresCursor "load-ignores-cursor" {
         mistake: "A shard applies the writes of a restore again.",
         violates: "a restore has exactly the writes up to its time",
@@ -1337,10 +1397,22 @@ catalogue! {
         needs: "writes during DeleteTable",
         caught_by: Ci("last-writes", "deletion-keeps-writes"),
     }
+    DeadRouterKeepsShare "dead-router-keeps-share" {
+        mistake: "Routers go on counting a router whose session has ended when they divide the work.",
+        violates: "every archive reaches the present, and every backup and restore ends",
+        needs: "a router that ends while another one lives on",
+        caught_by: Ci("hand-overs", "offered-is-restorable"),
+    }
+    ShareIgnoresAbilities "share-ignores-abilities" {
+        mistake: "A router gets work although it lacks the backup store or the bucket, or has another one.",
+        violates: "an import equals its files, and every archive reaches the present",
+        needs: "routers with different settings",
+        caught_by: Test("router"),
+    }
     GcByFileNumber "gc-by-file-number" {
         mistake: "Garbage collection deletes the change files whose numbers precede the kept copy.",
         violates: "every offered time and backup can be restored",
-        needs: "two controllers that advance differently",
+        needs: "two routers that advance differently",
         caught_by: Test("backup"),
     }
     GcTakesIdleFiles "gc-takes-idle-files" {
@@ -1350,7 +1422,7 @@ catalogue! {
         caught_by: Soak("backup-races"),
     }
     GcByOwnClock "gc-by-own-clock" {
-        mistake: "Garbage collection trusts the controller's clock alone.",
+        mistake: "Garbage collection trusts the router's clock alone.",
         violates: "every offered time and backup can be restored",
         needs: "clocks that are far ahead",
         caught_by: Soak("backup-clocks"),
@@ -1462,6 +1534,12 @@ catalogue! {
         needs: "a key for other tables",
         caught_by: Test("router"),
     }
+    TopUnchecked "top-unchecked" {
+        mistake: "`top` shows the partition keys of tables that the caller may not read.",
+        violates: "rights hold",
+        needs: "a key for other tables",
+        caught_by: Test("router"),
+    }
     RestoreSourceUnchecked "restore-source-unchecked" {
         mistake: "A restore checks the right for its target only.",
         violates: "rights hold",
@@ -1483,9 +1561,9 @@ catalogue! {
 
     // Exports and imports.
     ImportSkipsBegunFile "import-skips-begun-file" {
-        mistake: "A controller that continues an import takes a begun file for a complete one.",
+        mistake: "A router that continues an import takes a begun file for a complete one.",
         violates: "an import equals its files",
-        needs: "a new controller in the middle of a file",
+        needs: "a hand-over in the middle of a file",
         caught_by: Ci("jobs", "import-equals-files"),
     }
 
@@ -1633,6 +1711,20 @@ catalogue! {
         violates: "a consumer gets each change once",
         needs: "a split with a stream",
         caught_by: Soak("splits"),
+    }
+
+    // The scheduler.
+    FirstComeFirstServed "first-come-first-served" {
+        mistake: "All requests wait in one queue.",
+        violates: "a light client stays quick beside a flood",
+        needs: "a flood that fills the window",
+        caught_by: Soak("neighbours"),
+    }
+    BackgroundStarves "background-starves" {
+        mistake: "Background work runs only while there are no clients.",
+        violates: "background work advances under load",
+        needs: "a backfill or a repair beside clients",
+        caught_by: Soak("neighbours"),
     }
 
     // The client.

@@ -33,23 +33,36 @@
 //! quarantined stays so.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use model::split::{is_within, parent};
-use model::{Fate, NodeId, Shard, ShardId, Table, TableId, TableState};
+use model::{Fate, NodeId, Shard, ShardId, TableId, TableState};
 
+use crate::scope::Scope;
 use crate::upkeep::TableMap;
 
 /// What the coordination store says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) tables: TableMap,
-    /// The records whose replicas were all created, so that a plan can skip their rows.
-    pub(super) planned: TableMap,
     /// Listed tables whose records can't be read.
     pub(super) unreadable: BTreeSet<TableId>,
     /// Removed tables for which this node has a tombstone.
     pub(super) tombstones: BTreeSet<TableId>,
+}
+
+impl Wanted {
+    /// What it says of these tables.
+    pub(super) fn within(&self, scope: &Scope) -> Self {
+        let Scope::Tables(ids) = scope else {
+            return self.clone();
+        };
+        let listed = |id: &TableId| Some((*id, self.tables.get(id)?.clone()));
+        Self {
+            tables: ids.iter().filter_map(listed).collect(),
+            unreadable: &self.unreadable & ids,
+            tombstones: &self.tombstones & ids,
+        }
+    }
 }
 
 /// The state of a shard's replica on this node.
@@ -74,6 +87,8 @@ pub(super) enum Standing {
 /// The actions that are necessary.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Plan {
+    /// The tables that were compared.
+    pub(super) scope: Scope,
     /// Replicas to create, because their table is new.
     pub(super) create: BTreeSet<ShardId>,
     /// Replicas to create from those of shards that were given up.
@@ -95,19 +110,12 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
         confirm: wanted.tombstones.clone(),
         ..Plan::default()
     };
-    let is_planned = |table: &Arc<Table>| {
-        wanted
-            .planned
-            .get(&table.id)
-            .is_some_and(|it| Arc::ptr_eq(it, table))
-    };
-    let changed = wanted.tables.values().filter(|table| !is_planned(table));
     // An empty replica must not join a group that has data.
     let is_first = |shard: &Shard| shard.version == 0 && shard.nodes.contains(&node);
     let is_seed = |shard: &Shard| {
         shard.is_recovered() && parent(shard.number).is_none() && shard.nodes == [node]
     };
-    for (shard, placed) in changed.flat_map(|table| table.shard_ids()) {
+    for (shard, placed) in wanted.tables.values().flat_map(|table| table.shard_ids()) {
         let rebuilt =
             mutant!(DestroyedReplicaRebuilt) && held.get(&shard) == Some(&Standing::Destroyed);
         let lacks = rebuilt || matches!(held.get(&shard), None | Some(Standing::HalfMade));
@@ -172,6 +180,10 @@ pub(super) fn plan(node: NodeId, wanted: &Wanted, held: &BTreeMap<ShardId, Stand
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use model::Table;
+
     use super::*;
 
     const ME: NodeId = NodeId(1);

@@ -29,13 +29,14 @@ use tokio::time::Instant;
 use super::claim::Claim;
 use super::data_dir::DataDir;
 use super::epoch::Refusal;
-use super::plan::{Plan, Wanted, plan};
+use super::plan::{Plan, Wanted};
 use super::replicas::SharedReplicas;
 use crate::device::DataDirError;
 use crate::forward::Forwarder;
 use crate::health::Health;
 use crate::peers::Peers;
 use crate::runtime::Workers;
+use crate::scope::Scope;
 use crate::tasks::Task;
 use crate::upkeep::Tables;
 use crate::worker::Input;
@@ -222,9 +223,8 @@ impl Reconciler {
         self.publish_members();
         self.publish_tables();
         let mut replicas = self.replicas.lock().await;
-        let held = replicas.standings(&self.known.wanted.tables);
         let plan = Plan {
-            start: plan(self.member.id, &self.known.wanted, &held).start,
+            start: replicas.plan(&self.known.wanted, Scope::All).start,
             ..Plan::default()
         };
         replicas.carry_out(&plan, &self.known.wanted.tables).await?;
@@ -291,8 +291,8 @@ impl Reconciler {
             tracing::info!(node = %self.member.id, "registered");
         }
         self.read_members(store).await?;
-        self.read_tables(store, Change::Everything).await?;
-        self.converge(store).await?;
+        self.read_all_tables(store).await?;
+        self.converge(store, Scope::All).await?;
         self.known.is_complete = true;
         if claim.is_settled() {
             self.health.send_replace(Health::ready(""));
@@ -304,12 +304,12 @@ impl Reconciler {
             tokio::select! {
                 biased;
                 change = watches.tables.changed() => {
-                    self.read_tables(store, change?).await?;
-                    self.converge(store).await?;
+                    let changed = self.read_tables(store, change?).await?;
+                    self.converge(store, changed).await?;
                 }
                 change = watches.deleted.changed() => {
                     change?;
-                    self.converge(store).await?;
+                    self.converge(store, Scope::Tables(BTreeSet::new())).await?;
                 }
                 // The registration was removed by hand. Or an earlier session's delayed write has
                 // replaced it, and will disappear with that session. Register again as long as this
@@ -334,7 +334,7 @@ impl Reconciler {
                 // The regular comparison retries actions that failed; it does not look for missed
                 // changes.
                 _ = compare.tick() => {
-                    self.compare().await?;
+                    self.compare(Scope::All).await?;
                     self.renew_epoch(store).await?;
                 }
                 _ = clean_up.tick() => {
@@ -377,15 +377,21 @@ impl Reconciler {
             .send_replace(Arc::new(self.known.wanted.tables.clone()));
     }
 
-    async fn read_tables(&mut self, store: &dyn Coordination, change: Change) -> Result<(), End> {
+    /// Returns the tables that it has read.
+    async fn read_tables(
+        &mut self,
+        store: &dyn Coordination,
+        change: Change,
+    ) -> Result<Scope, End> {
         let Change::Paths(paths) = change else {
-            return self.read_all_tables(store).await;
+            return self.read_all_tables(store).await.map(|()| Scope::All);
         };
         let changed = paths.iter().filter_map(|path| match Node::parse(path) {
             Ok(Node::Table(table)) => Some(table),
             _ => None,
         });
-        for table in changed {
+        let changed: BTreeSet<_> = changed.collect();
+        for &table in &changed {
             match registry::read_table(store, table).await {
                 Ok(Some(record)) => {
                     self.known.wanted.unreadable.remove(&table);
@@ -406,7 +412,7 @@ impl Reconciler {
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(())
+        Ok(Scope::Tables(changed))
     }
 
     async fn read_all_tables(&mut self, store: &dyn Coordination) -> Result<(), End> {
@@ -428,8 +434,9 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Reads the tombstones, carries out what is necessary, and confirms what was destroyed.
-    async fn converge(&mut self, store: &dyn Coordination) -> Result<(), End> {
+    /// Reads the tombstones, carries out what they and these tables need, and confirms what was
+    /// destroyed.
+    async fn converge(&mut self, store: &dyn Coordination, mut scope: Scope) -> Result<(), End> {
         let found = registry::read_tombstones(store).await?;
         let ours = found
             .iter()
@@ -438,9 +445,10 @@ impl Reconciler {
         // The watch may report the removal of these tables only after the tombstones are confirmed.
         for table in &self.known.wanted.tombstones {
             self.known.wanted.tables.remove(table);
+            scope.add(*table);
         }
         self.publish_tables();
-        let confirm = self.compare().await?;
+        let confirm = self.compare(scope).await?;
         for table in confirm {
             registry::confirm_destroyed(store, table, self.member.id).await?;
         }
@@ -452,14 +460,13 @@ impl Reconciler {
 
     /// Compares what the node holds with the last known state of the store, and carries out the
     /// differences. Returns the tables to confirm as destroyed.
-    async fn compare(&mut self) -> Result<BTreeSet<TableId>, End> {
-        let (mut replicas, wanted) = (self.replicas.lock().await, &mut self.known.wanted);
-        let plan = plan(self.member.id, wanted, &replicas.standings(&wanted.tables));
+    async fn compare(&mut self, scope: Scope) -> Result<BTreeSet<TableId>, End> {
+        let (mut replicas, wanted) = (self.replicas.lock().await, &self.known.wanted);
+        let plan = replicas.plan(wanted, scope);
         replicas
             .carry_out(&plan, &wanted.tables)
             .await
             .map_err(End::Lost)?;
-        wanted.planned.clone_from(&wanted.tables);
         Ok(plan.confirm)
     }
 }

@@ -28,12 +28,13 @@ use storage::snapshot::{destroy_shard, meta_of, select_generation};
 use storage::state::{Batch, StateStore};
 use tokio::sync::oneshot;
 
-use super::plan::{Plan, Standing};
+use super::plan::{Plan, Standing, Wanted, plan};
 use super::recovery::{Found, Ready};
 use crate::failure::Failed;
 use crate::quarantine::{KeptOut, Quarantine};
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::{Runtime, Workers};
+use crate::scope::{Scope, shards_of};
 use crate::settings::{Records, Settings};
 use crate::tasks::{Expected, FirstSnapshot};
 use crate::tuning::Tuning;
@@ -66,7 +67,7 @@ pub(super) struct Replicas {
     /// The shards whose replica was destroyed. They stay for good, so they keep only their ids.
     destroyed: BTreeSet<ShardId>,
     /// The stored settings of tables. `None` until they are read.
-    settings: Option<Records>,
+    settings: Option<Arc<Records>>,
 }
 
 struct Held {
@@ -149,17 +150,35 @@ impl Replicas {
         self.hands.expected.set(expected.collect());
     }
 
-    /// What this node holds, and what it has destroyed of these tables.
-    pub(super) fn standings(&self, tables: &TableMap) -> BTreeMap<ShardId, Standing> {
-        let of_table = |id: &TableId| {
-            self.destroyed
-                .range(ShardId::new(id.0, 0)..=ShardId::new(id.0, u32::MAX))
-        };
-        let destroyed = tables.keys().flat_map(of_table);
+    /// Compares the replicas of these tables with what is wanted.
+    pub(super) fn plan(&self, wanted: &Wanted, scope: Scope) -> Plan {
+        // Both sides need the same scope. Otherwise replicas would seem to be missing, and empty
+        // ones would replace them.
+        let wanted = wanted.within(if mutant!(PlanBeyondScope) {
+            &Scope::All
+        } else {
+            &scope
+        });
+        let held = self.standings(&wanted.tables, &scope);
+        Plan {
+            scope,
+            ..plan(self.hands.node, &wanted, &held)
+        }
+    }
+
+    /// What this node holds within the scope, and what it has destroyed of these tables.
+    fn standings(&self, tables: &TableMap, scope: &Scope) -> BTreeMap<ShardId, Standing> {
+        let destroyed = tables
+            .keys()
+            .flat_map(|&id| self.destroyed.range(shards_of(id)));
         let mut standings: BTreeMap<_, _> = destroyed
             .map(|&shard| (shard, Standing::Destroyed))
             .collect();
-        standings.extend(self.held.iter().map(|(&id, held)| (id, held.standing)));
+        standings.extend(
+            scope
+                .select(&self.held)
+                .map(|(&id, held)| (id, held.standing)),
+        );
         standings
     }
 
@@ -170,8 +189,8 @@ impl Replicas {
 
     /// The shards of a table of which this node holds anything.
     pub(super) fn of_table(&self, table: TableId) -> BTreeSet<ShardId> {
-        let held = self.held.keys().copied();
-        held.filter(|shard| shard.table == table).collect()
+        let held = self.held.range(shards_of(table));
+        held.map(|(&shard, _)| shard).collect()
     }
 
     /// Carries out a plan. After an error, the next plan contains the remaining actions.
@@ -193,18 +212,18 @@ impl Replicas {
             }
         }
         self.read_settings().await?;
-        self.hands.quarantined.set(self.kept_out(&plan.half_made));
-        // The replicas serve without this, and the next plan tries again.
-        if let Err(error) = self.record_settings(tables).await {
+        self.hands.quarantined.set(&plan.scope, self.kept_out(plan));
+        // The replicas serve without this, and the regular comparison tries again.
+        if let Err(error) = self.record_settings(tables, &plan.scope).await {
             tracing::warn!(error, "can't record the settings of a table");
         }
         Ok(())
     }
 
-    /// Returns the replicas that are quarantined or were not started, and the given half-made ones.
-    fn kept_out(&self, half_made: &BTreeSet<ShardId>) -> BTreeMap<ShardId, KeptOut> {
-        let held = self.held.iter().filter(|(shard, held)| {
-            let reported = held.standing == Standing::HalfMade && half_made.contains(shard);
+    /// The replicas in a plan's scope that are quarantined, not started, or reported as half made.
+    fn kept_out(&self, plan: &Plan) -> BTreeMap<ShardId, KeptOut> {
+        let held = plan.scope.select(&self.held).filter(|(shard, held)| {
+            let reported = held.standing == Standing::HalfMade && plan.half_made.contains(shard);
             held.is_kept_out() || reported
         });
         let kept_out = held.map(|(&shard, held)| {
@@ -530,7 +549,7 @@ impl Replicas {
     /// them so. A replica that can't ask them is replaced if a later configuration of the group has
     /// no replica on this node. The same applies to a replica that is expected.
     pub(super) async fn destroy_removed(&mut self, tables: &TableMap) -> Result<(), String> {
-        let statuses = self.hands.workers.describe(None).await;
+        let statuses = self.hands.workers.summarize(None).await;
         let told = statuses.into_iter().filter(|status| status.removed);
         let mut removed: BTreeSet<ShardId> = told.map(|status| status.shard).collect();
         removed.extend(self.held.iter().filter_map(|(&shard, held)| {

@@ -1,11 +1,14 @@
 //! Stores the [settings](crate::settings) of the tables that have replicas on this node.
 
+use std::sync::Arc;
+
 use model::TableId;
 use storage::keys::{self, Key};
 use storage::meta::SettingsRecord;
 use storage::state::Batch;
 
 use super::Replicas;
+use crate::scope::Scope;
 use crate::settings::{Records, is_news};
 use crate::upkeep::TableMap;
 
@@ -32,14 +35,18 @@ impl Replicas {
             }
             Ok(records)
         });
-        self.settings = Some(read.await?);
+        self.settings = Some(Arc::new(read.await?));
         Ok(())
     }
 
     /// Stores newer settings, and removes those of tables that have left this node.
-    pub(super) async fn record_settings(&mut self, tables: &TableMap) -> Result<(), String> {
+    pub(super) async fn record_settings(
+        &mut self,
+        tables: &TableMap,
+        scope: &Scope,
+    ) -> Result<(), String> {
         let mut news = Records::new();
-        for (shard, held) in &self.held {
+        for (shard, held) in scope.select(&self.held) {
             if let Some(table) = tables.get(&shard.table)
                 && is_news(
                     table,
@@ -53,16 +60,17 @@ impl Replicas {
                 });
             }
         }
-        let held = self.tables();
         let mut records = self.settings.clone().unwrap_or_default();
+        let has_left = |id: &TableId| scope.contains(*id) && self.of_table(*id).is_empty();
+        let left: Vec<_> = records.keys().copied().filter(has_left).collect();
         let mut batch = Batch::new();
-        for &table in records.keys().filter(|table| !held.contains(table)) {
+        for table in left {
             batch.delete(Key::Settings(table).encode());
+            Arc::make_mut(&mut records).remove(&table);
         }
-        records.retain(|table, _| held.contains(table));
         for (table, record) in news {
             batch.put(Key::Settings(table).encode(), record.encode());
-            records.insert(table, record);
+            Arc::make_mut(&mut records).insert(table, record);
         }
         self.hands.settings.set(records.clone(), tables);
         if !batch.is_empty() {

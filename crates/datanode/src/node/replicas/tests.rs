@@ -9,7 +9,6 @@ use storage::meta::ShardMeta;
 use storage::state::MemoryStore;
 
 use super::*;
-use crate::node::plan::{Wanted, plan};
 use crate::operation::Request;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::{Parts, Transport, Workers};
@@ -83,7 +82,7 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
     let store = MemoryStore::new();
     let mut replicas = replicas(&store);
     let listed = listed();
-    let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
+    let wanted = replicas.plan(&listed, Scope::All);
     store.fail_next_persist("injected");
     let made = replicas.carry_out(&wanted, &listed.tables).await;
     assert!(made.is_err());
@@ -92,7 +91,7 @@ async fn what_could_not_be_made_durable_is_not_confirmed_as_destroyed() {
         tombstones: [TABLE].into(),
         ..Wanted::default()
     };
-    let wanted = plan(OWN, &tombstoned, &replicas.standings(&tombstoned.tables));
+    let wanted = replicas.plan(&tombstoned, Scope::All);
     let destroyed = replicas.carry_out(&wanted, &BTreeMap::new()).await;
     assert!(destroyed.is_err(), "the store is out of service");
     assert_eq!(replicas.of_table(TABLE).len(), 1);
@@ -107,7 +106,7 @@ async fn the_newest_settings_are_stored_as_long_as_their_table() {
     // The version in ZooKeeper, and the newer one that the node reports.
     for (version, newer) in [(0, None), (5, None), (0, Some(5)), (6, None), (5, Some(6))] {
         Arc::make_mut(listed.tables.get_mut(&TABLE).unwrap()).settings_version = version;
-        let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
+        let wanted = replicas.plan(&listed, Scope::All);
         // As after a restart.
         replicas.settings = None;
         replicas.carry_out(&wanted, &listed.tables).await.unwrap();
@@ -120,7 +119,7 @@ async fn the_newest_settings_are_stored_as_long_as_their_table() {
         tombstones: [TABLE].into(),
         ..Wanted::default()
     };
-    let wanted = plan(OWN, &tombstoned, &replicas.standings(&tombstoned.tables));
+    let wanted = replicas.plan(&tombstoned, Scope::All);
     replicas.carry_out(&wanted, &BTreeMap::new()).await.unwrap();
     assert_eq!(store.get(&Key::Settings(TABLE).encode()).unwrap(), None);
     replicas.hands.runtime.stop();
@@ -133,9 +132,50 @@ async fn a_destroyed_replica_counts_only_if_its_table_is_listed_again() {
     let wanted = plan(OWN, &listed, &BTreeMap::new());
     replicas.carry_out(&wanted, &listed.tables).await.unwrap();
     replicas.destroy(&wanted.create).await.unwrap();
-    assert_eq!(replicas.standings(&BTreeMap::new()), BTreeMap::new());
-    let standings = replicas.standings(&listed.tables).into_values();
+    assert_eq!(
+        replicas.standings(&BTreeMap::new(), &Scope::All),
+        BTreeMap::new()
+    );
+    let standings = replicas
+        .standings(&listed.tables, &Scope::All)
+        .into_values();
     assert_eq!(standings.collect::<Vec<_>>(), [Standing::Destroyed]);
+    replicas.hands.runtime.stop();
+}
+
+#[tokio::test]
+async fn a_plan_leaves_the_tables_outside_its_scope_alone() {
+    let mut replicas = replicas(&MemoryStore::new());
+    let (mut listed, other) = (listed(), TableId(8));
+    let table = Arc::make_mut(listed.tables.get_mut(&TABLE).unwrap());
+    table.settings_version = 5;
+    let table = Table {
+        id: other,
+        ..table.clone()
+    };
+    listed.tables.insert(other, table.into());
+    let lost = Wanted::default();
+    let tombstoned = Wanted {
+        tombstones: [TABLE, other].into(),
+        ..Wanted::default()
+    };
+    // The replicas that are created and in quarantine, the confirmed tables, the stored settings.
+    for (wanted, changed, expected) in [
+        (&listed, TABLE, (1, 0, 0, 1)),
+        (&listed, other, (1, 0, 0, 2)),
+        (&lost, TABLE, (0, 1, 0, 2)),
+        (&lost, other, (0, 2, 0, 2)),
+        (&listed, TABLE, (0, 1, 0, 2)),
+        (&tombstoned, other, (0, 0, 1, 1)),
+    ] {
+        let plan = replicas.plan(wanted, Scope::Tables([changed].into()));
+        replicas.carry_out(&plan, &wanted.tables).await.unwrap();
+        let quarantined = replicas.hands.quarantined.count();
+        let settings = replicas.settings.as_ref().unwrap().len();
+        let found = (plan.create.len(), quarantined, plan.confirm.len(), settings);
+        assert_eq!(found, expected, "{plan:?}");
+    }
+    assert_eq!(replicas.tables(), [TABLE].into());
     replicas.hands.runtime.stop();
 }
 
@@ -192,7 +232,7 @@ fn only_a_snapshot_that_knows_an_expected_replica_creates_it() {
         let created = replicas.create_from(snapshot(replica, after)).await;
         assert_eq!(created, Ok(Some(Index(7))));
         assert_eq!(
-            replicas.standings(&BTreeMap::new())[&shard],
+            replicas.standings(&BTreeMap::new(), &Scope::All)[&shard],
             Standing::Running
         );
         assert_eq!(
@@ -208,7 +248,7 @@ fn only_a_snapshot_that_knows_an_expected_replica_creates_it() {
 async fn a_replica_is_not_gone_before_its_applier_has_finished() {
     let mut replicas = replicas(&MemoryStore::new());
     let listed = listed();
-    let wanted = plan(OWN, &listed, &replicas.standings(&listed.tables));
+    let wanted = replicas.plan(&listed, Scope::All);
     replicas.carry_out(&wanted, &listed.tables).await.unwrap();
     let shard = *wanted.create.first().unwrap();
     let workers = replicas.hands.workers.clone();
@@ -268,6 +308,8 @@ fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let durable = children_that_run_after_a_split_survive_a_power_failure;
     assert!(is_noticed(Mutant::ChildRunsBeforeDurable, durable));
+    let scoped = a_plan_leaves_the_tables_outside_its_scope_alone;
+    assert!(is_noticed(Mutant::PlanBeyondScope, scoped));
     let waits = a_replica_is_not_gone_before_its_applier_has_finished;
     assert!(is_noticed(Mutant::CompletionForSuccessor, waits));
     for mutant in [
