@@ -1,4 +1,6 @@
 //! `Describe`: returns the status of this node's replicas.
+//!
+//! The controller asks for totals every few seconds, so they must cost little for idle replicas.
 
 use std::collections::BTreeMap;
 
@@ -7,51 +9,48 @@ use api::internal::{
     UndecidedTransaction,
 };
 use api::v1::ReplicaState;
-use model::{Fate, ShardId, TableId, Undecided};
+use model::{Fate, ShardId, TableId, Undecided, split};
 use raft::Role;
+use shard::ReadHandle;
 
 use super::Service;
 use crate::quarantine::KeptOut;
-use crate::worker::ReplicaStatus;
+use crate::worker::{ReplicaStatus, ReplicaSummary};
 
 impl Service {
     pub(super) async fn describe_replicas(&self, request: DescribeRequest) -> DescribeResponse {
         let table = (request.table != 0).then_some(TableId(request.table));
-        let mut replicas = self.workers.describe(table).await;
+        let (mut replicas, statuses) = if request.totals_only {
+            (self.workers.summarize(table).await, Vec::new())
+        } else {
+            let statuses = self.workers.describe(table).await;
+            (
+                statuses.iter().map(ReplicaStatus::summary).collect(),
+                statuses,
+            )
+        };
         replicas.sort_by_key(|replica| replica.shard);
         let quarantine = self.tasks.quarantined();
-        let mut kept_out = quarantine.of(table);
-        // Quarantined replicas are also in their worker's list, unless they were never started.
-        // Report them only as quarantined.
-        replicas.retain(|replica| match kept_out.get_mut(&replica.shard) {
-            Some(kept_out) => {
-                kept_out.seal_in_log |= replica.seal_in_log;
-                if replica.role.is_none() {
-                    kept_out.fault.clone_from(&replica.detail);
-                }
-                false
-            }
-            None => true,
-        });
-        let quarantined = quarantine.count();
+        let (mut kept_out, quarantined) = (quarantine.of(table), quarantine.count());
+        replicas.retain(|replica| !kept_out.contains_key(&replica.shard));
+        let statuses = without_quarantined(statuses, &mut kept_out);
         let quarantined_replicas = if request.totals_only {
             Vec::new()
         } else {
             self.describe_quarantined(kept_out).await
         };
-        let splitting = replicas
-            .iter()
-            .filter(|it| self.is_splitting(it, request.split_bytes));
-        let mut splitting_tables: Vec<_> = splitting.map(|it| it.shard.table.0).collect();
-        splitting_tables.dedup();
+        let splitting_tables = self.splitting_tables(&replicas, request.split_bytes);
         // The children of such a parent count in its place.
-        let (parents, replicas): (Vec<_>, Vec<_>) = replicas
-            .into_iter()
-            .partition(|it| it.is_retired && self.readers.has_children(it.shard));
+        let counts = |it: &ReplicaSummary| !(it.is_retired && self.readers.has_children(it.shard));
+        replicas.retain(counts);
+        let (statuses, parents): (Vec<_>, Vec<_>) =
+            statuses.into_iter().partition(|it| counts(&it.summary()));
         // A leader has applied all decisions, but a follower may not know of them yet.
-        let leads = |replica: &&ReplicaStatus| replica.role == Some(Role::Leader);
-        let led: Vec<_> = replicas.iter().filter(leads).map(|r| r.shard).collect();
+        let leads = |replica: &&ReplicaSummary| replica.role == Some(Role::Leader);
+        let mut led: Vec<_> = replicas.iter().filter(leads).map(|r| r.shard).collect();
         let leader_count = led.len() as u32;
+        let has_transactions = |it: ReadHandle| it.keeps_commits() || it.undecided_count() > 0;
+        led.retain(|&shard| self.readers.get(shard).is_some_and(has_transactions));
         let prepared_transactions = self.readers.undecided_count(&led) as u64;
         let keeping = self.readers.keeping_commits(&led);
         let keeping_commits = keeping
@@ -96,15 +95,11 @@ impl Service {
             trouble: self.readers.trouble(),
             eventual_reads: self.readers.eventual_reads(),
             lease_reads: replicas.iter().map(|replica| replica.lease_reads).sum(),
-            replicas: if request.totals_only {
-                Vec::new()
-            } else {
-                replicas
-                    .into_iter()
-                    .chain(parents)
-                    .map(|status| self.encode(status))
-                    .collect()
-            },
+            replicas: statuses
+                .into_iter()
+                .chain(parents)
+                .map(|status| self.encode(status))
+                .collect(),
         }
     }
 
@@ -137,6 +132,9 @@ impl Service {
         shards: Vec<ShardId>,
         after_millis: u64,
     ) -> Vec<UndecidedTransaction> {
+        if shards.is_empty() {
+            return Vec::new();
+        }
         let (readers, now) = (self.readers.clone(), self.clock.now().monotonic_millis);
         let listed = move || readers.undecided(&shards, now, after_millis);
         match self.offload.run(listed).await {
@@ -148,18 +146,26 @@ impl Service {
         }
     }
 
-    /// Whether the controller has work with the replica's split.
-    fn is_splitting(&self, status: &ReplicaStatus, split_bytes: u64) -> bool {
-        let (shard, splits) = (status.shard, self.readers.splits());
-        let fate = splits
-            .tables
-            .borrow()
-            .get(&shard.table)
-            .map(|it| it.fate(shard.number));
-        let is_large = split_bytes > 0 && status.bytes > split_bytes;
-        fate == Some(Fate::Unlisted)
-            || fate == Some(Fate::Listed)
-                && (is_large || status.is_retired || splits.cut_of(shard).is_some())
+    /// The tables in which the controller has work with the split of one of these replicas.
+    fn splitting_tables(&self, replicas: &[ReplicaSummary], split_bytes: u64) -> Vec<u64> {
+        let splits = self.readers.splits();
+        let tables = splits.tables.borrow().clone();
+        let copying = splits.copy.borrow().map(|it| it.shard);
+        let splitting = replicas.iter().filter(|replica| {
+            let shard = replica.shard;
+            let is = |fate| {
+                tables
+                    .get(&shard.table)
+                    .is_some_and(|it| it.fate(shard.number) == fate)
+            };
+            let is_large = split_bytes > 0 && replica.bytes > split_bytes;
+            let is_due = is_large || replica.is_retired || copying == Some(shard);
+            is_due && is(Fate::Listed)
+                || split::parent(shard.number).is_some() && is(Fate::Unlisted)
+        });
+        let mut found: Vec<_> = splitting.map(|it| it.shard.table.0).collect();
+        found.dedup();
+        found
     }
 
     fn encode(&self, mut status: ReplicaStatus) -> Wire {
@@ -176,6 +182,26 @@ impl Service {
             ..encode(status)
         }
     }
+}
+
+/// Quarantined replicas are also in their worker's list, unless they were never started. Moves what
+/// it says of them to `kept_out`, and returns the others in order.
+fn without_quarantined(
+    mut statuses: Vec<ReplicaStatus>,
+    kept_out: &mut BTreeMap<ShardId, KeptOut>,
+) -> Vec<ReplicaStatus> {
+    statuses.retain(|replica| match kept_out.get_mut(&replica.shard) {
+        Some(kept_out) => {
+            kept_out.seal_in_log |= replica.seal_in_log;
+            if replica.role.is_none() {
+                kept_out.fault.clone_from(&replica.detail);
+            }
+            false
+        }
+        None => true,
+    });
+    statuses.sort_by_key(|replica| replica.shard);
+    statuses
 }
 
 fn encode_undecided((undecided, age_millis): (Undecided, u64)) -> UndecidedTransaction {
