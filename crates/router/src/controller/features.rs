@@ -61,10 +61,15 @@ pub(super) type Doubted = Mutex<BTreeSet<TableId>>;
 pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
     let mut pace = Pace::new(&database.directory, PAUSES.0, PAUSES.1);
     let mut waits = database.own_admin().reports.waits();
+    // The snapshot of the last check, if that found nothing to do.
+    let mut settled: Option<Arc<Snapshot>> = None;
     loop {
         pace.wait().await;
         let snapshot = Arc::clone(&database.directory.snapshot());
-        if !snapshot.complete {
+        let is_settled = settled
+            .as_ref()
+            .is_some_and(|it| Arc::ptr_eq(it, &snapshot));
+        if !snapshot.complete || is_settled && doubted.lock().is_empty() {
             pace.rest(false);
             continue;
         }
@@ -73,7 +78,7 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         let tables = || snapshot.tables().filter(|table| is_alive(&table.value));
         let named = tables().flat_map(|table| table.value.features.index_tables());
         let named: BTreeSet<_> = named.map(|(id, _)| id).collect();
-        let is_unnamed = |table: &Table| table.is_index() && !named.contains(&table.id);
+        let is_unnamed = |table: &Table| !named.contains(&table.id) && table.is_index();
         let has_orphans = tables().any(|entry| is_unnamed(&entry.value));
         let deletes_orphans = has_orphans && has_all_tables(session, &snapshot).await;
         let answers = if deletes_orphans {
@@ -109,6 +114,7 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
                 });
             }
         }
+        settled = (work.is_empty() && !has_orphans).then(|| Arc::clone(&snapshot));
         let failed: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
         waits.set(failed.into_iter().flatten());
         pace.rest(false);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use coordination::records::OversizedShard;
 use model::{Level, TableId};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::features::soon;
@@ -26,8 +26,9 @@ use crate::tables::split::{self, driver};
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// With a lower split size, shards outgrow it within seconds. So the pause does not grow.
 const SMALL_BYTES: u64 = 64 << 20;
-/// After a split, the slowest replica gets this time to start the children.
-const SETTLE: Duration = Duration::from_millis(50);
+/// After a split, the slowest replica gets this time to start the children. The pause doubles
+/// while no other split can begin, because no event tells when that replica is ready.
+const SETTLE: Duration = Duration::from_millis(20);
 
 /// Ends the report when this router is no longer the controller.
 struct Reporting<'a>(&'a Reports);
@@ -49,6 +50,7 @@ pub(super) async fn run(admin: &Admin) {
     let mut pace = Pace::new(&admin.directory, PAUSE.0, longest);
     let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
     let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
+    let mut settle = PAUSE.0;
     loop {
         let mut ended = tokio::select! {
             biased;
@@ -56,11 +58,15 @@ pub(super) async fn run(admin: &Admin) {
             () = pace.wait() => None,
         };
         if ended.is_some() {
-            sleep(SETTLE).await;
-            pace.hurry().await;
+            pace.look_within(SETTLE);
+            pace.wait().await;
         }
         while let Some(ended) = ended.take().or_else(|| drivers.try_join_next()) {
             match ended {
+                Ok((id, None)) => {
+                    planner.ended(begin.elapsed(), id, None);
+                    settle = SETTLE;
+                }
                 Ok((id, failure)) => planner.ended(begin.elapsed(), id, failure),
                 Err(error) => {
                     warn!(%error, "the driver of a split has failed");
@@ -76,6 +82,11 @@ pub(super) async fn run(admin: &Admin) {
             pace.looked_at(&snapshot);
         } else if drivers.is_empty() {
             planner = Planner::new(split_bytes);
+        }
+        pace.rest(false);
+        settle = (settle * 2).min(PAUSE.0);
+        if settle < PAUSE.0 && plan.start.is_empty() && !tables.is_empty() {
+            pace.look_within(settle);
         }
         for (id, work) in plan.start {
             let admin = admin.clone();
@@ -93,7 +104,6 @@ pub(super) async fn run(admin: &Admin) {
             splitting: plan.splitting,
             oversized: oversized.collect(),
         };
-        pace.rest(false);
     }
 }
 

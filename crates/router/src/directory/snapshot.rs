@@ -19,7 +19,8 @@ pub(crate) fn nodes_of(table: &Table) -> BTreeSet<NodeId> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     tables: BTreeMap<TableId, Arc<TableEntry>>,
-    names: HashMap<String, TableId>,
+    /// Most changes keep all names, so snapshots share them.
+    names: Arc<HashMap<Arc<str>, TableId>>,
     pub(crate) members: BTreeMap<NodeId, MemberRecord>,
     pub(crate) live: BTreeSet<NodeId>,
     /// See [`BackupIdsRecord`](coordination::records::BackupIdsRecord).
@@ -47,10 +48,10 @@ impl Snapshot {
             self.remove_table(id);
             return;
         };
-        let name = entry.value.name.as_str().to_owned();
+        let name = entry.value.name.as_str();
         // The record that was read last wins: the other table of this name no longer exists.
-        if let Some(other) = self.names.insert(name, id)
-            && other != id
+        if self.names.get(name) != Some(&id)
+            && let Some(other) = Arc::make_mut(&mut self.names).insert(name.into(), id)
         {
             self.tables.remove(&other);
         }
@@ -59,7 +60,7 @@ impl Snapshot {
 
     pub(crate) fn set_tables(&mut self, entries: impl IntoIterator<Item = Arc<TableEntry>>) {
         self.tables.clear();
-        self.names.clear();
+        self.names = Arc::default();
         for entry in entries {
             self.set_table(entry.value.id, Some(entry));
         }
@@ -70,7 +71,7 @@ impl Snapshot {
             let name = entry.value.name.as_str();
             // Keep the name if a newer table has it.
             if self.names.get(name) == Some(&id) {
-                self.names.remove(name);
+                Arc::make_mut(&mut self.names).remove(name);
             }
         }
     }

@@ -12,12 +12,12 @@ use coordination::records::Record as _;
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use coordination::{Change, Coordination, SessionState};
-use model::{TableId, TableName};
+use model::{Shard, TableId, TableName, split};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
-use super::{Directory, Found, Lookup, read, unavailable};
+use super::{Directory, Found, Lookup, Snapshot, read, unavailable};
 use crate::data_nodes::leaders::Leaders;
 use rpc::ConnectionPool;
 
@@ -184,7 +184,12 @@ impl DirectorySync<'_> {
             let listing = registry::read_live_nodes(store).await?;
             snapshot.live = listing.entries.into_keys().collect();
         }
-        if dirty.all_tables || !dirty.tables.is_empty() {
+        if dirty.all_tables
+            || dirty
+                .tables
+                .iter()
+                .any(|&id| has_lost_shards(&snapshot, id))
+        {
             self.leaders.retain(|shard| {
                 let table = snapshot.by_id(shard.table);
                 table.is_some_and(|it| it.value.shard(shard.number).is_some())
@@ -252,6 +257,14 @@ impl DirectorySync<'_> {
         }
         Ok(found)
     }
+}
+
+/// Whether a table is gone, or other shards have replaced some of its first ones.
+fn has_lost_shards(snapshot: &Snapshot, table: TableId) -> bool {
+    let is_successor = |it: &Shard| it.is_recovered() || split::parent(it.number).is_some();
+    snapshot
+        .by_id(table)
+        .is_none_or(|it| it.value.shards.iter().any(is_successor))
 }
 
 async fn watch(
