@@ -8,7 +8,7 @@
 //! {"format":1,"id":"2f1d0a7c5b3e9486","address":"10.0.0.7:7801","zone":"b"}
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::table::InvalidTable;
@@ -19,9 +19,11 @@ use serde::{Deserialize, Serialize};
 use crate::tree::Node;
 
 mod job;
+mod keys_used;
 mod ledger;
 mod table;
 
+pub use keys_used::KeysUsedRecord;
 pub use ledger::{EntryRecord, EntryState};
 
 /// The format of the tree and of every record that this version writes.
@@ -171,6 +173,25 @@ pub struct RouterRecord {
     /// Why it can't use the cluster's backup store. The router updates this while it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_store_trouble: Option<String>,
+    /// Which background work it can take. The router updates this while it runs.
+    #[serde(default, skip_serializing_if = "RouterOffer::is_empty")]
+    pub offer: RouterOffer,
+}
+
+/// What the routers must know about one of them, to divide the background work.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouterOffer {
+    /// What it has, by name. Routers must agree on each value, such as the URL of a bucket.
+    pub abilities: BTreeMap<String, String>,
+    /// The keys of the work that it has begun, and that another router would have to begin again.
+    pub begun: BTreeSet<u64>,
+}
+
+impl RouterOffer {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// What `status` says about the security of a router. The router updates it while it runs.
@@ -218,7 +239,8 @@ pub struct BackupIdsRecord {
     pub ids: Vec<ClusterId>,
 }
 
-/// At `/backups`: what the controller knows about its archives and its other work.
+/// At `/reports/<router>`: what a router knows about its archives and its other work. At
+/// `/backups`: the same for all routers, as the controller has joined it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupsRecord {
     /// The newest moment to which each table can be restored, in milliseconds since the Unix epoch.
@@ -307,9 +329,10 @@ record_in_envelope! {
     LiveNodeRecord: |record, node| *node == Node::Live(record.id),
     RouterRecord: |_, node| matches!(node, Node::Router(_)),
     BackupIdsRecord: |_, node| *node == Node::BackupIds,
+    KeysUsedRecord: |_, node| *node == Node::KeysUsed,
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
-    BackupsRecord: |_, node| *node == Node::Backups,
+    BackupsRecord: |_, node| matches!(node, Node::Backups | Node::Report(_)),
     BackupStoreRecord: |_, node| *node == Node::BackupStore,
 }
 
@@ -401,6 +424,7 @@ mod tests {
                 RouterRecord {
                     backup_store: None,
                     backup_store_trouble: None,
+                    offer: RouterOffer::default(),
                     security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),
@@ -413,6 +437,7 @@ mod tests {
                 RouterRecord {
                     backup_store: None,
                     backup_store_trouble: None,
+                    offer: RouterOffer::default(),
                     security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),

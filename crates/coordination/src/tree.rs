@@ -14,7 +14,9 @@
 //! | `/backup-ids` | persistent | [`BackupIdsRecord`](crate::records::BackupIdsRecord); created when the cluster finds files of its copy |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
 //! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first report |
+//! | `/reports/<router>` | ephemeral | [`BackupsRecord`](crate::records::BackupsRecord): one router's part of `/backups`; the first one creates `/reports` |
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
+//! | `/keys-used` | persistent | [`KeysUsedRecord`](crate::records::KeysUsedRecord); created when an access key is first used |
 //! | `/jobs/<job>` | persistent | [`Job`](model::job::Job): an export or an import; the first one creates `/jobs`, and each one writes it |
 //!
 //! Tables and transactions are stored under random ids, never under names. A znode that is deleted
@@ -73,10 +75,16 @@ pub enum Node {
     Transaction(TransactionId),
     /// The cluster's ids in the backup store.
     BackupIds,
-    /// The controller's report on archives.
+    /// The report on the background work of all routers.
     Backups,
+    /// Parent of the routers' reports.
+    Reports,
+    /// A router's report to the controller.
+    Report(RouterId),
     /// The mark of the cluster's backup store.
     BackupStore,
+    /// When access keys were last used.
+    KeysUsed,
     /// Parent of the jobs.
     Jobs,
     /// An export or an import.
@@ -145,6 +153,9 @@ impl fmt::Display for Node {
             Self::Cluster => f.write_str("/cluster"),
             Self::Backups => f.write_str("/backups"),
             Self::BackupStore => f.write_str("/backup-store"),
+            Self::KeysUsed => f.write_str("/keys-used"),
+            Self::Reports => f.write_str("/reports"),
+            Self::Report(router) => write!(f, "/reports/{router}"),
             Self::Jobs => f.write_str("/jobs"),
             Self::Job(job) => write!(f, "/jobs/{job}"),
             Self::Members => f.write_str("/members"),
@@ -197,6 +208,9 @@ fn parse_components(components: &[&str]) -> Option<Node> {
         ["cluster"] => Node::Cluster,
         ["backups"] => Node::Backups,
         ["backup-store"] => Node::BackupStore,
+        ["keys-used"] => Node::KeysUsed,
+        ["reports"] => Node::Reports,
+        ["reports", router] => Node::Report(router.parse().ok()?),
         ["jobs"] => Node::Jobs,
         ["jobs", job] => Node::Job(job.parse().ok()?),
         ["members"] => Node::Members,
@@ -243,6 +257,7 @@ mod tests {
             any::<u64>().prop_map(|id| Node::Member(NodeId(id))),
             any::<u64>().prop_map(|id| Node::Live(NodeId(id))),
             any::<u64>().prop_map(|id| Node::Router(RouterId(id))),
+            any::<u64>().prop_map(|id| Node::Report(RouterId(id))),
             name.prop_map(Node::Name),
             any::<u64>().prop_map(|id| Node::Table(TableId(id))),
             any::<u64>().prop_map(|id| Node::Tombstones(TableId(id))),

@@ -1,4 +1,4 @@
-//! Jobs: exports to a bucket, and imports from one. A job's record has all that a controller needs
+//! Jobs: exports to a bucket, and imports from one. A job's record has all that a router needs
 //! to continue it. Times are in milliseconds since the Unix epoch.
 
 use std::fmt;
@@ -46,7 +46,7 @@ pub struct Job {
     /// The files of an import. `None` until they are fixed.
     pub files: Option<Files>,
     /// The import reads CSV, several items on a line, and all items that an export can write. This
-    /// is fixed at its start, because all its controllers must find the same items. It needs
+    /// is fixed at its start, because all its routers must find the same items. It needs
     /// [`Level::LASTING_CLOSE`](crate::Level::LASTING_CLOSE).
     #[serde(default)]
     pub is_wide: bool,

@@ -1,12 +1,14 @@
 //! The tools of all work that outlasts a request: backups, exports, imports, indexes and splits.
 //!
-//! The controller runs a task for each piece of work, with [`environment::Duties`]. The task
+//! A router runs a task for each piece of its work, with [`environment::Duties`]. The task
 //! repeats each step until it succeeds, and reports why it waits. Its state is in ZooKeeper, the
 //! shards or a store, so it may be dropped at any moment.
 //!
 //! | part | does |
 //! |---|---|
 //! | [`backoff`] | pauses between attempts |
+//! | [`roster`] | decides which router does a piece of work |
+//! | [`share`] | says what this router offers, and which work it owns |
 //! | [`reporter`] | repeats a step, and notes why it waits |
 //! | [`report`] | brings these notes to all routers, for `status` |
 //! | [`shards`] | sends to the present shards of a table |
@@ -20,7 +22,9 @@ pub(crate) mod loader;
 pub(crate) mod reader;
 pub(crate) mod report;
 pub(crate) mod reporter;
+pub(crate) mod roster;
 pub(crate) mod shards;
+pub(crate) mod share;
 
 /// Why a step has failed.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -10,11 +10,11 @@
 //! | [`continuous`] | turns point-in-time restore on and off | the same |
 //! | [`catalog`] | finds and lists what the store holds | the same |
 //! | [`restore`] | chooses a copy and a time, and creates the table | the same |
-//! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the controller |
+//! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
 //! | [`round`] | moves the shards' new changes to the store | any router |
 //! | [`fork`] | notices the files of a copy of the cluster, and leaves their folder | any router |
-//! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the controller |
-//! | [`load`] | fills a restored table | the controller |
+//! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the [table's router](crate::background::roster) |
+//! | [`load`] | fills a restored table | the table's router |
 //! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
 //! | [`store_check`] | reports a router that can't use that store | every router |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |

@@ -7,8 +7,8 @@
 //! state machine and executes its effects.
 //!
 //! The controller also replaces lost replicas, see [`repair`], splits shards, see [`splits`], lists
-//! tables again that ZooKeeper has lost, see [`relist`], sets up indexes, see [`features`], writes
-//! backups, see [`backups`], runs exports and imports, see [`jobs`], and removes leftovers of
+//! tables again that ZooKeeper has lost, see [`relist`], sets up indexes, see [`features`], joins
+//! the routers' reports, see [`crate::background::report`], and removes leftovers of
 //! transactions, see [`crate::transaction::sweep`].
 //!
 //! # Caveats
@@ -17,12 +17,10 @@
 //! version-checked, and it seals and destroys only tables whose deletion can't be undone. Only its
 //! report on backups is written without a check, and the next controller corrects that.
 
-mod backups;
 mod deletion;
 pub(crate) mod driver;
 mod features;
 mod index_marks;
-mod jobs;
 pub(crate) mod machine;
 mod pace;
 mod relist;

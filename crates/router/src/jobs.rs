@@ -1,8 +1,8 @@
 //! Exports to a bucket, and imports from one.
 //!
-//! The router that gets the call only [records](record) a job in ZooKeeper. The controller does the
-//! work, and any other controller can continue it. Two may work at once: both write the same bytes
-//! to the bucket, and the shards skip items that they have had.
+//! The router that gets the call only [records](record) a job in ZooKeeper. Its
+//! [owner](crate::background::roster) does the work, and any router with the bucket can continue it.
+//! Two may work at once: both write the same bytes, and the shards skip items that they have had.
 //!
 //! | part | does |
 //! |---|---|
@@ -27,6 +27,7 @@ use tracing::info;
 use crate::admin::Admin;
 use crate::background::reporter::Reporter;
 use crate::background::shards::soon;
+use crate::background::share::{self, Begun};
 use crate::backups::{self, restore};
 use crate::directory::TableEntry;
 use crate::tables::create::NewTable;
@@ -60,18 +61,35 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    async fn turn(&self, admin: &Admin, job: &Job) -> Option<SemaphorePermit<'_>> {
+    async fn turn<'a>(
+        &self,
+        admin: &'a Admin,
+        job: &Job,
+    ) -> (Option<SemaphorePermit<'_>>, Begun<'a>) {
         let reporter = reporter(admin, job);
         reporter.trouble(Some("other exports or imports come first".to_owned()));
-        self.turns.acquire().await.ok()
+        let permit = self.turns.acquire().await.ok();
+        (permit, admin.shared.share.begin(&share::of_job(job)))
     }
 }
 
 fn reporter<'a>(admin: &'a Admin, job: &Job) -> Reporter<'a> {
+    admin.reports.on(title(job))
+}
+
+/// What `status` calls a job.
+pub(crate) fn title(job: &Job) -> String {
     let kind = job.export.as_ref().map_or("Import", |_| "Export");
-    admin
-        .reports
-        .on(format!("{kind} {} of table {}", job.id, job.table))
+    format!("{kind} {} of table {}", job.id, job.table)
+}
+
+/// Whether a router has worked on the job, and so had its bucket.
+fn has_begun(admin: &Admin, job: &Job) -> bool {
+    let snapshot = admin.directory.snapshot();
+    job.files.is_some()
+        || snapshot
+            .tables()
+            .any(|it| it.value.export() == Some(job.id))
 }
 
 /// Works on a job until it has ended. A job needs one of the `turns` while it moves items.
@@ -81,6 +99,11 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
         return;
     };
     let reporter = reporter(admin, &job);
+    // The routers with the bucket may only be restarting. One that returns takes the job.
+    if !admin.options.export_buckets.contains_key(&job.bucket) && has_begun(admin, &job) {
+        reporter.trouble(Some(format!("no router has bucket {}", job.bucket)));
+        tokio::time::sleep(admin.options.timing.backups.job_patience).await;
+    }
     let work = Work { turns, reporter };
     let attempt = || async {
         match attempt(admin, id, &work).await {
@@ -107,7 +130,7 @@ async fn attempt(admin: &Admin, id: JobId, work: &Work<'_>) -> Result<(), Stop> 
     }
 }
 
-/// Changes the record, and returns it. Stops the work if another controller has ended the job.
+/// Changes the record, and returns it. Stops the work if another router has ended the job.
 async fn advance(admin: &Admin, id: JobId, edit: impl Fn(&mut Job)) -> Result<Job, Stop> {
     let job = record::change(admin, id, edit).await?;
     job.filter(Job::is_running)

@@ -6,7 +6,7 @@
 //! | read the cluster id. Data nodes create it, a router never does. It must be the same as before | retry |
 //! | before the first session: check that the cluster is not of the release 0bad24e | retry |
 //! | register under a new router id | retry |
-//! | update the directory, stand for controller, recover transactions | the session has expired: start again |
+//! | update the directory, stand for controller, do background work, recover transactions | the session has expired: start again |
 //!
 //! The directory outlives sessions, and requests for data continue without one. Only administration
 //! and transactions over several shards have to wait.
@@ -29,12 +29,15 @@ use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::access::last_used;
 use crate::background::backoff::Backoff;
 use crate::background::report::follow;
+use crate::background::share;
 use crate::backups::store_check;
 use crate::controller;
 use crate::database::Database;
 use crate::directory::sync::DirectorySync;
+use crate::duties;
 use crate::health;
 use crate::session::Session;
 use crate::transaction::takeover;
@@ -48,6 +51,7 @@ pub(crate) async fn run(
     let mut cluster = None;
     while !stop.is_cancelled() {
         record.security = database.security();
+        record.offer = share::offer(database.own_admin());
         let begin = begin(&database, &record, &mut cluster);
         let Some(session) = stop.run_until_cancelled(begin).await else {
             return;
@@ -198,24 +202,32 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &Router
         () = watch_session(database, session) => "the session has expired".to_owned(),
         end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
         () = Box::pin(controller::driver::run(database, session)) => "the controller has ended".to_owned(),
+        () = Box::pin(duties::run(database.own_admin(), session)) =>
+            "the session has expired".to_owned(),
         () = Box::pin(follow(database.own_admin(), &*session.store)) =>
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>
             "the watch on other routers has ended".to_owned(),
         never = Box::pin(store_check::run(database.own_admin(), &*session.store)) => match never {},
+        never = Box::pin(last_used::run(database.own_admin(), &*session.store)) => match never {},
         never = announce(database, session, record.clone()) => match never {},
     }
 }
 
 /// Keeps the router's record up to date.
 async fn announce(database: &Database, session: &Session, mut record: RouterRecord) -> Infallible {
-    let mut is_written = true;
+    let (admin, mut is_written) = (database.own_admin(), true);
     loop {
-        tokio::time::sleep(database.options.timing.announce_every).await;
-        let security = database.security();
-        let trouble = database.backup_store_trouble();
-        if security != record.security || trouble != record.backup_store_trouble || !is_written {
-            (record.security, record.backup_store_trouble) = (security, trouble);
+        let changed = admin.shared.share.abilities_changed.notified();
+        let _ = tokio::time::timeout(database.options.timing.announce_every, changed).await;
+        let next = RouterRecord {
+            security: database.security(),
+            backup_store_trouble: database.backup_store_trouble(),
+            offer: share::offer(admin),
+            ..record.clone()
+        };
+        if next != record || !is_written {
+            record = next;
             let written = registry::update_router(&*session.store, session.router, &record);
             is_written = written.await.is_ok();
         }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use coordination::records::{RouterRecord, RouterSecurity};
+use coordination::records::{RouterOffer, RouterRecord, RouterSecurity};
 use environment::{Incoming, Network, Vital};
 use futures::future::{BoxFuture, join_all, try_join_all};
 use model::RouterId;
@@ -126,14 +126,7 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         });
     let health = server::report_health(reporter, database.health.subscribe());
     let health = tokio::spawn(health);
-    let record = RouterRecord {
-        backup_store: database.options.backup_store_url.clone(),
-        backup_store_trouble: None,
-        level: model::Level::CURRENT,
-        security: RouterSecurity::default(),
-        address: advertised.clone(),
-        dynamodb: dynamodb_address.map(|dynamodb| reachable(dynamodb, &advertised)),
-    };
+    let record = first_record(&database.options, &advertised, dynamodb_address);
     let session = registration::run(Arc::clone(&database), record, stop_session.clone());
     let session = async {
         session.await;
@@ -156,6 +149,19 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         stop_server,
         stop_session,
     })
+}
+
+/// The registration adds what changes while the router runs.
+fn first_record(options: &Options, advertised: &str, dynamodb: Option<SocketAddr>) -> RouterRecord {
+    RouterRecord {
+        backup_store: options.backup_store_url.clone(),
+        backup_store_trouble: None,
+        offer: RouterOffer::default(),
+        level: model::Level::CURRENT,
+        security: RouterSecurity::default(),
+        address: advertised.to_owned(),
+        dynamodb: dynamodb.map(|dynamodb| reachable(dynamodb, advertised)),
+    }
 }
 
 async fn serve_dynamodb(

@@ -198,6 +198,7 @@ async fn damaged_members_live_nodes_and_routers_are_named_and_not_replaced() {
         let router = RouterRecord {
             backup_store: None,
             backup_store_trouble: None,
+            offer: coordination::records::RouterOffer::default(),
             security: coordination::records::RouterSecurity::default(),
             level: model::Level::CURRENT,
             address: "h:9".into(),

@@ -262,6 +262,7 @@ async fn nodes_and_routers_are_registered_once() {
         let router = RouterRecord {
             backup_store: None,
             backup_store_trouble: None,
+            offer: coordination::records::RouterOffer::default(),
             security: coordination::records::RouterSecurity::default(),
             level: model::Level::CURRENT,
             address: "h:2".into(),

@@ -41,6 +41,7 @@ pub struct Settings {
 pub(crate) struct Stores {
     pub(crate) backups: Option<Arc<dyn Store>>,
     pub(crate) export_buckets: BTreeMap<String, Arc<dyn Store>>,
+    pub(crate) export_bucket_urls: BTreeMap<String, String>,
 }
 
 impl Settings {
@@ -49,17 +50,23 @@ impl Settings {
         let backups = self.store.as_deref().map(objects::open).transpose();
         let backups =
             backups.map_err(|error| Failure::usage(format!("--backup-store: {error}")))?;
-        let mut export_buckets = BTreeMap::new();
+        let (mut export_buckets, mut export_bucket_urls) = (BTreeMap::new(), BTreeMap::new());
         let refused = |why: String| Failure::usage(format!("--export-buckets: {why}"));
         for entry in self.export_buckets.iter().flatten() {
             let (name, store) = open_bucket(entry).map_err(refused)?;
             if export_buckets.insert(name.to_owned(), store).is_some() {
                 return Err(refused(format!("{name} is given twice")));
             }
+            let url = match entry.split_once('=') {
+                Some((_, url)) => url.trim_end_matches('/').to_owned(),
+                None => format!("s3://{name}"),
+            };
+            export_bucket_urls.insert(name.to_owned(), url);
         }
         Ok(Stores {
             backups,
             export_buckets,
+            export_bucket_urls,
         })
     }
 }
@@ -85,6 +92,7 @@ impl Stores {
     pub(crate) fn give_to(self, options: &mut router::Options) {
         options.backup_store = self.backups;
         options.export_buckets = self.export_buckets;
+        options.export_bucket_urls = self.export_bucket_urls;
     }
 }
 
@@ -102,7 +110,9 @@ mod tests {
 
     #[test]
     fn every_bucket_needs_a_name_of_its_own_and_a_valid_url() {
-        let stores = open("a=file:///x=y,b=file:///z").unwrap();
+        let stores = open("a=file:///x=y,b=file:///z/").unwrap();
+        let urls = stores.export_bucket_urls.values();
+        assert!(urls.eq(["file:///x=y", "file:///z"]));
         assert!(stores.export_buckets.keys().eq(["a", "b"]));
         for (buckets, said) in [
             ("file:///x", "expected NAME"),

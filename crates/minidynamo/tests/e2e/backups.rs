@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use self::bank::{Bank, TABLES, Transfers, now_millis};
 use self::garage::Garage;
 use crate::support::{
-    Cluster, ClusterOptions, Scale, ZooKeeper, assert_settled, controller, eventually, metrics_of,
+    Cluster, ClusterOptions, Scale, ZooKeeper, assert_settled, eventually, metrics_of,
 };
 
 const WITHIN: Duration = Duration::from_secs(60);
@@ -97,6 +97,23 @@ async fn transfers_at(bank: &Bank, millis: u64) -> usize {
     bank.audit("RestoreTableToPointInTime", requests).await
 }
 
+/// Waits until router `asked` says that the table is restorable up to `millis`, and names a running
+/// router for it.
+async fn router_of_first_table(cluster: &Cluster, asked: usize, millis: u64) -> usize {
+    let tables = cluster.tables(asked);
+    eventually("a router writes the archive", WITHIN, || async {
+        let status = tables.status().await.map_err(|error| error.to_string())?;
+        let row = status.backups.first();
+        let row = row.filter(|it| it.restorable_millis >= millis && !it.router.is_empty());
+        let mut routers = cluster.routers.iter();
+        row.and_then(|row| {
+            routers.position(|it| it.is_running() && it.address().ends_with(&row.router))
+        })
+        .ok_or(format!("{:?}", status.backups))
+    })
+    .await
+}
+
 async fn survive_crashes_and_a_total_loss(
     cluster: &mut Cluster,
     place: &Place,
@@ -110,11 +127,15 @@ async fn survive_crashes_and_a_total_loss(
     let before_backup = transfers.count();
     let on_demand = create_backups(&bank).await;
     for crash in 0..crashes {
-        let router = controller(cluster).await;
+        let before_crash = now_millis();
+        let router = router_of_first_table(cluster, 0, 0).await;
         cluster.routers[router].kill();
+        let survivor = 1 - router;
         transfers.wait_for_more().await;
         cluster.nodes[crash % 3].kill();
         transfers.wait_for_more().await;
+        let next = router_of_first_table(cluster, survivor, before_crash).await;
+        assert_eq!(next, survivor);
         cluster.start_all().await;
         transfers.wait_for_more().await;
     }

@@ -6,6 +6,8 @@ use model::RoundId;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use crate::background::share::Share;
+
 /// The permits bound the memory: each one stands for a few files.
 pub(crate) struct Shared {
     pub(crate) rounds: Semaphore,
@@ -13,6 +15,7 @@ pub(crate) struct Shared {
     pub(crate) loads: Semaphore,
     pub(crate) round_ids: RoundIds,
     pub(crate) mark: KnownMark,
+    pub(crate) share: Share,
     /// Why this router can't use the backup store.
     pub(crate) store_trouble: Mutex<Option<String>>,
 }
@@ -25,6 +28,7 @@ impl Default for Shared {
             loads: Semaphore::new(2),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
+            share: Share::default(),
             store_trouble: Mutex::default(),
         }
     }

@@ -1,4 +1,4 @@
-//! Notes why the controller's work waits. The module `report` publishes that.
+//! Notes why this router's work waits. The module `report` publishes that.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -15,7 +15,7 @@ use super::backoff::Backoff;
 
 /// The record names this many troubles of each kind, of at most this many characters. So it fits
 /// into a znode.
-const MAX_TROUBLES: (usize, usize) = (100, 600);
+pub(super) const MAX_TROUBLES: (usize, usize) = (100, 600);
 /// A shorter trouble is not published. Elections and new archives cause such ones.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -48,7 +48,7 @@ pub(crate) struct Splits {
 
 #[derive(Default)]
 pub(crate) struct Reports {
-    /// What this router knows as the controller.
+    /// The newest restorable moments of this router's tables.
     pub(super) restorable: Mutex<BTreeMap<TableId, u64>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
     pub(crate) splits: Mutex<Splits>,
@@ -84,12 +84,12 @@ impl Reports {
         self.restorable.lock().insert(table, millis);
     }
 
-    /// A record of the troubles that have lasted.
-    pub(super) fn lasting(&self) -> BackupsRecord {
+    /// A record of the troubles that have lasted. It calls this router by `name`.
+    pub(super) fn lasting(&self, name: &str) -> BackupsRecord {
         let mut record = BackupsRecord::default();
         for ((subject, _), (since, text)) in &*self.troubles.lock() {
             // Other routers show the text.
-            let text = text.replace("this router", "the controller");
+            let text = text.replace("this router", name);
             let text: String = text.chars().take(MAX_TROUBLES.1).collect();
             match subject {
                 _ if since.elapsed() < GRACE => {}
@@ -199,10 +199,10 @@ mod tests {
         let mut waits = reports.waits();
         waits.set([wait("lasts", "first"), wait("ends", "first")]);
         tokio::time::sleep(GRACE).await;
-        waits.set([wait("lasts", "two\nlines"), wait("begins", "first")]);
-        let named = Vec::from_iter(reports.lasting().waits);
-        assert_eq!(named, [wait("lasts", "two lines")]);
+        waits.set([wait("lasts", "this router\nfails"), wait("begins", "first")]);
+        let named = Vec::from_iter(reports.lasting("router a").waits);
+        assert_eq!(named, [wait("lasts", "router a fails")]);
         drop(waits);
-        assert_eq!(reports.lasting(), BackupsRecord::default());
+        assert_eq!(reports.lasting("router a"), BackupsRecord::default());
     }
 }

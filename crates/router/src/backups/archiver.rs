@@ -1,6 +1,6 @@
-//! The controller's work for one archive: its rounds and its copies.
+//! The work for one archive: its rounds and its copies.
 //!
-//! It keeps nothing that the next controller needs. That one continues from the last change file,
+//! It keeps nothing that the table's next router needs. That one continues from the last change file,
 //! and begins an unfinished copy again.
 
 use std::convert::Infallible;
@@ -18,11 +18,14 @@ use crate::admin::Admin;
 use crate::background::backoff::Backoff;
 use crate::background::reporter::{Reporter, Topic};
 use crate::background::shards::{self, soon};
+use crate::background::share;
 
 /// How many shards are asked at a time whether their changes are worth a round.
 const SAMPLED_SHARDS: usize = 16;
 /// Changes justify a new copy only if they fill this many files.
 const LEAST_FILES: u64 = 4;
+/// A table is idle after this many rounds in a row without changes.
+const IDLE_ROUNDS: u32 = 2;
 
 struct Archiver<'a> {
     admin: &'a Admin,
@@ -31,6 +34,8 @@ struct Archiver<'a> {
     reporter: &'a Reporter<'a>,
     /// Whether the archive has a complete copy.
     is_restorable: bool,
+    /// How many of its last paced rounds had no changes.
+    empty_rounds: u32,
 }
 
 /// Writes an archive until it is complete or broken, and removes it from its table then.
@@ -51,7 +56,8 @@ async fn attempt(
 ) -> Result<(), Error> {
     let is_old = began.elapsed() > admin.options.timing.backups.abandon_after;
     let folder = match own_folder(admin, table, archive.id) {
-        // No router would finish this backup, and it would keep its table from being deleted.
+        // A router without a store gets this work only if no other can take it. The backup would
+        // keep its table from being deleted.
         Err(Error::NoStore) if is_old && !archive.is_continuous() => {
             return record::remove_archive(admin, table, archive.id).await;
         }
@@ -75,6 +81,7 @@ async fn attempt(
         folder: folder.clone(),
         reporter,
         is_restorable: false,
+        empty_rounds: 0,
     };
     let done = if archive.is_continuous() {
         archiver.continuous().await.map(|never| match never {})
@@ -111,7 +118,7 @@ async fn attempt(
     .await
 }
 
-impl Archiver<'_> {
+impl<'a> Archiver<'a> {
     async fn continuous(&mut self) -> Result<Infallible, Error> {
         let timing = &self.admin.options.timing.backups;
         let info = self.folder.info().await.map_err(as_broken)?;
@@ -165,7 +172,14 @@ impl Archiver<'_> {
         Ok(changes > least && changes > size(self.folder.copy_files(*id).await?))
     }
 
+    /// Keeps the table on this router until its copy is complete.
+    fn begin(&self) -> share::Begun<'a> {
+        let demand = share::of_table(self.folder.id.table);
+        self.admin.shared.share.begin(&demand)
+    }
+
     async fn continuous_copy(&mut self) -> Result<(), Error> {
+        let _begun = self.begin();
         let before = self.resolve(Timestamp::ZERO).await?;
         let copied = self.copy().await?;
         let mut highest = self.resolve(Timestamp::ZERO).await?.highest;
@@ -198,6 +212,7 @@ impl Archiver<'_> {
         if !self.folder.copies().await?.complete.is_empty() {
             return Ok(());
         }
+        let _begun = self.begin();
         let before = self
             .resolve(if mutant!(CopyBeforeResolved) {
                 Timestamp::ZERO
@@ -276,9 +291,19 @@ impl Archiver<'_> {
     }
 
     async fn paced_round(&mut self) -> Result<(), Error> {
+        let (timing, began) = (&self.admin.options.timing.backups, self.admin.now_millis());
         let (complete, bytes) = self.round(Timestamp::ZERO).await?;
-        self.rest(complete.is_none() || self.is_much(bytes as u64))
-            .await;
+        self.empty_rounds = match bytes {
+            0 => self.empty_rounds.saturating_add(1),
+            _ => 0,
+        };
+        // A dead router's transactions hold the resolved time back just when its tables move. A
+        // transaction that stays undecided is not worth a file each second.
+        let is_late = complete.is_none_or(|it| {
+            let lag = Duration::from_millis(began.saturating_sub(it.resolved.millis()));
+            (timing.busy_round_every..timing.round_every / 2).contains(&lag)
+        });
+        self.rest(is_late || self.is_much(bytes as u64)).await;
         Ok(())
     }
 
@@ -306,21 +331,32 @@ impl Archiver<'_> {
         bytes >= self.admin.options.timing.backups.file_bytes as u64 / 4
     }
 
-    /// Waits for the next round. It comes early if the shards have logged much.
+    /// Waits for the next round. It comes early if the shards have logged much. Those of an idle
+    /// table are asked only twice.
     async fn rest(&self, is_busy: bool) {
         let timing = &self.admin.options.timing.backups;
         if is_busy {
             return sleep(timing.busy_round_every).await;
         }
+        let mut is_idle = self.empty_rounds >= IDLE_ROUNDS;
         let busy = async {
             loop {
-                sleep(timing.check_every).await;
-                if self.is_much(self.backlog().await) {
+                let least = if is_idle {
+                    timing.round_every / 3
+                } else {
+                    Duration::ZERO
+                };
+                sleep(timing.check_every.max(least)).await;
+                let backlog = self.backlog().await;
+                if self.is_much(backlog) {
                     return;
                 }
+                is_idle &= backlog == 0;
             }
         };
-        drop(tokio::time::timeout(timing.round_every, busy).await);
+        // The tables that a router gets at one moment must not keep their rounds in step.
+        let longest = timing.round_every.mul_f64(rand::random_range(0.85..1.0));
+        drop(tokio::time::timeout(longest, busy).await);
     }
 
     /// About how many bytes of changes some of the shards keep for this archive.

@@ -202,7 +202,7 @@ pub(super) async fn flush(
         "the backup store does not answer in time".clone_into(&mut waits_for);
         loop {
             if let Some((_, first)) = folder.copies_for(Timestamp::ZERO).await?.complete.first() {
-                // The controller resolves a copy's time before it writes the manifest.
+                // The archiver resolves a copy's time before it writes the manifest.
                 resolved = resolved.max(Timestamp::end_of_millis(first.highest.millis()));
                 return Ok(resolved.ended_millis());
             }

@@ -1,7 +1,7 @@
 //! What `DeleteTable` owes to backups. Otherwise "back up, then delete" would lose the table.
 //!
 //! A table with point-in-time restore takes writes until its shards are sealed. So it keeps its
-//! archive in the state `deleting`, and no replica is destroyed until the controller has
+//! archive in the state `deleting`, and no replica is destroyed until the table's router has
 //! [stored the last writes](store_last_writes).
 
 use ::dynamodb::Region;
@@ -35,7 +35,7 @@ pub(crate) async fn prepare(
             .with(HELD_BY_BACKUP, true)
     };
     for archive in backups.on_demand() {
-        // The controller removes a complete backup from the features a moment later.
+        // The archiver removes a complete backup from the features a moment later.
         let is_complete = timeout_at(deadline, is_complete(admin, table, archive.id)).await;
         if !matches!(is_complete, Ok(Ok(true))) && !mutant!(TableDeletedDuringBackup) {
             let cluster = own_cluster(admin).unwrap_or(ClusterId(0));

@@ -1,6 +1,6 @@
 //! Begins and deletes backups on demand.
 //!
-//! The router that gets the call fixes the backup's time *T*. The [controller](super::archiver)
+//! The router that gets the call fixes the backup's time *T*. The [archiver](super::archiver)
 //! does the rest.
 //!
 //! 1. It adds an archive to each table, and waits until all shards log for it.
@@ -53,7 +53,7 @@ pub(crate) async fn create(
     };
     let begun = begun.await;
     if begun.is_err() {
-        // If this fails too, the controller removes them later.
+        // If this fails too, their archivers remove them later.
         join_all(
             added
                 .iter()

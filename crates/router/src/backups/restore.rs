@@ -1,5 +1,5 @@
 //! Begins a restore: chooses an archive, a copy and a time, and creates a table with the mark
-//! `loading`. The controller then [fills](super::load) it.
+//! `loading`. The table's router then [fills](super::load) it.
 
 use std::ops::RangeInclusive;
 
@@ -328,7 +328,7 @@ pub(crate) async fn begin(
     Ok(table)
 }
 
-/// Records a table that the controller must fill before it serves. Of its features, only the
+/// Records a table that a router must fill before it serves. Of its features, only the
 /// indexes count. The global ones are built afterwards.
 pub(crate) async fn create_loading(
     admin: &Admin,

@@ -1,4 +1,4 @@
-//! Checks that this router can use the cluster's backup store, before it becomes the controller.
+//! Checks that this router can use the cluster's backup store, before it gets work for it.
 //!
 //! The router looks for the [mark]. Until the cluster has one, it compares its URL with those of the
 //! other routers. Its health, its metrics and its record in ZooKeeper show the result. It reads
@@ -8,10 +8,11 @@ use std::convert::Infallible;
 
 use coordination::tree::Node;
 use coordination::{Coordination, registry};
-use tokio::time::{sleep, timeout};
+use model::{LoadFrom, Table};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::{Error, mark};
+use super::{Error, mark, repository};
 use crate::admin::Admin;
 use crate::directory::unavailable;
 
@@ -35,9 +36,13 @@ async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallibl
     loop {
         admin.shared.mark.refresh(zookeeper).await?;
         let checks = async {
-            match admin.shared.mark.path() {
-                Some(_) => Ok(look_for_mark(admin).await),
-                None => compare_urls(admin, zookeeper).await,
+            if admin.shared.mark.path().is_some() {
+                return Ok(look_for_mark(admin).await);
+            }
+            tokio::select! {
+                biased;
+                failed = compare_urls(admin, zookeeper) => failed,
+                never = look_for_restored_archives(admin) => Ok(never),
             }
         };
         tokio::select! {
@@ -56,14 +61,54 @@ async fn look_for_mark(admin: &Admin) -> Infallible {
         report(admin, Some(trouble.to_owned()));
         return std::future::pending().await;
     };
+    let mut found_at = None;
     loop {
         let trouble = match timeout(timing.store_timeout, mark::check(admin, &**store)).await {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(format!("its backup store fails: {error}")),
             Err(_) => Some("its backup store does not answer".to_owned()),
         };
+        if trouble.is_none() {
+            found_at = Some(Instant::now());
+        }
+        // One failed request must not move the router's work, because copies would begin again.
+        let is_checked = found_at.is_some_and(|it| it.elapsed() <= timing.round_every / 2);
+        admin.shared.share.set_store_checked(is_checked);
         report(admin, trouble);
         sleep(timing.round_every / CHECKS_IN_A_ROUND).await;
+    }
+}
+
+/// A new cluster that restores a lost one has no mark. The right store is then one that has the
+/// archive of a running restore.
+async fn look_for_restored_archives(admin: &Admin) -> Infallible {
+    let Ok(repository) = repository(admin) else {
+        return std::future::pending().await;
+    };
+    let source = |table: &Table| {
+        let loading = table.features.backups.loading.as_ref()?;
+        match loading.from {
+            LoadFrom::Archive { archive, .. } if loading.failure.is_none() => Some(archive),
+            _ => None,
+        }
+    };
+    let mut changes = admin.directory.changes();
+    loop {
+        changes.borrow_and_update();
+        let archive = admin
+            .directory
+            .snapshot()
+            .tables()
+            .find_map(|it| source(&it.value));
+        if let Some(archive) = archive {
+            let is_there = matches!(repository.folder(archive).info().await, Ok(Some(_)));
+            admin.shared.share.set_store_checked(is_there);
+            sleep(admin.options.timing.backups.check_every).await;
+        } else {
+            admin.shared.share.set_store_checked(false);
+            // Can't fail: the directory owns the sender.
+            let _ = changes.changed().await;
+        }
     }
 }
 

@@ -80,6 +80,7 @@ mod tests {
                 let record = RouterRecord {
                     backup_store: None,
                     backup_store_trouble: None,
+                    offer: coordination::records::RouterOffer::default(),
                     address: format!("{host}:7400"),
                     dynamodb: Some(format!("{host}:8000")),
                     level: model::Level::CURRENT,

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
-use super::{backups, features, index_marks, jobs, relist, repair, splits};
+use super::{features, index_marks, relist, repair, splits};
 use crate::background::report;
 use crate::data_nodes::policy::{AfterSplit, Limits};
 use crate::data_nodes::run::{End, Request, Reread};
@@ -67,9 +67,6 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = Box::pin(index_marks::run(database, session)) => {}
             () = Box::pin(repair::run(database, session)) => {}
             () = Box::pin(splits::run(admin)) => {}
-            () = Box::pin(backups::run(admin)) => {}
-            () = Box::pin(backups::collect(admin)) => {}
-            () = Box::pin(jobs::run(admin, &*session.store)) => {}
             () = Box::pin(report::publish(admin, &*session.store)) => {}
         }
     }

@@ -148,7 +148,7 @@ async fn point(admin: &Admin, new: &NewJob, deadline: Instant) -> Result<Point, 
     })
 }
 
-/// Waits until the controller has created the table of an import, because clients describe it next.
+/// Waits until a router has created the table of an import, because clients describe it next.
 async fn table_of(admin: &Admin, id: JobId) -> Option<TableId> {
     let mut backoff = Backoff::new();
     loop {

@@ -452,3 +452,48 @@ async fn an_import_of_csv_continues_within_a_file_and_counts_its_text() {
     assert_eq!(job["ProcessedSizeBytes"], text.len());
     assert_eq!(site.items("books").await, items(0..ITEMS));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_runs_only_on_a_router_with_its_bucket_and_waits_for_one() {
+    let mut site = Site::start().await;
+    let at = |url: &str| [("bucket".to_owned(), url.to_owned())].into();
+    let (mut right, mut wrong) = (site.options.clone(), site.options.clone());
+    (right.export_bucket_urls, wrong.export_bucket_urls) = (at("file:///a"), at("file:///b"));
+    wrong
+        .export_buckets
+        .insert("bucket".to_owned(), Refusing::new());
+    site.options.export_buckets.clear();
+    let site = site.replace_controller().await;
+    let until_notice = async |words: &str| {
+        eventually(words, async || {
+            site.router
+                .status()
+                .await
+                .unwrap()
+                .notices
+                .concat()
+                .contains(words)
+        })
+        .await;
+    };
+    let first = Client::start(right.clone()).await;
+    let second = Client::start(right.clone()).await;
+    let wrong = Client::start(wrong).await;
+    until_notice("gets no work for bucket bucket, because it has file:///b").await;
+    site.bucket.write("file", lines(0..ITEMS)).await;
+    let job = site.run("ImportTable", import("early", "file")).await;
+    assert_eq!(job["ImportedItemCount"], ITEMS, "{job}");
+    wrong.router.shutdown().await;
+    second.router.shutdown().await;
+
+    site.bucket.allow(3);
+    let begun = site.call("ImportTable", import("books", "file")).await;
+    site.bucket.until_refused().await;
+    until_notice(&format!("books runs on router {}.", first.router.address())).await;
+    first.router.shutdown().await;
+    until_notice("books waits: no router has bucket bucket").await;
+    site.bucket.allow(usize::MAX);
+    let _next = Client::start(right).await;
+    assert_eq!(site.end(&begun).await["ImportedItemCount"], ITEMS);
+    assert_eq!(site.items("books").await, items(0..ITEMS));
+}

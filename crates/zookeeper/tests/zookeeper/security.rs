@@ -81,6 +81,7 @@ async fn furnish(session: SharedCoordination) -> Election {
     let router = RouterRecord {
         backup_store: None,
         backup_store_trouble: None,
+        offer: coordination::records::RouterOffer::default(),
         security: coordination::records::RouterSecurity::default(),
         level: model::Level::CURRENT,
         address: "127.0.0.1:2".into(),

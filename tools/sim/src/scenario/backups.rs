@@ -93,7 +93,7 @@ pub(super) fn last_writes() -> Scenario {
     }
 }
 
-/// No fault keeps the controller from its rounds, so it must notice the copy in time.
+/// No fault keeps the routers from their rounds, so they must notice the copy in time.
 pub(super) fn forks() -> Scenario {
     Scenario {
         name: "forks",
@@ -116,6 +116,28 @@ fn with_focus(focus: Focus) -> Scenario {
     Scenario {
         seconds: 30,
         ..scenario
+    }
+}
+
+/// A router that is paused, or learns late of a change, works beside the next owner of its tables.
+pub(super) fn hand_overs() -> Scenario {
+    Scenario {
+        name: "hand-overs",
+        about: "the work of archives and restores moves between four routers",
+        routers: 4,
+        faults: vec![
+            (Kind::StopRouter, 8),
+            (Kind::KillRouter, 3),
+            (Kind::PauseRouter, 3),
+            (Kind::CutCoordination, 2),
+            (Kind::FarRouter, 2),
+            (Kind::LateWrites, 2),
+            (Kind::ClockSkew, 3),
+            (Kind::FlakyBackupStore, 3),
+            (Kind::LateBackupStore, 3),
+        ],
+        seconds: 20,
+        ..backups()
     }
 }
 

@@ -5,12 +5,12 @@ use super::backups::backups;
 use crate::fault::Kind;
 use crate::workload::Workload;
 
-/// A controller that is paused or cut off goes on with its jobs beside the next one.
+/// A router that is paused or cut off goes on with its jobs beside their next owner.
 pub(super) fn jobs() -> Scenario {
     let base = backups();
     Scenario {
         name: "jobs",
-        about: "exports and imports while controllers change and the bucket fails",
+        about: "exports and imports while their routers change and the bucket fails",
         workload: Workload {
             jobs: true,
             ..base.workload

@@ -9,7 +9,13 @@ use crate::output::units;
 
 /// A row for each table. `None` if there is none.
 pub(super) fn table(tables: &[TableBackups]) -> Option<String> {
-    let names = ["TABLE", "RECOVERY PERIOD", "RESTORABLE UNTIL", "RUNNING"];
+    let names = [
+        "TABLE",
+        "RECOVERY PERIOD",
+        "RESTORABLE UNTIL",
+        "RUNNING",
+        "ROUTER",
+    ];
     let mut shown = table::new(&names.map(Column::Text));
     for backups in tables {
         let period = units::count(backups.recovery_days, "day");
@@ -18,7 +24,8 @@ pub(super) fn table(tables: &[TableBackups]) -> Option<String> {
             (_, 0) => (period, "not yet".to_owned()),
             _ => (period, ago(backups.lag_millis / 1000)),
         };
-        shown.add_row([&backups.table, &period, &until, &running(backups)].map(cell));
+        let work = running(backups);
+        shown.add_row([&backups.table, &period, &until, &work, &backups.router].map(cell));
     }
     (!tables.is_empty()).then(|| table::render(&shown))
 }

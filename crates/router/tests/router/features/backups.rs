@@ -1,5 +1,7 @@
 //! Backups and restores, with a backup store in memory.
 
+mod shares;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -164,6 +166,21 @@ async fn a_backup_has_the_writes_before_its_call_and_keeps_its_table_until_it_is
     things.call("DeleteTable", json!({})).await;
     items.sort();
     assert_eq!(things.restored(backup, "again").await, items);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_and_its_index_have_all_items_of_shards_that_need_several_commands() {
+    let things = Things::timed(&Refusing::new(), |_| {}, |it| it.file_bytes = 700_000).await;
+    let large = "v".repeat(30_000);
+    let mut items: Vec<_> = (100..200)
+        .map(|p| format!("g={p} l=1 p={p} s=a v={large}"))
+        .collect();
+    futures::future::join_all(items.iter().map(|it| things.put(it))).await;
+    let backup = things.begin_backup().await;
+    things.until_available(&backup).await;
+    items.insert(0, "g=1 l=1 p=a s=a".to_owned());
+    let restored = things.restored(backup, "again").await;
+    assert!(restored == items, "{} items", restored.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,5 @@
-//! Runs one task for each export and import, deletes the hidden tables of exports that have ended,
-//! and removes old jobs. The module [`jobs`](crate::jobs) does the work.
+//! Runs one task for each export and import that this router owns. The module [`jobs`](crate::jobs)
+//! does the work. The controller also removes old jobs, and the hidden tables of ended exports.
 //!
 //! It follows the jobs by a watch, so a cluster without jobs has no traffic for them.
 
@@ -17,11 +17,13 @@ use tracing::debug;
 
 use crate::admin::Admin;
 use crate::background::backoff::Backoff;
+use crate::background::roster::Demand;
 use crate::background::shards::soon;
+use crate::background::share;
 use crate::jobs;
 use crate::tables::{Wait, delete};
 
-/// How many jobs move items at a time. It bounds their memory, and the disk space of exports.
+/// How many jobs of a router move items at a time. It bounds their memory and disk space.
 const TURNS: usize = 2;
 /// For how many days a job that has ended can be described.
 const KEPT_DAYS: u64 = 90;
@@ -30,15 +32,22 @@ const KEPT_DAYS: u64 = 90;
 enum Duty {
     Work(JobId),
     Expire(JobId),
-    DeleteTable(TableName),
+    DeleteTable(JobId, TableName),
 }
 
-/// The jobs, with the times of their ends.
-type Known = BTreeMap<JobId, Option<u64>>;
+enum State {
+    /// With its title.
+    Running(String, Demand),
+    Ended {
+        millis: u64,
+    },
+}
 
-/// Runs until it is dropped, which ends all tasks.
-pub(super) async fn run(admin: &Admin, store: &dyn Coordination) {
-    let (mut watch, mut known) = (watch(store).await, Known::new());
+type Known = BTreeMap<JobId, State>;
+
+/// Runs until it is dropped, which ends all tasks. `watch` covers the jobs.
+pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Watch) {
+    let (mut roster, mut known) = (admin.shared.share.roster.subscribe(), Known::new());
     let mut change = Some(Change::Everything);
     let (mut tasks, turns) = (Duties::default(), Arc::new(Semaphore::new(TURNS)));
     let mut tables = admin.directory.changes();
@@ -51,8 +60,14 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination) {
                 debug!(%error, "can't read the exports and imports now");
                 backoff.pause().await;
             }
+            let running = known.iter().filter_map(|(id, state)| match state {
+                State::Running(title, demand) => Some((*id, (title.clone(), demand.clone()))),
+                State::Ended { .. } => None,
+            });
+            *admin.shared.share.jobs.lock() = running.collect();
         }
         tables.borrow_and_update();
+        roster.borrow_and_update();
         let wanted = duties(admin, &known).into_iter().map(|duty| (duty, ()));
         tasks.set(wanted, |duty, ()| {
             work(admin.clone(), duty.clone(), Arc::clone(&turns))
@@ -65,18 +80,9 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination) {
                 Err(_) => return std::future::pending().await,
             },
             Ok(()) = tables.changed() => {}
+            Ok(()) = roster.changed() => {}
             () = tasks.ended() => {}
             _ = expiry.tick() => {}
-        }
-    }
-}
-
-async fn watch(store: &dyn Coordination) -> Watch {
-    let mut backoff = Backoff::new();
-    loop {
-        match store.watch(&Node::Jobs.path()).await {
-            Ok(watch) => return watch,
-            Err(_) => backoff.pause().await,
         }
     }
 }
@@ -86,7 +92,13 @@ async fn read(
     change: &Change,
     known: &mut Known,
 ) -> Result<(), registry::Error> {
-    let entry = |job: Job| (job.id, job.end.map(|end| end.millis));
+    let entry = |job: Job| match &job.end {
+        Some(end) => (job.id, State::Ended { millis: end.millis }),
+        None => (
+            job.id,
+            State::Running(jobs::title(&job), share::of_job(&job)),
+        ),
+    };
     let Change::Paths(paths) = change else {
         *known = registry::read_jobs(store)
             .await?
@@ -117,18 +129,31 @@ fn duties(admin: &Admin, known: &Known) -> BTreeSet<Duty> {
     }
     let kept = KEPT_DAYS * admin.options.timing.backups.day.as_millis() as u64;
     let limit = admin.now_millis().saturating_sub(kept);
-    let for_jobs = known.iter().filter_map(|(&id, end)| match *end {
-        None => Some(Duty::Work(id)),
-        Some(end) => (end < limit).then_some(Duty::Expire(id)),
+    let cleans_up = share::is_controller(admin);
+    let for_jobs = known.iter().filter_map(|(&id, state)| match state {
+        State::Running(_, demand) => share::owns(admin, demand).then_some(Duty::Work(id)),
+        State::Ended { millis } => (cleans_up && *millis < limit).then_some(Duty::Expire(id)),
     });
-    // If the job is only not known yet, it creates another table.
-    let is_over = |job| known.get(&job) != Some(&None);
     let tables = snapshot.tables().map(|entry| &entry.value);
-    let left =
-        tables.filter(|it| it.state != TableState::Deleting && it.export().is_some_and(is_over));
-    for_jobs
-        .chain(left.map(|it| Duty::DeleteTable(it.name.clone())))
-        .collect()
+    let tables = tables.filter(|it| cleans_up && it.state != TableState::Deleting);
+    let left = tables.filter_map(|table| {
+        let job = table.export()?;
+        let is_running = matches!(known.get(&job), Some(State::Running(..)));
+        (!is_running).then(|| Duty::DeleteTable(job, table.name.clone()))
+    });
+    for_jobs.chain(left).collect()
+}
+
+/// Asks ZooKeeper, because this router may learn of another router's table before it learns of the
+/// job.
+async fn has_ended(admin: &Admin, id: JobId) -> bool {
+    let Ok(session) = admin.sessions.connected() else {
+        return false;
+    };
+    match registry::read_job(&*session.store, id).await {
+        Ok(job) => job.is_none_or(|it| !it.value.is_running()),
+        Err(error) => matches!(error, registry::Error::Record(_)),
+    }
 }
 
 async fn work(admin: Admin, duty: Duty, turns: Arc<Semaphore>) {
@@ -139,7 +164,11 @@ async fn work(admin: Admin, duty: Duty, turns: Arc<Semaphore>) {
                 drop(registry::remove_job(&*session.store, id).await);
             }
         }
-        Duty::DeleteTable(name) => drop(delete::delete(&admin, &name, Wait::No, soon()).await),
+        Duty::DeleteTable(job, name) => {
+            if has_ended(&admin, job).await {
+                drop(delete::delete(&admin, &name, Wait::No, soon()).await);
+            }
+        }
     }
     // A duty that is still there afterwards begins again.
     sleep(admin.options.timing.backups.busy_round_every).await;

@@ -1,5 +1,5 @@
-//! Runs one task for each archive and each restore, and collects the garbage in the backup store.
-//! The module [`backups`](crate::backups) does the work.
+//! Runs one task for each archive and each restore of this router's tables, and collects their
+//! garbage in the backup store. The module [`backups`](crate::backups) does the work.
 
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use tracing::warn;
 
 use crate::admin::Admin;
 use crate::background::reporter::Topic;
+use crate::background::share;
 use crate::backups::{self, Error, archiver, deletion, load};
 use crate::jobs::import;
 
@@ -26,12 +27,16 @@ enum Duty {
 pub(super) async fn run(admin: &Admin) {
     let mut tasks = Duties::default();
     let mut changes = admin.directory.changes();
+    let mut roster = admin.shared.share.roster.subscribe();
     loop {
         changes.borrow_and_update();
+        roster.borrow_and_update();
         // With another folder in the backup store, all tasks begin again.
         let (folder, mut wanted) = (backups::own_cluster(admin).ok(), Vec::new());
         for entry in admin.directory.snapshot().tables() {
-            let keys = duties(&entry.value).map(|duty| (folder, entry.value.id, duty));
+            let id = entry.value.id;
+            let own = duties(&entry.value).filter(|_| share::owns(admin, &share::of_table(id)));
+            let keys = own.map(|duty| (folder, id, duty));
             wanted.extend(keys.map(|key| (key, Arc::clone(entry))));
         }
         tasks.set(wanted, |&(_, _, duty), entry| {
@@ -45,6 +50,7 @@ pub(super) async fn run(admin: &Admin) {
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
+            Ok(()) = roster.changed() => {}
             () = tasks.ended() => {}
         }
     }
@@ -90,13 +96,13 @@ async fn work(admin: &Admin, table: &Table, duty: Duty) {
     }
 }
 
-/// Collects the garbage of this cluster's archives from time to time. Runs until it is dropped.
+/// Collects the garbage of this router's tables from time to time. Runs until it is dropped.
 pub(super) async fn collect(admin: &Admin) {
     if admin.options.backup_store.is_none() {
         return std::future::pending().await;
     }
     let timing = &admin.options.timing.backups;
-    // The first pause is short, because controllers may change more often than they collect.
+    // The first pause is short, because routers may restart more often than they collect.
     sleep(timing.round_every).await;
     let mut reporters = Vec::new();
     loop {
@@ -122,7 +128,10 @@ pub(super) async fn collect(admin: &Admin) {
 async fn collect_all(admin: &Admin) -> Result<Vec<(ArchiveId, backup::Error)>, Error> {
     let (repository, cluster) = (backups::repository(admin)?, backups::own_cluster(admin)?);
     let archives = repository
-        .archives(|of, _| of == cluster || mutant!(GcOfAllClusters))
+        .archives(|of, table| {
+            (of == cluster || mutant!(GcOfAllClusters))
+                && share::owns(admin, &share::of_table(table))
+        })
         .await?;
     let mut failures = Vec::new();
     if archives.is_empty() || !admin.directory.snapshot().complete {

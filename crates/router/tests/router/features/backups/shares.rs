@@ -1,0 +1,128 @@
+//! Several routers share the archives.
+
+use coordination::records::{Record as _, RouterRecord};
+use model::RouterId;
+
+use super::*;
+use crate::support::flaky::Flaky;
+
+fn address(router: &Client) -> String {
+    router.router.address().to_string()
+}
+
+fn with_store(mut options: router::Options, store: &Arc<Refusing>) -> router::Options {
+    options.backup_store = Some(store.clone());
+    options.timing.announce_every = Duration::from_millis(20);
+    let timing = &mut options.timing.backups;
+    timing.round_every = Duration::from_millis(200);
+    timing.busy_round_every = Duration::from_millis(20);
+    timing.check_every = Duration::from_millis(50);
+    options
+}
+
+impl Things {
+    async fn row(&self) -> api::v1::TableBackups {
+        self.router.status().await.unwrap().backups.remove(0)
+    }
+
+    async fn until_owner(&self, router: &Client) {
+        eventually("the router has the table", async || {
+            self.row().await.router == address(router)
+        })
+        .await;
+    }
+
+    async fn until_status_shows_the_present(&self) {
+        let now = now_millis();
+        eventually("the status has a later time", async || {
+            self.row().await.restorable_millis > now
+        })
+        .await;
+    }
+
+    /// Replaces the router by a controller without a store, so that only others can do the work.
+    async fn with_idle_controller(self) -> Self {
+        self.router.router.shutdown().await;
+        let mut options = self.cluster.options();
+        options.timing.backups.check_every = Duration::from_millis(50);
+        let router = Client::start(options).await;
+        let things = Self { router, ..self };
+        things.until_owner(&things.router).await;
+        things
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_moves_between_the_routers_that_have_the_right_store() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    let mut things = things.with_idle_controller().await;
+    let _wrong = Client::start(with_store(things.cluster.options(), &Refusing::new())).await;
+    let first = Client::start(with_store(things.cluster.options(), &store)).await;
+    things.until_owner(&first).await;
+    things.until_status_shows_the_present().await;
+
+    store.refuse(Some("changes"));
+    things.put("g=2 l=2 p=a s=a").await;
+    eventually("another router shows the trouble", async || {
+        things.router.router.metrics()().backups[0]
+            .trouble
+            .contains("it is full")
+    })
+    .await;
+    let second = Client::start(with_store(things.cluster.options(), &store)).await;
+    first.router.shutdown().await;
+    things.until_owner(&second).await;
+    assert_ne!(things.row().await.restorable_millis, 0);
+    store.refuse(None);
+    things.until_status_shows_the_present().await;
+    eventually("the trouble has ended", async || {
+        things.row().await.trouble.is_empty()
+    })
+    .await;
+
+    // The controller's deletion waits for another router to store the last writes.
+    let _controller = std::mem::replace(&mut things.router, second);
+    things.call("DeleteTable", json!({})).await;
+    let latest = json!({"UseLatestRestorableTime": true});
+    assert_eq!(things.restored(latest, "again").await, ["g=2 l=2 p=a s=a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_continues_after_an_old_router_has_left_and_after_a_lost_connection() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    let things = things.with_idle_controller().await;
+    let way = Flaky::new(&things.cluster.store);
+    let other = Client::start(with_store(things.cluster.options_through(&way), &store)).await;
+    things.until_owner(&other).await;
+
+    let session = things.cluster.store.session();
+    let old = RouterRecord::decode("/", br#"{"format":1,"address":"old:1","level":6}"#).unwrap();
+    registry::register_router(&*session, RouterId(1), &old)
+        .await
+        .unwrap();
+    things.until_owner(&things.router).await;
+    way.cut();
+    session.close().await;
+    things.until_owner(&other).await;
+    way.mend();
+    things.until_status_shows_the_present().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_announces_its_copy_until_that_is_complete() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    store.refuse(Some("copies"));
+    things.begin_backup().await;
+    let things = things.with_idle_controller().await;
+    let _other = Client::start(with_store(things.cluster.options(), &store)).await;
+    let session = things.cluster.store.session();
+    let is_announced = async || {
+        let routers = registry::read_routers(&*session).await.unwrap().entries;
+        routers.values().any(|it| !it.value.offer.begun.is_empty())
+    };
+    eventually("the copy is announced", &is_announced).await;
+    store.refuse(None);
+    eventually("the table may move again", async || !is_announced().await).await;
+}
