@@ -22,6 +22,7 @@
 //! followers. Once the entry is durable on a majority, `effects` sends it to the applier, with the
 //! caller's [`Reply`](crate::operation::Reply), which the applier answers.
 
+mod absences;
 mod checkpoints;
 mod clock;
 mod compaction;
@@ -56,8 +57,8 @@ pub use self::output::{ApplyJob, DataAge, LogWrite, Outputs, SendSnapshot};
 pub(crate) use self::requests::{cancelled, not_hosted, stopped};
 use self::state::Turn;
 pub use self::state::Worker;
-pub use self::status::ReplicaStatus;
 pub(crate) use self::status::has_seal_to_apply;
+pub use self::status::{ReplicaStatus, ReplicaSummary};
 use crate::wire::PeerMessage;
 use environment::Now;
 
@@ -101,6 +102,7 @@ impl Worker {
                 }
             }
             Input::Frame { from, messages } => {
+                self.note_frame(from, turn);
                 for (shard, message) in messages {
                     self.peer_message(from, shard, message, turn);
                 }
@@ -184,8 +186,7 @@ impl Worker {
                 held,
             } => {
                 let group = Running::new(self.node, *replica, preferred_leader, held);
-                self.groups.insert(shard, Group::Running(Box::new(group)));
-                turn.touched.insert(shard);
+                self.add(shard, group, turn);
             }
             Input::AddStopped { shard, detail } => {
                 self.groups.insert(shard, Group::Stopped(detail.clone()));
@@ -207,12 +208,13 @@ impl Worker {
             Input::Remove { shard, answer } => {
                 self.forget_backlog(shard);
                 self.groups.remove(&shard);
-                self.relied.set(shard, &[]);
+                self.forget_ticks(shard);
                 // An age that arrives after the close would count for the shard's next replica.
                 turn.outputs.ages.retain(|(aged, _)| *aged != shard);
                 turn.outputs.apply.push(ApplyJob::Close { shard, answer });
             }
-            Input::Describe { table, answer } => answer(self.describe(table)),
+            Input::Describe { table, answer } => answer(self.describe(table, Group::status)),
+            Input::Summarize { table, answer } => answer(self.describe(table, Group::summary)),
             Input::Room(_) if mutant!(FullDiskLeads) => {}
             Input::Room(room) => self.disks.room = room,
             Input::WrongClock(_) if mutant!(WrongClockLeads) => {}
@@ -224,8 +226,7 @@ impl Worker {
 
     fn tick(&mut self, turn: &mut Turn) {
         self.look_for_pause(turn);
-        let awake = self.groups.iter().filter(|(_, group)| !group.is_quiesced());
-        let shards: Vec<_> = awake.map(|(&shard, _)| shard).collect();
+        let shards: Vec<_> = self.awake.iter().copied().collect();
         let (tuning, leaving) = (self.tuning.clone(), self.leaving);
         let tail_bytes = self.tail_bytes();
         let ticks = self.relied.ticks();
@@ -252,7 +253,6 @@ impl Worker {
                 } else {
                     group.return_leadership(tuning.preferred_leader_ticks, &mut transfers);
                 }
-                group.quiesce_if_idle(tuning.quiesce_ticks);
                 news = group.freshness.look(
                     &group.replica,
                     group.installing.is_some(),
@@ -261,6 +261,7 @@ impl Worker {
                 );
             });
             turn.outputs.ages.extend(news.map(|age| (shard, age)));
+            self.quiesce_if_idle(shard);
         }
         self.look_at_disks(applies, turn);
         self.tick_for_quiesced(turn);
@@ -312,10 +313,10 @@ impl Worker {
                         self.tuning.raft(message.to, members, shard),
                         raft::Restored::default(),
                     );
-                    let group =
-                        empty.map(|empty| Running::new(self.node, empty, None, Held::default()));
-                    self.groups
-                        .extend(group.map(|group| (shard, Group::Running(Box::new(group)))));
+                    if let Ok(empty) = empty {
+                        let group = Running::new(self.node, empty, None, Held::default());
+                        self.add(shard, group, turn);
+                    }
                 }
                 self.with_running(shard, turn, |group| {
                     if !group.quarantined {

@@ -108,7 +108,8 @@ pub enum Body {
         /// Term of that entry.
         last_term: Term,
     },
-    /// Answers [`Body::Quiesce`] if the follower is not up to date.
+    /// Answers [`Body::Quiesce`] if the follower is not up to date. A quiesced follower also sends
+    /// it when another member asks for its vote.
     Wake,
     /// Answers a request for a vote: a later configuration is committed, and the receiver is not in
     /// it. It was removed for good, because replica ids are never used again.

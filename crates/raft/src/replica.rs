@@ -188,9 +188,7 @@ impl Replica {
         if self.is_removed(message.from, &message.body) {
             return self.answer_removed(message.from);
         }
-        if self.quiesced && Self::is_woken_by(&message.body) {
-            self.wake();
-        }
+        self.wake_for(message.from, &message.body);
         let result = self.receive(message);
         self.check(result);
     }

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::combining::Combining;
 use crate::tuning::Tuning;
-use crate::worker::{ApplyJob, Input, ReplicaStatus};
+use crate::worker::{ApplyJob, Callback, Input, ReplicaStatus, ReplicaSummary};
 
 /// The inboxes of the workers and the queues of their appliers.
 #[derive(Clone)]
@@ -66,14 +66,33 @@ impl Workers {
 
     /// The status of the replicas, of one table or of all. A worker that has ended has none.
     pub async fn describe(&self, table: Option<TableId>) -> Vec<ReplicaStatus> {
-        let mut statuses = Vec::new();
+        self.ask_all(|answer| Input::Describe { table, answer })
+            .await
+    }
+
+    /// The same for their summaries.
+    pub async fn summarize(&self, table: Option<TableId>) -> Vec<ReplicaSummary> {
+        self.ask_all(|answer| Input::Summarize { table, answer })
+            .await
+    }
+
+    async fn ask_all<T: Send + 'static>(&self, ask: impl Fn(Callback<Vec<T>>) -> Input) -> Vec<T> {
+        let mut all = Vec::new();
         for slot in 0..self.count() {
             let (answer, wait) = oneshot::channel();
-            let answer = Box::new(move |statuses| drop(answer.send(statuses)));
-            self.send_to(slot, Input::Describe { table, answer });
-            statuses.extend(wait.await.unwrap_or_default());
+            self.send_to(slot, ask(Box::new(move |some| drop(answer.send(some)))));
+            all.extend(wait.await.unwrap_or_default());
         }
-        statuses
+        all
+    }
+
+    /// Like [`Self::with_machine`], for a function that can't fail.
+    pub(crate) async fn call<T: Send + 'static>(
+        &self,
+        shard: ShardId,
+        call: impl FnOnce(&mut StateMachine) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.with_machine(shard, |it| Ok(call(it))).await
     }
 
     /// Has a shard's applier call a function. `None` if the replica does not run, or has stopped

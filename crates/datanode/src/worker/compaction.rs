@@ -31,16 +31,16 @@ impl Worker {
         }
         self.next_persist_millis =
             turn.now.monotonic_millis + self.tuning.store_persist_interval_millis;
-        let points: Vec<_> = self
-            .groups
-            .iter()
-            .filter_map(|(&shard, group)| match group {
-                Group::Running(group) if group.replica.applied_index() > group.durable => {
-                    Some((shard, group.replica.applied_index()))
+        self.unpersisted.extend(&self.awake);
+        let mut points = Vec::new();
+        self.unpersisted
+            .retain(|shard| match self.groups.get(shard) {
+                Some(Group::Running(group)) if group.replica.applied_index() > group.durable => {
+                    points.push((*shard, group.replica.applied_index()));
+                    true
                 }
-                _ => None,
-            })
-            .collect();
+                _ => false,
+            });
         if !points.is_empty() {
             self.persisting = true;
             turn.outputs.persist_store = Some(points);

@@ -11,7 +11,7 @@ use super::freshness::Freshness;
 use super::input::{Applied, Held};
 use super::log_size::LogSize;
 use super::preferred_leader::PreferredLeader;
-use super::status::{ReplicaStatus, has_seal_to_apply};
+use super::status::{ReplicaStatus, ReplicaSummary, has_seal_to_apply};
 use super::throttle::Throttle;
 use crate::operation::Reply;
 use environment::Now;
@@ -29,6 +29,9 @@ pub(super) struct Running {
     pub(super) replica: Replica,
     /// Whether the replica was quiesced at the last visit.
     pub(super) is_quiesced: bool,
+    /// The term in which an archive's round has woken this leader, if no request has followed. The
+    /// round of an idle shard has only one, so the group need not wait for more.
+    pub(super) woken_for_round: Option<Term>,
     /// The replica does not take part until the coordination store lists its table again.
     pub(super) quarantined: bool,
     /// Commands gathered in this turn, to be proposed.
@@ -131,9 +134,19 @@ pub(super) struct Retry {
 }
 
 impl Group {
-    /// Whether the group needs no ticks.
-    pub(super) fn is_quiesced(&self) -> bool {
-        matches!(self, Self::Running(group) if group.is_quiesced)
+    pub(super) fn summary(&self, shard: ShardId) -> ReplicaSummary {
+        let Self::Running(group) = self else {
+            return self.status(shard).summary();
+        };
+        ReplicaSummary {
+            shard,
+            role: Some(group.replica.role()),
+            items: group.items,
+            bytes: group.bytes,
+            lease_reads: group.replica.lease_reads(),
+            removed: group.removed,
+            is_retired: group.is_retired,
+        }
     }
 
     pub(super) fn status(&self, shard: ShardId) -> ReplicaStatus {
@@ -216,6 +229,7 @@ impl Running {
         Self {
             replica,
             is_quiesced: false,
+            woken_for_round: None,
             quarantined: false,
             proposals: Vec::new(),
             waiting: BTreeMap::new(),

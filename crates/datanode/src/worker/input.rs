@@ -137,6 +137,11 @@ pub enum Input {
         /// Gets one status per replica.
         answer: Callback<Vec<super::ReplicaStatus>>,
     },
+    /// The same for their summaries.
+    Summarize {
+        table: Option<TableId>,
+        answer: Callback<Vec<super::ReplicaSummary>>,
+    },
     /// The disk's free space has changed. Until the first such input, the worker assumes that there
     /// is enough.
     Room(Room),

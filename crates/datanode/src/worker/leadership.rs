@@ -16,10 +16,18 @@ impl Worker {
             .tick(!self.unsynced.is_empty(), applies, self.persisting);
         if self.disks.fitness(&self.tuning) != Fitness::Leading && !mutant!(UnfitLeaderStays) {
             let stalled = self.disks.is_stalled(&self.tuning);
-            let led: Vec<_> = self.led().collect();
-            for shard in led {
+            // A quiesced leader learns little about its followers, so it rarely looks again.
+            let shards: Vec<_> = if self.unfit_ticks.is_multiple_of(self.tuning.quiesce_ticks) {
+                self.led().collect()
+            } else {
+                self.awake.iter().copied().collect()
+            };
+            for shard in shards {
                 self.with_running(shard, turn, |group| group.give_way(stalled));
             }
+            self.unfit_ticks += 1;
+        } else {
+            self.unfit_ticks = 0;
         }
         self.disks.report(&self.tuning, &mut turn.outputs);
     }

@@ -147,10 +147,8 @@ impl PreferredLeader {
         self.transferred();
     }
 
-    /// Whether the preferred leader leads, or there is none.
-    pub(super) fn leads(&self, leader: Option<NodeId>) -> bool {
+    pub(super) fn node(&self) -> Option<NodeId> {
         self.node
-            .is_none_or(|preferred_leader| leader == Some(preferred_leader))
     }
 
     fn sight(

@@ -5,13 +5,22 @@
 //! relies on its leader's node, and a quiesced leader on its followers' nodes. If such a node is
 //! silent for an election timeout, or returns as another process, all replicas that rely on it wake
 //! up at once. Each then has its own election timer.
+//!
+//! A leader leaves out members whose nodes are [absent](super::absences), and wakes at their first
+//! frame. An absent node gets no empty frames, so none of its replicas can go on relying on this one.
+//!
+//! An absent member may still reach the followers, and win an election whose messages to the old
+//! leader are lost. Empty frames would not reveal that. So such leaders take turns to wake for one
+//! heartbeat, whose answers have the present term.
 
 use std::collections::BTreeSet;
 
 use model::{NodeId, ShardId};
 
+use super::absences::{Absences, Presence};
 use super::group::{Group, Running};
 use super::state::{Turn, Worker, peers};
+use crate::tuning::Tuning;
 
 impl Worker {
     /// The tick for quiesced groups: sends signs of life to the other nodes, and wakes the groups
@@ -19,11 +28,20 @@ impl Worker {
     pub(super) fn tick_for_quiesced(&mut self, turn: &mut Turn) {
         let lost = self.relied.tick(&self.tuning, &mut turn.outputs.signs);
         self.wake_all(lost, turn);
+        let unchecked = self.absences.tick();
+        self.wake_all(unchecked, turn);
     }
 
     pub(super) fn heard(&mut self, node: NodeId, incarnation: u64, turn: &mut Turn) {
         let other_process = self.relied.heard(node, incarnation);
         self.wake_all(other_process, turn);
+        self.note_frame(node, turn);
+    }
+
+    /// Wakes the groups that have quiesced without this node.
+    pub(super) fn note_frame(&mut self, node: NodeId, turn: &mut Turn) {
+        let waiting = self.absences.heard(node);
+        self.wake_all(waiting, turn);
     }
 
     fn wake_all(&mut self, shards: BTreeSet<ShardId>, turn: &mut Turn) {
@@ -33,6 +51,8 @@ impl Worker {
                 group.replica.leader_unheard(election_ticks);
                 group.replica.wake();
             });
+            // It may quiesce again in this turn, and must then rely on its nodes again.
+            self.note_quiesced(shard);
         }
     }
 
@@ -48,37 +68,71 @@ impl Worker {
         }
     }
 
-    /// Records whether a group is quiesced, after it was visited.
+    /// Records whether a group is quiesced, and on which nodes it depends then.
     pub(super) fn note_quiesced(&mut self, shard: ShardId) {
-        let relies = match self.groups.get_mut(&shard) {
-            Some(Group::Running(group)) => {
-                let is_quiesced = group.replica.is_quiesced();
-                if is_quiesced == group.is_quiesced {
-                    return;
-                }
-                group.is_quiesced = is_quiesced;
-                match group.leader() {
-                    _ if !is_quiesced => Vec::new(),
-                    Some(leader) if leader != self.node => vec![leader],
-                    _ => peers(group, self.node),
-                }
-            }
-            _ => Vec::new(),
+        let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
+            return self.forget_ticks(shard);
         };
-        self.relied.set(shard, &relies);
+        let is_quiesced = group.replica.is_quiesced();
+        if is_quiesced == group.is_quiesced {
+            return;
+        }
+        group.is_quiesced = is_quiesced;
+        let (absent, relied) = match group.leader() {
+            _ if !is_quiesced => (Vec::new(), Vec::new()),
+            Some(leader) if leader != self.node => (Vec::new(), vec![leader]),
+            _ => (peers(group, self.node).into_iter())
+                .partition(|&node| self.absences.presence(node) == Presence::Absent),
+        };
+        self.relied.set(shard, &relied);
+        self.absences.set(shard, &absent);
+        if is_quiesced {
+            self.awake.remove(&shard);
+            self.unpersisted.insert(shard);
+        } else {
+            self.awake.insert(shard);
+        }
+    }
+
+    /// Called once per tick for a group that is awake.
+    pub(super) fn quiesce_if_idle(&mut self, shard: ShardId) {
+        if let Some(Group::Running(group)) = self.groups.get_mut(&shard)
+            && group.is_idle(&self.tuning)
+        {
+            group.quiesce(&self.absences);
+            // At once, because an absent node's frame may be the next input.
+            self.note_quiesced(shard);
+        }
     }
 }
 
 impl Running {
-    /// Quiesces the group if it had no requests for `after_ticks` and nothing is left to do.
-    pub(super) fn quiesce_if_idle(&mut self, after_ticks: u64) {
-        let idle = self
-            .replica
-            .idle_ticks()
-            .is_some_and(|ticks| ticks >= after_ticks);
+    /// Whether this replica leads, has had no requests for a while, and has nothing left to do.
+    fn is_idle(&self, tuning: &Tuning) -> bool {
+        let enough = if self.woken_for_round == Some(self.replica.term()) {
+            2 * u64::from(tuning.heartbeat_ticks)
+        } else {
+            tuning.quiesce_ticks
+        };
         let done = !self.changed && self.distrust.is_none() && self.sending.is_empty();
-        if idle && done && self.preferred_leader.leads(self.leader()) {
-            self.replica.quiesce();
+        done && !self.quarantined && self.replica.idle_ticks() >= Some(enough)
+    }
+
+    fn quiesce(&mut self, absences: &Absences) {
+        let is_absent = |node| absences.presence(node) == Presence::Absent;
+        let preferred = self.preferred_leader.node();
+        if preferred.is_some_and(|node| self.leader() != Some(node) && !is_absent(node)) {
+            return;
         }
+        let (members, mut absent) = (self.replica.membership().members(), Vec::new());
+        for member in members.filter(|it| it.id != self.replica.id()) {
+            match absences.presence(NodeId(member.node)) {
+                // The replica's clock stood still, so it may take an old answer for a recent one.
+                Presence::Doubtful if !mutant!(QuiesceWithSilentNode) => return,
+                Presence::Present | Presence::Doubtful => {}
+                Presence::Absent => absent.push(member.id),
+            }
+        }
+        self.replica.quiesce_without(&absent);
     }
 }

@@ -1,7 +1,7 @@
 //! Accepts, forwards or refuses operations that reach the worker.
 
 use api::{Error, Reason};
-use model::{Command, Consistency, Operation, Refusal, Response, limits};
+use model::{Command, Consistency, Operation, Refusal, Response, Upkeep, limits};
 use raft::Availability;
 
 use super::group::{Group, PendingRead, Proposal, Running, Waiter, no_leader};
@@ -78,6 +78,15 @@ fn grows(operation: &Operation) -> bool {
     matches!(operation, Operation::Command(command) if command.adds_data())
 }
 
+/// Whether the operation begins a round of an archive.
+fn closes_round(operation: &Operation) -> bool {
+    let Operation::Command(command) = operation else {
+        return false;
+    };
+    let closes = |it: &Upkeep| matches!(it, Upkeep::Close { .. } | Upkeep::CloseRound { .. });
+    matches!(&**command, Command::Upkeep(upkeep) if closes(upkeep))
+}
+
 /// Whether the operation is refused while too much work waits for the disks. Decisions, seals and
 /// checkpoints continue, because they end something.
 fn adds_to_backlog(operation: &Operation) -> bool {
@@ -137,6 +146,8 @@ impl Running {
     /// Accepts an operation as the leader, or refuses it.
     fn take_on(&mut self, request: Request, wall_millis: u64) {
         let leader = self.leader();
+        let is_round = self.is_quiesced && closes_round(&request.operation);
+        self.woken_for_round = is_round.then_some(self.replica.term());
         // Operations that help an operator to solve the problem continue: comparing the replicas
         // and deleting the table.
         let touches_items = match &request.operation {

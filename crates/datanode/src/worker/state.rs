@@ -6,6 +6,7 @@ use model::{NodeId, ShardId, TableId};
 use raft::{Index, PersistToken, Replica};
 use storage::log::Record;
 
+use super::absences::Absences;
 use super::clock::WallClock;
 use super::disks::Disks;
 use super::group::{Group, Running};
@@ -13,7 +14,6 @@ use super::input::Callback;
 use super::levels::Levels;
 use super::output::Outputs;
 use super::relied::Relied;
-use super::status::ReplicaStatus;
 use crate::tuning::Tuning;
 use environment::Now;
 
@@ -22,6 +22,12 @@ pub struct Worker {
     pub(super) node: NodeId,
     pub(super) tuning: Tuning,
     pub(super) groups: BTreeMap<ShardId, Group>,
+    /// The running groups that are not quiesced. A tick looks at no others.
+    pub(super) awake: BTreeSet<ShardId>,
+    /// Further groups that may have applied more than the state store has made durable.
+    pub(super) unpersisted: BTreeSet<ShardId>,
+    /// For how many ticks the node has been unfit to lead.
+    pub(super) unfit_ticks: u64,
     pub(super) last_ticket: u64,
     pub(super) unsynced: VecDeque<Unsynced>,
     pub(super) last_read: u64,
@@ -30,6 +36,7 @@ pub struct Worker {
     pub(super) persisting: bool,
     pub(super) disks: Disks,
     pub(super) relied: Relied,
+    pub(super) absences: Absences,
     pub(super) levels: Levels,
     /// The node is shutting down, so it hands over every leadership that it gets.
     pub(super) leaving: bool,
@@ -61,8 +68,12 @@ impl Worker {
     pub fn new(node: NodeId, tuning: Tuning) -> Self {
         Self {
             node,
+            absences: Absences::new(&tuning),
             tuning,
             groups: BTreeMap::new(),
+            awake: BTreeSet::new(),
+            unpersisted: BTreeSet::new(),
+            unfit_ticks: 0,
             last_ticket: 0,
             unsynced: VecDeque::new(),
             last_read: 0,
@@ -97,10 +108,33 @@ impl Worker {
             })
     }
 
-    pub(super) fn describe(&self, table: Option<TableId>) -> Vec<ReplicaStatus> {
-        let groups = self.groups.iter();
-        let wanted = groups.filter(|(shard, _)| table.is_none_or(|table| shard.table == table));
-        wanted.map(|(&shard, group)| group.status(shard)).collect()
+    /// Describes the groups of one table, or all.
+    pub(super) fn describe<T>(
+        &self,
+        table: Option<TableId>,
+        describe: impl Fn(&Group, ShardId) -> T,
+    ) -> Vec<T> {
+        let (first, last) = table.map_or((0, u64::MAX), |table| (table.0, table.0));
+        let wanted = self
+            .groups
+            .range(ShardId::new(first, 0)..=ShardId::new(last, u32::MAX));
+        wanted
+            .map(|(&shard, group)| describe(group, shard))
+            .collect()
+    }
+
+    /// Adds a group, which is awake.
+    pub(super) fn add(&mut self, shard: ShardId, group: Running, turn: &mut Turn) {
+        self.groups.insert(shard, Group::Running(Box::new(group)));
+        self.awake.insert(shard);
+        turn.touched.insert(shard);
+    }
+
+    /// A group that leaves or stops needs no ticks, and depends on no node.
+    pub(super) fn forget_ticks(&mut self, shard: ShardId) {
+        self.awake.remove(&shard);
+        self.relied.set(shard, &[]);
+        self.absences.set(shard, &[]);
     }
 
     /// Calls `act` for a running group, and marks the group to be visited.
@@ -152,7 +186,7 @@ impl Worker {
         self.forget_backlog(shard);
         if let Some(group @ Group::Running(_)) = self.groups.get_mut(&shard) {
             *group = Group::Stopped(detail.clone());
-            self.relied.set(shard, &[]);
+            self.forget_ticks(shard);
             turn.outputs.stopped.push((shard, detail));
         }
     }

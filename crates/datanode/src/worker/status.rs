@@ -72,7 +72,31 @@ pub(super) fn has_to_apply(replica: &Replica, is_it: fn(&Command) -> bool) -> bo
         })
 }
 
+/// The part of a [`ReplicaStatus`] that is cheap enough to get regularly for all replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplicaSummary {
+    pub shard: ShardId,
+    pub role: Option<Role>,
+    pub items: u64,
+    pub bytes: u64,
+    pub lease_reads: u64,
+    pub removed: bool,
+    pub is_retired: bool,
+}
+
 impl ReplicaStatus {
+    pub fn summary(&self) -> ReplicaSummary {
+        ReplicaSummary {
+            shard: self.shard,
+            role: self.role,
+            items: self.items,
+            bytes: self.bytes,
+            lease_reads: self.lease_reads,
+            removed: self.removed,
+            is_retired: self.is_retired,
+        }
+    }
+
     /// Whether it leads, and another replica could.
     pub fn can_hand_over(&self) -> bool {
         self.role == Some(Role::Leader) && self.voters > 1

@@ -23,13 +23,15 @@
 //! | followers of a leader whose process has failed | the caller notices, and the leader no longer counts as alive |
 //! | followers of a leader that has stopped, left or stepped down while its process is alive | a request to any of them wakes it |
 //! | a leader that is partitioned from the majority | it can't confirm reads or commit anything, and a request that tries wakes it |
+//! | a leader that has left out an absent member | the caller wakes it when that member's process is heard. If the member reaches only a follower, that follower sends [`Body::Wake`] |
 //!
 //! # Caveats
 //!
 //! * A follower must not quiesce before it knows that the last entry is committed, because no later
 //!   message would tell it.
-//! * A group with an unavailable member never quiesces, because its leader keeps trying to reach
-//!   that member. A group that is replacing a member doesn't either.
+//! * A member that was [left out](Replica::quiesce_without) is not told to quiesce. It misses the
+//!   heartbeats, and so knows that its data may be old.
+//! * A group without a majority never quiesces. A group that is replacing a member doesn't either.
 
 use super::{Replica, State};
 use crate::log::Point;
@@ -52,22 +54,36 @@ impl Replica {
 
     /// Quiesces the group, if nothing is in progress and every follower is up to date.
     pub fn quiesce(&mut self) {
+        self.quiesce_without(&[]);
+    }
+
+    /// The same without followers whose processes are silent, if the others are a majority. The
+    /// caller must [wake](Replica::wake) this leader when it hears one of these processes again.
+    pub fn quiesce_without(&mut self, absent: &[ReplicaId]) {
         let State::Leader(leader) = &self.state else {
             return;
         };
         let Point { index, term } = self.log.last();
         let (now, election_ticks) = (self.time.now, self.limits.election_ticks);
-        let level = leader
-            .followers
-            .values()
-            .all(|follower| follower.is_level(index) && follower.is_active(now, election_ticks));
-        let changing = !self.configurations.latest().is_stable();
+        let level = leader.followers.iter().all(|(id, follower)| {
+            let is_active = follower.is_active(now, election_ticks);
+            if absent.contains(id) {
+                // The clock is about to stop, so the follower would count as active for ever.
+                !is_active
+            } else {
+                is_active && follower.is_level(index)
+            }
+        });
+        let members = self.configurations.latest();
+        let level = level && members.is_quorum(|id| !absent.contains(&id));
+        let changing = !members.is_stable();
         let busy =
             changing || leader.transfer.is_some() || leader.reads.are_waiting() || self.unsent;
         if self.stopped.is_some() || busy || !level || !self.has_all_applied() {
             return;
         }
-        for to in leader.followers.keys().copied().collect::<Vec<_>>() {
+        let present = leader.followers.keys().filter(|id| !absent.contains(id));
+        for to in present.copied().collect::<Vec<_>>() {
             self.send(
                 to,
                 Body::Quiesce {
@@ -76,6 +92,7 @@ impl Replica {
                 },
             );
         }
+        self.trim();
         self.quiesced = true;
     }
 
@@ -112,8 +129,24 @@ impl Replica {
         }
     }
 
+    /// Wakes a quiesced replica, if the message is a reason for that.
+    pub(super) fn wake_for(&mut self, from: ReplicaId, body: &Body) {
+        if !self.quiesced || !Self::is_woken_by(body) {
+            return;
+        }
+        self.wake();
+        // The candidate may not reach the leader. Without heartbeats, this follower would soon vote
+        // against a leader that works.
+        if matches!(body, Body::RequestPreVote { .. })
+            && let Some(leader) = self.leader.filter(|&it| it != self.id && it != from)
+            && !mutant!(LeaderUnwarned)
+        {
+            self.send(leader, Body::Wake);
+        }
+    }
+
     /// Whether a message wakes its receiver. Answers to earlier messages don't.
-    pub(super) fn is_woken_by(body: &Body) -> bool {
+    fn is_woken_by(body: &Body) -> bool {
         match body {
             Body::Appended { .. }
             | Body::HeartbeatAck { .. }

@@ -42,6 +42,8 @@ pub(super) struct Harness {
     nodes: BTreeMap<NodeId, Node>,
     network: VecDeque<Frame>,
     cut: BTreeSet<NodeId>,
+    /// Senders and receivers between which frames are lost.
+    cut_links: BTreeSet<(NodeId, NodeId)>,
     answers: Arc<Collected>,
     asked: u64,
     millis: u64,
@@ -120,6 +122,7 @@ impl Harness {
             nodes: nodes.collect(),
             network: VecDeque::new(),
             cut: BTreeSet::new(),
+            cut_links: BTreeSet::new(),
             answers: Arc::default(),
             asked: 0,
             millis: START_MILLIS,
@@ -187,7 +190,9 @@ impl Harness {
         }
         while let Some((from, to, messages)) = self.network.pop_front() {
             moved = true;
-            let reachable = !self.cut.contains(&from) && !self.cut.contains(&to);
+            let reachable = !self.cut.contains(&from)
+                && !self.cut.contains(&to)
+                && !self.cut_links.contains(&(from, to));
             let receiver = self
                 .nodes
                 .get_mut(&to)
@@ -400,7 +405,13 @@ impl Harness {
         self.cut.insert(node);
     }
 
+    /// Loses the frames in one direction.
+    pub(super) fn cut_link(&mut self, from: NodeId, to: NodeId) {
+        self.cut_links.insert((from, to));
+    }
+
     pub(super) fn heal(&mut self) {
+        self.cut_links.clear();
         self.cut.clear();
     }
 

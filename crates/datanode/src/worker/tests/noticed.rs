@@ -128,6 +128,22 @@ fn each_of_these_tests_fails_with_its_mutant() {
             Mutant::SealIgnored,
             a_sealed_shard_refuses_writes_and_consistent_reads,
         ),
+        (
+            Mutant::ReturnUnnoticed,
+            quiesced::a_member_that_was_left_out_answers_nothing_old_and_wakes_the_group_when_it_returns,
+        ),
+        (
+            Mutant::QuiesceWithSilentNode,
+            quiesced::a_quiesced_leader_steps_down_soon_after_it_has_lost_its_majority,
+        ),
+        (
+            Mutant::LeaderUnwarned,
+            quiesced::one_broken_link_causes_no_election_in_an_idle_group,
+        ),
+        (
+            Mutant::LeadershipNotRechecked,
+            quiesced::a_quiesced_leader_finds_out_that_it_was_replaced_by_the_member_that_it_left_out,
+        ),
     ];
     for &(mutant, test) in cases {
         assert!(is_noticed(mutant, test), "{mutant}");

@@ -1,6 +1,6 @@
 //! Scenario tests for quiesced groups.
 
-use model::{NodeId, ShardId};
+use model::{Command, NodeId, ShardId, Timestamp, Upkeep};
 use raft::Role;
 
 use super::ELECTION;
@@ -136,4 +136,140 @@ fn a_group_rests_while_another_one_between_the_same_nodes_is_busy() {
         assert!(harness.answer(write).is_some());
     }
     assert!(!harness.is_quiesced(leader, SHARD));
+}
+
+fn until_quiesced(harness: &mut Harness, node: NodeId) {
+    let is_quiesced = (0..idle()).any(|_| {
+        harness.ticks(1);
+        harness.is_quiesced(node, SHARD)
+    });
+    assert!(is_quiesced);
+}
+
+/// A group that has written "new", and quiesced, without a member that has "1". Returns the leader,
+/// the follower and that member.
+fn without_a_member() -> (Harness, [NodeId; 3]) {
+    let (mut harness, leader) = quiesced(true);
+    let [follower, away] = harness.others(leader);
+    harness.cut(away);
+    harness.settle_write(leader, "a", "new");
+    until_quiesced(&mut harness, leader);
+    assert!(harness.is_quiesced(follower, SHARD));
+    (harness, [leader, follower, away])
+}
+
+fn hear(harness: &mut Harness, node: NodeId, from: NodeId) {
+    let incarnation = from.0;
+    harness.input(node, Input::Heard { from, incarnation });
+    harness.settle();
+}
+
+#[test]
+pub(super) fn a_member_that_was_left_out_answers_nothing_old_and_wakes_the_group_when_it_returns() {
+    let (mut harness, [leader, _, away]) = without_a_member();
+    assert_eq!(harness.read_eventually(away, "a"), Ok(None));
+    harness.heal();
+    hear(&mut harness, leader, away);
+    assert!(!harness.is_quiesced(leader, SHARD));
+    let found = (0..ELECTION).find_map(|_| {
+        harness.ticks(1);
+        harness.read_eventually(away, "a").unwrap()
+    });
+    assert_eq!(found.as_deref(), Some(&b"new"[..]));
+    until_quiesced(&mut harness, away);
+}
+
+#[test]
+fn a_group_quiesces_without_its_preferred_leader_and_moves_back_to_it() {
+    let preferred = NodeId(1);
+    let mut harness = Harness::with(3, 1, Some(preferred));
+    harness.ticks(idle());
+    harness.pause(preferred, true);
+    harness.ticks(idle());
+    let awake = (0..100).filter(|_| {
+        harness.ticks(1);
+        !harness.is_quiesced(NodeId(2), SHARD)
+    });
+    assert!(awake.count() <= 10, "only for the leader's checks");
+    harness.pause(preferred, false);
+    harness.ticks(idle());
+    assert_eq!(harness.leader_but(preferred), None);
+    harness.settle_write(preferred, "a", "1");
+}
+
+#[test]
+pub(super) fn a_quiesced_leader_steps_down_soon_after_it_has_lost_its_majority() {
+    let (incomplete, [leader, ..]) = without_a_member();
+    for (mut harness, leader) in [quiesced(true), (incomplete, leader)] {
+        harness.cut(leader);
+        harness.ticks(3 * Tuning::default().election_ticks as usize);
+        assert_ne!(harness.status(leader).role, Some(Role::Leader));
+    }
+}
+
+#[test]
+pub(super) fn one_broken_link_causes_no_election_in_an_idle_group() {
+    for (loses_out, loses_in) in [(true, true), (true, false), (false, true)] {
+        let (mut harness, leader) = quiesced(true);
+        let [follower, away] = harness.others(leader);
+        let term = harness.status(leader).term;
+        if loses_out {
+            harness.cut_link(leader, away);
+        }
+        if loses_in {
+            harness.cut_link(away, leader);
+        }
+        for _ in 0..50 * ELECTION {
+            // As if other groups rested between these two.
+            hear(&mut harness, leader, follower);
+            harness.ticks(1);
+        }
+        assert_eq!(harness.status(follower).term, term);
+    }
+}
+
+#[test]
+pub(super) fn a_quiesced_leader_finds_out_that_it_was_replaced_by_the_member_that_it_left_out() {
+    let (mut harness, [old, follower, away]) = without_a_member();
+    // The follower's node goes on sending empty frames, as it would for other groups.
+    let pass = |harness: &mut Harness, ticks| {
+        for _ in 0..ticks {
+            hear(harness, old, follower);
+            harness.ticks(1);
+        }
+    };
+    harness.heal();
+    harness.cut(old);
+    pass(&mut harness, ELECTION);
+    // Only the follower had all entries, so it has won, and passes the leadership on.
+    harness.input(follower, Input::HandOver);
+    pass(&mut harness, 4);
+    harness.settle_write(away, "a", "newer");
+    harness.heal();
+    harness.cut_link(old, away);
+    harness.cut_link(away, old);
+    pass(&mut harness, 3 * ELECTION);
+    assert_eq!(harness.read_eventually(old, "a"), Ok(None));
+}
+
+#[test]
+fn the_round_of_an_archive_wakes_a_group_only_briefly() {
+    let (mut harness, leader) = quiesced(true);
+    let levels = (1..=3).map(|node| (NodeId(node), model::Level::CURRENT));
+    harness.input(leader, Input::Levels(levels.collect()));
+    for has_client in [false, true] {
+        harness.ticks(idle());
+        let time = Timestamp::from_millis(harness.wall_millis());
+        harness.ask(
+            leader,
+            Command::from(Upkeep::Close { archive: 1, time }).into(),
+        );
+        harness.settle();
+        assert!(!harness.is_quiesced(leader, SHARD));
+        if has_client {
+            harness.ask(leader, get("a"));
+        }
+        harness.ticks(10);
+        assert_eq!(harness.is_quiesced(leader, SHARD), !has_client);
+    }
 }
