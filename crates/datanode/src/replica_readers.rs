@@ -6,7 +6,7 @@
 
 mod moved;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -22,7 +22,7 @@ use crate::operation::ShardResult;
 use crate::splits::Splits;
 use crate::upkeep::board::Board;
 use crate::worker::{DataAge, not_hosted, stopped};
-use shard::{Items, ReadError, ReadHandle, StateMachine};
+use shard::{Items, ReadError, ReadHandle, Retired, StateMachine};
 
 /// The number of checkpoints that a node remembers.
 const KEPT_CHECKPOINTS: usize = 8192;
@@ -39,6 +39,10 @@ pub struct ReplicaReaders {
 struct Shared {
     replicas: RwLock<HashMap<ShardId, Replica>>,
     leaders: Mutex<BTreeMap<ShardId, NodeId>>,
+    /// These include all replicas that are behind, and all that are retired. They spare regular
+    /// checks a look at the others. Lock them after `replicas`.
+    maybe_behind: Mutex<BTreeSet<ShardId>>,
+    maybe_retired: Mutex<BTreeSet<ShardId>>,
     board: Arc<Board>,
     splits: Arc<Splits>,
     checkpoints: Mutex<Checkpoints>,
@@ -107,7 +111,19 @@ impl ReplicaReaders {
             Some(Replica::Unserved(age)) => *age,
             _ => DataAge::Behind { applied: Index(0) },
         };
-        replicas.insert(reader.shard(), Replica::Serving(reader, age));
+        let (shard, retired) = (reader.shard(), reader.retired());
+        replicas.insert(shard, Replica::Serving(reader, age));
+        self.shared.maybe_behind.lock().insert(shard);
+        self.note_change(shard, retired);
+    }
+
+    /// Tells upkeep and the splitter that readers see a new state of a replica.
+    pub(crate) fn note_change(&self, shard: ShardId, retired: Option<Retired>) {
+        self.board().note_change(shard);
+        if retired.is_some() {
+            self.shared.maybe_retired.lock().insert(shard);
+            self.splits().news.notify_one();
+        }
     }
 
     /// Makes a replica unreadable until it is served again.
@@ -115,6 +131,7 @@ impl ReplicaReaders {
         let mut replicas = self.shared.replicas.write();
         if let Some(&Replica::Serving(_, age)) = replicas.get(&shard) {
             replicas.insert(shard, Replica::Unserved(age));
+            self.board().note_change(shard);
         }
     }
 
@@ -125,6 +142,7 @@ impl ReplicaReaders {
             Replica::Serving(_, known) | Replica::Unserved(known) => *known = age,
             Replica::Stopped(_) => {}
         }
+        self.shared.maybe_behind.lock().insert(shard);
     }
 
     /// Sets until when the ages that the worker reported are valid, unless it extends that time.
@@ -148,10 +166,13 @@ impl ReplicaReaders {
             .replicas
             .write()
             .insert(shard, Replica::Stopped(detail.into()));
+        self.board().note_change(shard);
     }
 
     pub fn remove(&self, shard: ShardId) {
         self.shared.replicas.write().remove(&shard);
+        self.shared.maybe_retired.lock().remove(&shard);
+        self.board().note_change(shard);
     }
 
     /// Records which node led when a replica last applied entries.
@@ -163,29 +184,30 @@ impl ReplicaReaders {
         };
     }
 
-    /// The replicas whose last known leader is this node, unless they are retired. One that is cut
-    /// off may have been deposed.
-    pub(crate) fn led_by(&self, node: NodeId) -> Vec<ReadHandle> {
-        let leaders = self.shared.leaders.lock().clone().into_iter();
-        let led = leaders.filter_map(|(shard, leader)| (leader == node).then_some(shard));
-        let mut readers = self.readers(&led.collect::<Vec<_>>());
-        readers.retain(|it| it.retired().is_none());
-        readers
+    /// Whether this node is a replica's last known leader. If it is cut off, it may have been
+    /// deposed.
+    pub(crate) fn is_led_by(&self, shard: ShardId, node: NodeId) -> bool {
+        self.shared.leaders.lock().get(&shard) == Some(&node)
     }
 
-    /// All readable replicas, in any order.
-    pub(crate) fn all(&self) -> Vec<ReadHandle> {
-        let shards: Vec<_> = self.shared.replicas.read().keys().copied().collect();
-        self.readers(&shards)
+    /// All readable replicas.
+    pub(crate) fn all(&self) -> BTreeSet<ShardId> {
+        let replicas = self.shared.replicas.read();
+        let readable = replicas.iter().filter(|(_, it)| it.reader().is_some());
+        readable.map(|(shard, _)| *shard).collect()
     }
 
     /// The replicas that know that their data is old.
     pub(crate) fn behind(&self) -> Vec<ShardId> {
         let replicas = self.shared.replicas.read();
-        let behind = replicas.iter().filter_map(|(shard, replica)| {
-            matches!(replica, Replica::Serving(_, DataAge::Behind { .. })).then_some(*shard)
+        let mut behind = self.shared.maybe_behind.lock();
+        behind.retain(|shard| {
+            matches!(
+                replicas.get(shard),
+                Some(Replica::Serving(_, DataAge::Behind { .. }))
+            )
         });
-        behind.collect()
+        behind.iter().copied().collect()
     }
 
     pub(crate) fn board(&self) -> &Arc<Board> {
@@ -513,6 +535,22 @@ mod tests {
         readers.remove(shard(0));
         serve();
         assert_eq!(readers.behind(), [shard(0)], "a new replica has no age yet");
+    }
+
+    #[test]
+    fn upkeep_hears_of_each_replica_that_comes_or_goes() {
+        let readers = ReplicaReaders::default();
+        let events: [&dyn Fn(); 4] = [
+            &|| readers.serve(machine(0, 0..1, 100).reader()),
+            &|| readers.withdraw(shard(0)),
+            &|| readers.stop(shard(0), "damaged"),
+            &|| readers.remove(shard(0)),
+        ];
+        for event in events {
+            assert!(readers.board().take_changed().is_empty());
+            event();
+            assert_eq!(readers.board().take_changed(), [shard(0)].into());
+        }
     }
 
     #[test]

@@ -65,9 +65,9 @@ pub struct Tuning {
     pub expiry_delay_millis: u64,
     /// The shortest pause between two searches of a shard for expired items, in milliseconds.
     pub expiry_pause_millis: u64,
-    /// How fast these searches read, for all shards of the node together.
+    /// How much repeated searches read on average, for all shards of the node together.
     pub expiry_bytes_per_second: u32,
-    /// One step of the copy for a split writes this many bytes.
+    /// One step of the copy for a split writes at most this many bytes.
     pub split_step_bytes: usize,
     /// Such a copy ends if no router has asked for it this long, in milliseconds.
     pub split_idle_millis: u64,
@@ -97,7 +97,7 @@ impl Default for Tuning {
             stream_millis: limits::STREAM_MILLIS,
             index_lag_millis: 30_000,
             index_comparison_millis: 24 * 3600 * 1000,
-            backfill_items: 1000,
+            backfill_items: 2000,
             expiry_delay_millis: 5 * 60_000,
             expiry_pause_millis: 5_000,
             expiry_bytes_per_second: 4 << 20,

@@ -9,57 +9,190 @@
 //! These tasks only read the applied state and send [commands](model::Upkeep). The shards decide
 //! what a command does, and every command may be repeated or late. So a task can end at any moment,
 //! and does no harm on a node that no longer leads.
+//!
+//! An idle shard's tasks sleep until their next trim, expiry or comparison, or until they are woken:
+//!
+//! | event | wakes |
+//! |---|---|
+//! | a replica comes, goes, or applies entries or a snapshot. A new leader applies an entry too | its tasks |
+//! | a table's record changes | the tasks of its shards |
+//! | the share of each change log falls | those of the logs that exceed it |
+//! | the wall clock is set, a shortage of space begins or ends, or a shard is recovered | all |
+//! | a minute has passed | all, a few at a time, so that a missed event could only delay work |
 
 pub(crate) mod board;
+mod census;
 mod expiry;
 mod feed;
 mod links;
 mod settle;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use environment::Duties;
-use futures::future::join_all;
-use model::{IndexFault, ShardId};
+use futures::FutureExt;
+use futures::future::{Either, join_all};
+use model::{Shard, ShardId, TableId};
 use shard::{Configured, ReadHandle};
-use tokio::task::JoinSet;
+use tokio::time::Instant;
 
+use self::census::Census;
+use self::expiry::Searches;
 use self::feed::Feeder;
 pub(crate) use self::links::{Links, TableMap, Tables};
 
-/// How often the node checks which shards it leads. It also checks when a table has changed, so
-/// that a new index gets its first writes at once.
+/// How often the node looks at the replicas that have changed. It also looks when a table has
+/// changed, so that a new index gets its first writes at once.
 const TICK: Duration = Duration::from_millis(200);
+/// How often it begins to look at all replicas, and at how many in one tick.
+const SWEEP: (Duration, usize) = (Duration::from_mins(1), 64);
+/// The wall clock was set if it has moved by this much more or less than the timers.
+const JUMP_MILLIS: u64 = 500;
+
+/// A task of a led shard, with all that it depends on.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Duty {
+    Changes { version: u64, fed: Vec<TableId> },
+    Expiry { attribute: String },
+}
+
+/// Starts, wakes and ends the tasks of the shards.
+struct Dispatcher {
+    links: Arc<Links>,
+    tables: Tables,
+    led: BTreeMap<ShardId, Duties<Duty>>,
+    searches: Arc<Searches>,
+    census: Census,
+    /// The replicas that the present sweep has yet to look at, and when it began.
+    sweep: (BTreeSet<ShardId>, Instant),
+    /// A reading of the wall clock, and its time.
+    clock: (u64, Instant),
+    space_was_short: bool,
+}
 
 /// Runs until it is dropped.
 pub(crate) async fn run(links: Arc<Links>) -> Infallible {
-    let mut tasks = JoinSet::new();
-    tasks.spawn(expiry::run(Arc::clone(&links)));
-    let mut duties = Duties::default();
     let mut tables = links.tables.clone();
+    let mut dispatcher = Dispatcher {
+        tables: Tables::default(),
+        led: BTreeMap::new(),
+        searches: Arc::default(),
+        census: Census::default(),
+        sweep: (BTreeSet::new(), Instant::now()),
+        clock: (links.clock.now().wall_millis, Instant::now()),
+        space_was_short: false,
+        links,
+    };
     loop {
         tokio::select! {
             biased;
             Ok(()) = tables.changed() => {}
             () = tokio::time::sleep(TICK) => {}
         }
-        let led = links.readers.led_by(links.node);
-        let configured = led.iter().filter_map(|reader| {
-            let configured = reader.configured().filter(|_| !reader.sealed())?;
-            Some((reader.shard(), (reader, configured)))
+        dispatcher.tick();
+    }
+}
+
+impl Dispatcher {
+    fn tick(&mut self) {
+        let mut shards = self.links.readers.board().take_changed();
+        self.follow_tables(&mut shards);
+        self.continue_sweep(&mut shards);
+        self.follow_clock_and_space();
+        for shard in shards {
+            self.look_at(shard);
+        }
+        self.census.share_space(&self.links);
+        self.census.report_troubles(&self.links, &self.tables);
+    }
+
+    /// Adds the led shards of the tables whose records have changed.
+    fn follow_tables(&mut self, shards: &mut BTreeSet<ShardId>) {
+        let before = std::mem::replace(&mut self.tables, self.links.tables.borrow().clone());
+        if Arc::ptr_eq(&before, &self.tables) {
+            return;
+        }
+        let gone = before
+            .iter()
+            .filter(|(id, _)| !self.tables.contains_key(id));
+        let changed = (self.tables.iter())
+            .filter(|(id, table)| before.get(id).is_none_or(|old| !Arc::ptr_eq(old, table)));
+        let mut has_recovery = false;
+        for (id, table) in changed.chain(gone) {
+            let led = self
+                .led
+                .range(ShardId::new(id.0, 0)..=ShardId::new(id.0, u32::MAX));
+            shards.extend(led.map(|(shard, _)| *shard));
+            has_recovery |= table.shards.iter().any(Shard::is_recovered);
+        }
+        // The shards of another table may feed this one.
+        if has_recovery {
+            self.links.readers.board().wake_all();
+        }
+    }
+
+    fn continue_sweep(&mut self, shards: &mut BTreeSet<ShardId>) {
+        let (left, begun) = &mut self.sweep;
+        if left.is_empty() && begun.elapsed() >= SWEEP.0 {
+            (*left, *begun) = (self.links.readers.all(), Instant::now());
+        }
+        shards.extend(std::iter::from_fn(|| left.pop_first()).take(SWEEP.1));
+    }
+
+    fn follow_clock_and_space(&mut self) {
+        let (board, now) = (
+            self.links.readers.board(),
+            self.links.clock.now().wall_millis,
+        );
+        let expected = self.clock.0 + self.clock.1.elapsed().as_millis() as u64;
+        let is_short = board.space_is_short.load(Ordering::Relaxed);
+        if now.abs_diff(expected) > JUMP_MILLIS || is_short != self.space_was_short {
+            (self.clock, self.space_was_short) = ((now, Instant::now()), is_short);
+            board.wake_all();
+        }
+    }
+
+    fn look_at(&mut self, shard: ShardId) {
+        let links = &self.links;
+        let reader = links.readers.get(shard).filter(|it| it.retired().is_none());
+        let configured = reader.as_ref().and_then(ReadHandle::configured);
+        self.census
+            .count_log(shard, configured.as_ref().map(|it| &it.progress));
+        let led = reader.filter(|it| !it.sealed() && links.readers.is_led_by(shard, links.node));
+        let configured = configured.filter(|_| led.is_some());
+        self.census
+            .note_faults(links, &self.tables, shard, configured.as_ref());
+        links.readers.board().wake(shard);
+        let Some(reader) = led else {
+            if self.led.remove(&shard).is_some() {
+                // The next look frees the channel that the ending tasks still hold.
+                links.readers.board().note_change(shard);
+            }
+            return;
+        };
+        let changes = configured.map(|it| {
+            let fed = it.fed_indexes().map(|feed| feed.table).collect();
+            let version = it.schema.features.version;
+            (Duty::Changes { version, fed }, Either::Left(it))
         });
-        let configured: BTreeMap<_, _> = configured.collect();
-        report(&links, configured.iter().map(|(id, (_, it))| (*id, it)));
-        let wanted = configured.into_iter().map(|(shard, (reader, it))| {
-            let fed: Vec<_> = it.fed_indexes().map(|feed| feed.table).collect();
-            ((shard, it.schema.features.version, fed), (reader, it))
+        let table = self.tables.get(&shard.table);
+        let expiry = table.and_then(|it| it.features.expiry.as_ref()).map(|it| {
+            let attribute = it.clone();
+            (Duty::Expiry { attribute }, Either::Right(it))
         });
-        duties.set(wanted, |_, (reader, it)| {
-            lead(Arc::clone(&links), reader.clone(), it)
+        let duties = self.led.entry(shard).or_default();
+        duties.set(changes.into_iter().chain(expiry), |_, work| {
+            let (links, reader) = (Arc::clone(links), reader.clone());
+            match work {
+                Either::Left(configured) => lead(links, reader, configured).boxed(),
+                Either::Right(attribute) => Arc::clone(&self.searches)
+                    .run(links, reader, attribute.clone())
+                    .boxed(),
+            }
         });
     }
 }
@@ -70,70 +203,4 @@ async fn lead(links: Arc<Links>, reader: ReadHandle, configured: Configured) -> 
         .collect();
     let feeding = join_all(feeders.iter().map(Feeder::run));
     tokio::join!(feeding, settle::run(&links, &reader, &feeders)).1
-}
-
-/// Tells the controller and operators about the shards that this node leads.
-fn report<'a>(links: &Links, shards: impl Iterator<Item = (ShardId, &'a Configured)> + Clone) {
-    let (board, now) = (links.readers.board(), links.clock.now().wall_millis);
-    let tables = links.tables.borrow().clone();
-    // ZooKeeper has lost a version, or an index must be built again.
-    let doubted = shards.clone().filter(|(shard, configured)| {
-        let recorded = tables.get(&shard.table).map(|table| table.features.version);
-        recorded.is_some_and(|version| version < configured.schema.features.version)
-            || configured.index_feeds().any(|feed| feed.fault.is_some())
-    });
-    board.set_doubted(doubted.map(|(shard, _)| shard.table).collect());
-
-    let is_abandoned = |feed: &model::Feed| feed.fault == Some(IndexFault::Abandoned);
-    let abandoned = shards
-        .clone()
-        .find(|(_, it)| it.index_feeds().any(is_abandoned));
-    let abandoned = abandoned.and_then(|(shard, _)| tables.get(&shard.table));
-    let abandoned = abandoned.map(|table| {
-        let name = &table.name;
-        format!(
-            "an index of table {name} was too far behind: it gets no writes until it is built again"
-        )
-    });
-    links
-        .readers
-        .set_trouble("abandoned indexes", abandoned.unwrap_or_default());
-
-    let has_log = |it: &Configured| it.progress.trimmed < it.progress.last;
-    let logs = links
-        .readers
-        .all()
-        .into_iter()
-        .filter_map(|it| it.configured().filter(|_| it.retired().is_none()));
-    let (count, bytes) = (logs.filter(has_log)).fold((0, 0), |(count, bytes), it| {
-        (count + 1, bytes + it.progress.bytes)
-    });
-    board.change_logs.store(count, Ordering::Relaxed);
-    board.change_log_bytes.store(bytes, Ordering::Relaxed);
-
-    let retention = links.tuning.stream_millis;
-    let mut cut = shards.filter(|(_, it)| it.progress.cut_millis > now.saturating_sub(retention));
-    let cut = cut.next().and_then(|(shard, _)| tables.get(&shard.table));
-    let cut = cut.map(|table| {
-        let name = &table.name;
-        let why = if board.space_is_short.load(Ordering::Relaxed) {
-            "the disk is nearly full"
-        } else {
-            "raise --change-log-space, unless the disk was nearly full"
-        };
-        format!("the stream of table {name} keeps less than 24 hours: {why}")
-    });
-    links
-        .readers
-        .set_trouble("streams", cut.unwrap_or_default());
-
-    let late = board.most_behind(now);
-    let late = late.filter(|(_, lag)| *lag > links.tuning.index_lag_millis);
-    let late = late.and_then(|(table, lag)| Some((&tables.get(&table)?.name, lag / 1000)));
-    let late = late.map(|(name, seconds)| {
-        format!("an index is {seconds} s behind its table: see describe-table {name}")
-    });
-    links
-        .readers
-        .set_trouble("indexes", late.unwrap_or_default());
 }

@@ -20,6 +20,8 @@ use crate::upkeep::Links;
 
 /// The pause between two searches.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Without parents, the next search waits for a change of the tables, but at most this long.
+const IDLE_PAUSE: Duration = Duration::from_secs(30);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The numbers of the replicas that nodes have of tables. Empty for a node that does not answer.
@@ -31,9 +33,15 @@ pub(super) async fn run(
     replicas: SharedReplicas,
     unneeded: watch::Sender<BTreeSet<ShardId>>,
 ) -> Infallible {
+    let mut changes = links.tables.clone();
     loop {
         tokio::time::sleep(PAUSE).await;
+        changes.mark_unchanged();
         let parents = replicas.lock().await.parents();
+        if parents.is_empty() {
+            drop(tokio::time::timeout(IDLE_PAUSE, changes.changed()).await);
+            continue;
+        }
         let tables = links.tables.borrow().clone();
         let (mut answers, mut found) = (Answers::new(), BTreeSet::new());
         for parent in parents {

@@ -11,12 +11,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::internal::Disk;
+use environment::Priority;
 use model::{Cut, ShardId};
 use shard::StateMachine;
 use storage::snapshot::clean_generations;
 use storage::state::StateStore;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::replicas::SharedReplicas;
 use crate::failure::Failed;
@@ -29,12 +30,6 @@ const POLL: Duration = Duration::from_millis(500);
 /// A retired replica whose copy has failed waits this long. If the copy has filled the disk, it
 /// also waits ten times as long as that took.
 const RETRY: Duration = Duration::from_secs(1);
-/// Beside writers, a copy rests this many times as long as its last step took. Compactions do most
-/// of a step's work later.
-const REST_FACTOR: u32 = 8;
-const LONGEST_REST: Duration = Duration::from_millis(100);
-/// It takes this many steps without a rest, so that small shards keep up with their growth.
-const QUICK_STEPS: u64 = 128;
 
 /// See the [module](self).
 pub(super) struct Splitter {
@@ -132,7 +127,7 @@ impl Splitter {
                         + 10 * begun.elapsed() * u32::from(!self.has_space(true)),
                 );
             }
-            self.change(shard, StateMachine::end_copy).await;
+            self.workers.call(shard, StateMachine::end_copy).await;
             self.clean(children).await;
         }
         self.replicas.lock().await.release_children();
@@ -147,12 +142,14 @@ impl Splitter {
     ) -> Option<()> {
         // A crash may have left a part of a copy.
         self.clean(children).await?;
-        self.change(shard, move |it| it.begin_copy(cut, children))
+        self.workers
+            .call(shard, move |it| it.begin_copy(cut, children))
             .await?;
         self.copy(shard, cut).await?;
         while self.links.readers.retired(shard).is_none() {
             self.go_on(shard, cut).await?;
-            self.change(shard, move |it| it.has_copy(cut).then_some(()))
+            self.workers
+                .call(shard, move |it| it.has_copy(cut).then_some(()))
                 .await??;
             self.links.readers.splits().copy.send_modify(|copy| {
                 if let Some(it) = copy {
@@ -189,27 +186,27 @@ impl Splitter {
             .ok()
     }
 
-    /// Takes the steps of a copy. It leaves most of the time to the shard's writers, if it has any.
+    /// Takes the steps of a copy, each in a slice of background work. For a retired replica that is
+    /// a repair, because the children lack a member.
     async fn copy(&mut self, shard: ShardId, cut: Cut) -> Option<()> {
-        let (bytes, mut steps) = (self.links.tuning.split_step_bytes, 0);
-        let next_step = |it: &mut StateMachine| (it.copy_step(), it.meta().applied_index);
-        let (mut step, mut applied) = self.change(shard, next_step).await?;
+        let mut step = self.workers.call(shard, StateMachine::copy_step).await?;
         while let Some(next) = step {
             self.go_on(shard, cut).await?;
-            let (store, begun, before) = (Arc::clone(&self.store), Instant::now(), applied);
+            let retired = self.links.readers.retired(shard);
+            let priority = retired.map_or(Priority::Normal, |_| Priority::Repair);
+            let slice = self.links.scheduler.background(priority).await;
+            let bytes = slice.bytes(self.links.tuning.split_step_bytes);
+            let store = Arc::clone(&self.store);
             let read = self.links.offload.run(move || {
                 store.wait_before_bulk(bytes);
                 next.read(bytes)
             });
             let records = read.await.ok()?;
             let write =
-                move |it: &mut StateMachine| it.copy_records(&records?).map(|()| next_step(it));
-            (step, applied) = self.workers.with_machine(shard, write).await?;
-            steps += 1;
+                move |it: &mut StateMachine| it.copy_records(&records?).map(|()| it.copy_step());
+            step = self.workers.with_machine(shard, write).await?;
+            drop(slice);
             if self.links.readers.retired(shard).is_none() {
-                if applied != before && steps > QUICK_STEPS {
-                    sleep((REST_FACTOR * begun.elapsed()).min(LONGEST_REST)).await;
-                }
                 self.remove_parents().await;
             }
         }
@@ -228,14 +225,6 @@ impl Splitter {
             .await
             .is_none_or(|it| it.shard == shard)
             .then_some(())
-    }
-
-    async fn change<T: Send + 'static>(
-        &self,
-        shard: ShardId,
-        change: impl FnOnce(&mut StateMachine) -> T + Send + 'static,
-    ) -> Option<T> {
-        self.workers.with_machine(shard, |it| Ok(change(it))).await
     }
 
     /// Removes a copy key by key. Discarded keys could return, and the next copy has the same ones.

@@ -7,9 +7,8 @@ use model::{Command, Consistency, Cut, Operation, Read, ShardId};
 use raft::Index;
 use shard::{ReadHandle, Retired};
 
-use super::{Replica, ReplicaReaders, behind};
+use super::{ReplicaReaders, behind};
 use crate::operation::ShardResult;
-use crate::splits::children;
 
 impl ReplicaReaders {
     /// The split that a readable replica has applied.
@@ -19,17 +18,14 @@ impl ReplicaReaders {
 
     /// All such replicas.
     pub(crate) fn all_retired(&self) -> BTreeMap<ShardId, Cut> {
-        let replicas = self.shared.replicas.read();
-        let retired = replicas
-            .values()
-            .filter_map(Replica::reader)
-            .filter_map(|it| Some((it.shard(), it.retired()?.cut)));
+        let shards = self.shared.maybe_retired.lock().clone().into_iter();
+        let retired = shards.filter_map(|shard| Some((shard, self.retired(shard)?.cut)));
         retired.collect()
     }
 
     /// Whether a shard's children run on this node, or are listed.
     pub(crate) fn has_children(&self, shard: ShardId) -> bool {
-        let mut both = children(shard).into_iter().flatten();
+        let mut both = shard.children();
         both.any(|child| self.get(child).is_some()) || self.splits().listed_hash(shard).is_some()
     }
 

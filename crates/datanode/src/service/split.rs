@@ -70,8 +70,8 @@ impl Service {
 
     async fn choose(&self, reader: ReadHandle, hashes: HashRange, at: Option<u64>) -> Stepped {
         let shard = reader.shard();
-        let look = |it: &StateMachine| it.check_split(None).map(|from| (from, it.meta().bytes));
-        let (from, bytes) = self.look(shard, look).await??;
+        let look = |it: &mut StateMachine| it.check_split(None).map(|from| (from, it.meta().bytes));
+        let (from, bytes) = self.workers.call(shard, look).await.ok_or(NOT_RUNNING)??;
         if let Some(cut) = self.readers.splits().cut_of(shard) {
             return match at {
                 Some(at) if at != cut.at => Err(format!("it is being split at {:016x}", cut.at)),
@@ -127,7 +127,8 @@ impl Service {
     async fn copy(&self, reader: &ReadHandle, cut: Cut) -> Stepped {
         let (shard, splits, node) = (reader.shard(), self.readers.splits(), self.node);
         let changes = reader.configured().map_or(0, |it| it.progress.bytes);
-        let needed = 2 * (self.look(shard, |it| it.meta().bytes).await? + changes);
+        let bytes = self.workers.call(shard, |it| it.meta().bytes).await;
+        let needed = 2 * (bytes.ok_or(NOT_RUNNING)? + changes);
         let has_room = self
             .disk
             .borrow()
@@ -156,7 +157,7 @@ impl Service {
 
     /// Whether this node could start the children at once.
     async fn can_start(&self, shard: ShardId, cut: Cut) -> bool {
-        self.look(shard, move |it| it.has_copy(cut)).await == Ok(true)
+        self.workers.call(shard, move |it| it.has_copy(cut)).await == Some(true)
             && self.readers.splits().bulk_work.try_lock().is_ok()
     }
 
@@ -164,14 +165,15 @@ impl Service {
     /// it is proposed until it succeeds.
     async fn retire(&self, reader: &ReadHandle, cut: Cut, retire: Retire) -> Stepped {
         let (shard, version) = (reader.shard(), retire.version);
-        let look = move |it: &StateMachine| it.check_split(Some(version)).map(|_| it.has_copy(cut));
-        let statuses = self.workers.describe(Some(shard.table)).await;
+        let statuses = self.workers.summarize(Some(shard.table)).await;
         let leads = statuses
             .iter()
             .any(|it| it.shard == shard && it.role == Some(Role::Leader));
-        if !leads || !self.look(shard, look).await?? {
+        if !leads {
             return Ok(None);
         }
+        let check = move |it: &mut StateMachine| it.check_split(Some(version));
+        self.workers.call(shard, check).await.ok_or(NOT_RUNNING)??;
         let (now, draining) = (
             || self.clock.now().monotonic_millis,
             &self.readers.splits().draining,
@@ -179,11 +181,12 @@ impl Service {
         let until = now() + u64::from(retire.wait_millis.min(LONGEST_DRAIN_MILLIS));
         *draining.write() = Some((shard, until));
         let mut refusal = None;
-        while reader.retired().is_none() && refusal.is_none() && now() <= until {
+        while reader.retired().is_none()
+            && refusal.is_none()
+            && now() <= until
+            && self.can_start(shard, cut).await
+        {
             if reader.undecided_count() == 0 || mutant!(SplitWhilePrepared) {
-                if !self.can_start(shard, cut).await {
-                    break;
-                }
                 let answer = self
                     .links
                     .try_propose(shard, Upkeep::Split { version, cut })
@@ -195,17 +198,6 @@ impl Service {
         }
         draining.write().take_if(|it| *it == (shard, until));
         refusal.map_or(Ok(reader.retired().map(|it| it.cut)), |it| Err(it.message))
-    }
-
-    async fn look<T: Send + 'static>(
-        &self,
-        shard: ShardId,
-        look: impl FnOnce(&StateMachine) -> T + Send + 'static,
-    ) -> Result<T, &'static str> {
-        self.workers
-            .with_machine(shard, |it| Ok(look(it)))
-            .await
-            .ok_or(NOT_RUNNING)
     }
 }
 

@@ -1,11 +1,15 @@
 //! What the upkeep tasks share with the rest of the node.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use model::{Progress, ShardId, TableId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+
+/// Limits a wait, because an item may expire in a million years.
+const LONGEST_WAIT: Duration = Duration::from_hours(24);
 
 /// See the [module](self).
 #[derive(Default)]
@@ -20,8 +24,10 @@ pub(crate) struct Board {
     pub(crate) space_is_short: AtomicBool,
     /// The bytes by which all streams together may still grow in such a shortage.
     pub(crate) stream_allowance: AtomicU64,
-    /// Wakes the tasks of a shard when it has applied entries.
-    applied: Mutex<HashMap<ShardId, watch::Sender<()>>>,
+    /// The replicas that may have changed since upkeep last looked.
+    changed: Mutex<BTreeSet<ShardId>>,
+    /// Wakes the tasks of a shard.
+    news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.
     oldest_millis: Mutex<BTreeMap<(ShardId, TableId), u64>>,
     /// For each shard and index table: the position up to which the index table has confirmed.
@@ -30,22 +36,36 @@ pub(crate) struct Board {
     throttled: Mutex<BTreeMap<ShardId, u64>>,
     /// The latest of these times, so that most writes need no lock.
     throttled_until: AtomicU64,
-    doubted: Mutex<BTreeSet<TableId>>,
+    doubted: Mutex<BTreeSet<ShardId>>,
 }
 
 impl Board {
-    pub(crate) fn applied(&self, shard: ShardId) {
-        let mut applied = self.applied.lock();
-        if applied
+    /// A replica has come or gone, or its state has changed.
+    pub(crate) fn note_change(&self, shard: ShardId) {
+        self.changed.lock().insert(shard);
+    }
+
+    pub(crate) fn take_changed(&self) -> BTreeSet<ShardId> {
+        std::mem::take(&mut self.changed.lock())
+    }
+
+    pub(crate) fn wake(&self, shard: ShardId) {
+        let mut news = self.news.lock();
+        if news
             .get(&shard)
             .is_some_and(|tasks| tasks.send(()).is_err())
         {
-            applied.remove(&shard);
+            news.remove(&shard);
         }
     }
 
+    pub(super) fn wake_all(&self) {
+        self.news.lock().retain(|_, tasks| tasks.send(()).is_ok());
+    }
+
+    /// A task subscribes before it reads the state, so that it misses no later change.
     pub(super) fn subscribe(&self, shard: ShardId) -> watch::Receiver<()> {
-        self.applied.lock().entry(shard).or_default().subscribe()
+        self.news.lock().entry(shard).or_default().subscribe()
     }
 
     /// `None`: the index table has all changes of the shard.
@@ -97,12 +117,47 @@ impl Board {
             && (self.throttled.lock().get(&shard)).is_some_and(|until| now_millis < *until)
     }
 
-    pub(super) fn set_doubted(&self, tables: BTreeSet<TableId>) {
-        *self.doubted.lock() = tables;
+    pub(super) fn set_doubted(&self, shard: ShardId, is_doubted: bool) {
+        let mut doubted = self.doubted.lock();
+        if is_doubted {
+            doubted.insert(shard);
+        } else {
+            doubted.remove(&shard);
+        }
     }
 
     /// The tables whose features the controller should compare with those of the shards.
     pub(crate) fn doubted(&self) -> BTreeSet<TableId> {
-        self.doubted.lock().clone()
+        self.doubted
+            .lock()
+            .iter()
+            .map(|shard| shard.table)
+            .collect()
+    }
+}
+
+/// Waits until a shard's tasks are woken, or were since the last wait, but at most for `millis`.
+pub(super) async fn wait_for_news(news: &mut watch::Receiver<()>, millis: Option<u64>) {
+    let most = millis.map_or(LONGEST_WAIT, Duration::from_millis);
+    // The board keeps a sender as long as it has receivers.
+    drop(tokio::time::timeout(most.min(LONGEST_WAIT), news.changed()).await);
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_misses_no_news_from_before_its_wait_and_gets_none_of_other_shards() {
+        let (board, own, other) = (Board::default(), ShardId::new(1, 0), ShardId::new(1, 1));
+        let mut news = board.subscribe(own);
+        for (woken, seconds) in [(own, 0), (other, 9), (own, 0)] {
+            board.wake(woken);
+            let begun = Instant::now();
+            wait_for_news(&mut news, Some(9_000)).await;
+            assert_eq!(begun.elapsed().as_secs(), seconds);
+        }
     }
 }

@@ -15,6 +15,7 @@ use model::{Consumer, Progress, Upkeep};
 use shard::ReadHandle;
 use tokio::time::{Instant, sleep};
 
+use super::board::wait_for_news;
 use super::feed::Feeder;
 use super::links::Links;
 
@@ -212,9 +213,23 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
     };
     let mut short_since: Option<Instant> = None;
     let mut shortage: Option<Shortage> = None;
+    let mut news = links.readers.board().subscribe(shard);
+    // The state in which the last look has found nothing to do.
+    let mut idle: Option<Progress> = None;
     loop {
         sleep(pause).await;
+        if let Some(idle) = idle.take() {
+            let now = links.clock.now().wall_millis;
+            wait_for_news(
+                &mut news,
+                until_trim(&idle, now, links.tuning.stream_millis),
+            )
+            .await;
+        }
+        news.mark_unchanged();
         let before = progress();
+        // A confirmation wakes nothing, so the task stays awake until it has seen the last one.
+        let is_fed = feeders.iter().all(|feeder| feeder.sent() >= before.last);
         let sent = feeders.iter().map(|feeder| (feeder.table, feeder.sent()));
         let is_news = |&(table, sent): &_| before.feed(table).is_some_and(|feed| feed.needs(sent));
         let settled: Vec<_> = sent.filter(is_news).collect();
@@ -258,6 +273,8 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
                 max_bytes,
             };
             links.propose(shard, settle).await;
+        } else if is_fed && short_since.is_some() == shortage.is_some() {
+            idle = Some(before.clone());
         }
         let after = progress();
         if let Some(shortage) = &mut shortage {
@@ -272,6 +289,16 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
             (false, None) => PAUSE,
         };
     }
+}
+
+/// The milliseconds until a stream's oldest change is too old, if a stream has it.
+fn until_trim(progress: &Progress, now_millis: u64, stream_millis: u64) -> Option<u64> {
+    let due = progress
+        .oldest_millis
+        .saturating_add(stream_millis)
+        .saturating_add(1);
+    let is_kept = progress.trimmed < progress.last && progress.stream_needs_oldest(0);
+    is_kept.then(|| due.saturating_sub(now_millis))
 }
 
 /// The size beyond which a change log loses changes that are still needed. `backlog` is the size of
@@ -338,6 +365,25 @@ mod tests {
             assert!(shortage.lower(progress.bytes, Some(0)) > progress.bytes);
             assert_eq!(shortage.excess(&progress), expected);
         }
+    }
+
+    #[test]
+    fn an_idle_stream_sleeps_exactly_until_it_can_be_trimmed() {
+        let mut progress = Progress {
+            last: 1,
+            oldest_millis: 500,
+            streams: vec![model::StreamRange {
+                id: 1,
+                after: 0,
+                last: None,
+            }],
+            ..Progress::default()
+        };
+        let woken = 520 + until_trim(&progress, 520, 100).unwrap();
+        assert!(progress.can_trim(woken - 100, u64::MAX));
+        assert!(!progress.can_trim(woken - 101, u64::MAX));
+        progress.trimmed = 1;
+        assert_eq!(until_trim(&progress, 520, 100), None);
     }
 
     #[test]

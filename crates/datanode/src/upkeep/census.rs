@@ -1,0 +1,151 @@
+//! What the controller and operators learn about the node's change logs and indexes. It is updated
+//! one shard at a time, so that unchanged shards cost nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+
+use model::{Feed, IndexFault, Progress, ShardId};
+use shard::Configured;
+
+use super::links::{Links, TableMap};
+
+/// See the [module](self).
+#[derive(Default)]
+pub(super) struct Census {
+    /// The sizes of the change logs that have changes, and their sum.
+    logs: BTreeMap<ShardId, u64>,
+    log_bytes: u64,
+    /// The led shards that have given up an index.
+    abandoned: BTreeSet<ShardId>,
+    /// The led shards whose streams have lost changes, with the time of the last such change.
+    cut: BTreeMap<ShardId, u64>,
+}
+
+impl Census {
+    /// `None`: the replica has no change log, or is gone.
+    pub(super) fn count_log(&mut self, shard: ShardId, progress: Option<&Progress>) {
+        self.log_bytes -= self.logs.remove(&shard).unwrap_or(0);
+        if let Some(progress) = progress.filter(|it| it.trimmed < it.last) {
+            self.logs.insert(shard, progress.bytes);
+            self.log_bytes += progress.bytes;
+        }
+    }
+
+    /// `None`: the node does not lead the shard, or the shard has no features.
+    pub(super) fn note_faults(
+        &mut self,
+        links: &Links,
+        tables: &TableMap,
+        shard: ShardId,
+        led: Option<&Configured>,
+    ) {
+        // ZooKeeper has lost a version, or an index must be built again.
+        let is_doubted = led.is_some_and(|it| {
+            let recorded = tables.get(&shard.table).map(|table| table.features.version);
+            recorded.is_some_and(|version| version < it.schema.features.version)
+                || it.index_feeds().any(|feed| feed.fault.is_some())
+        });
+        links.readers.board().set_doubted(shard, is_doubted);
+        self.abandoned.remove(&shard);
+        self.cut.remove(&shard);
+        let Some(led) = led else { return };
+        let is_abandoned = |feed: &Feed| feed.fault == Some(IndexFault::Abandoned);
+        if led.index_feeds().any(is_abandoned) {
+            self.abandoned.insert(shard);
+        }
+        if led.progress.cut_millis > retained_from(links) {
+            self.cut.insert(shard, led.progress.cut_millis);
+        }
+    }
+
+    /// Publishes the size of the change logs. A new one lowers the share of all, so those that
+    /// exceed it are woken.
+    pub(super) fn share_space(&self, links: &Links) {
+        let (board, count) = (links.readers.board(), self.logs.len() as u64);
+        board
+            .change_log_bytes
+            .store(self.log_bytes, Ordering::Relaxed);
+        if board.change_logs.swap(count, Ordering::Relaxed) < count {
+            let share = links.change_log_share();
+            for (&shard, _) in self.logs.iter().filter(|(_, bytes)| **bytes > share) {
+                board.wake(shard);
+            }
+        }
+    }
+
+    pub(super) fn report_troubles(&self, links: &Links, tables: &TableMap) {
+        let (board, now) = (links.readers.board(), links.clock.now().wall_millis);
+        let abandoned = self
+            .abandoned
+            .first()
+            .and_then(|shard| tables.get(&shard.table));
+        let abandoned = abandoned.map(|table| {
+            let name = &table.name;
+            format!(
+                "an index of table {name} was too far behind: it gets no writes until it is \
+                 built again"
+            )
+        });
+        links
+            .readers
+            .set_trouble("abandoned indexes", abandoned.unwrap_or_default());
+
+        let from = retained_from(links);
+        let cut = self.cut.iter().find(|(_, millis)| **millis > from);
+        let cut = cut.and_then(|(shard, _)| tables.get(&shard.table));
+        let cut = cut.map(|table| {
+            let name = &table.name;
+            let why = if board.space_is_short.load(Ordering::Relaxed) {
+                "the disk is nearly full"
+            } else {
+                "raise --change-log-space, unless the disk was nearly full"
+            };
+            format!("the stream of table {name} keeps less than 24 hours: {why}")
+        });
+        links
+            .readers
+            .set_trouble("streams", cut.unwrap_or_default());
+
+        let late = board.most_behind(now);
+        let late = late.filter(|(_, lag)| *lag > links.tuning.index_lag_millis);
+        let late = late.and_then(|(table, lag)| Some((&tables.get(&table)?.name, lag / 1000)));
+        let late = late.map(|(name, seconds)| {
+            format!("an index is {seconds} s behind its table: see describe-table {name}")
+        });
+        links
+            .readers
+            .set_trouble("indexes", late.unwrap_or_default());
+    }
+}
+
+/// The time from which streams should have their changes.
+fn retained_from(links: &Links) -> u64 {
+    let now = links.clock.now().wall_millis;
+    now.saturating_sub(links.tuning.stream_millis)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sums_follow_logs_that_grow_empty_and_leave() {
+        let mut census = Census::default();
+        for (number, changes, expected) in [
+            (0, Some(1), (1, 10)),
+            (1, Some(2), (2, 30)),
+            (0, Some(5), (2, 70)),
+            (1, Some(0), (1, 50)),
+            (0, None, (0, 0)),
+            (0, None, (0, 0)),
+        ] {
+            let progress = changes.map(|last| Progress {
+                last,
+                bytes: 10 * last,
+                ..Progress::default()
+            });
+            census.count_log(ShardId::new(1, number), progress.as_ref());
+            assert_eq!((census.logs.len(), census.log_bytes), expected);
+        }
+    }
+}
