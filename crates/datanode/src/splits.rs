@@ -109,14 +109,3 @@ impl Splits {
         Some(HashRange { first, last })
     }
 }
-
-/// The ids of the lower and the upper child.
-pub(crate) fn children(parent: ShardId) -> [Option<ShardId>; 2] {
-    let numbers = model::split::children(parent.number);
-    [0, 1].map(|side| {
-        Some(ShardId {
-            number: numbers?[side],
-            ..parent
-        })
-    })
-}

@@ -10,7 +10,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{HashRange, Shard, Table};
+use crate::{HashRange, Shard, ShardId, Table};
 
 /// The shards of a new table have lower numbers.
 const FIRST_CHILD: u32 = 4096;
@@ -88,6 +88,19 @@ pub fn source(mut number: u32) -> u32 {
 pub(crate) fn rank(number: u32) -> u64 {
     let path = u64::from(number) + u64::from(FIRST_CHILD);
     path << path.leading_zeros()
+}
+
+impl ShardId {
+    /// The shard from whose split this one came.
+    pub fn parent(self) -> Option<Self> {
+        parent(self.number).map(|number| Self { number, ..self })
+    }
+
+    /// The lower child, then the upper one. Empty if the numbers are used up.
+    pub fn children(self) -> impl Iterator<Item = Self> {
+        let numbers = children(self.number).into_iter().flatten();
+        numbers.map(move |number| Self { number, ..self })
+    }
 }
 
 impl HashRange {

@@ -111,7 +111,10 @@ impl Cluster {
             .map(|router| HostId(scenario.nodes.max(100) + router))
             .chain([CLIENTS, OPERATOR]);
         let hosts = node_hosts.iter().copied().chain(others);
-        let hosts = hosts.map(|id| (id, Host::new(id, rng.split()))).collect();
+        let limits = settings::limits(seed, scenario);
+        let hosts = hosts
+            .map(|id| (id, Host::new(id, limits, rng.split())))
+            .collect();
         let disks = node_hosts
             .iter()
             .map(|&id| (id, NodeDisks::new(id)))
@@ -393,21 +396,19 @@ impl Cluster {
     /// Starts [`Command::Recover`]. Returns false unless the shard is of the kept record's table.
     pub fn recover_in_split(&mut self, shard: ShardId, restores: bool) -> bool {
         let is_kept = self.backup.as_ref().is_some_and(|it| it.id == shard.table);
-        let shard = shard.number;
+        let (table, shard) = (shard.table, shard.number);
         let has_begun = is_kept && self.command(Command::Recover { shard, restores }, 0);
         if has_begun {
             // Like a restore, it may list shards that can't serve.
-            self.invariants.restored();
+            self.invariants.table_restored(table);
         }
         has_begun
     }
 
     /// Restores the record from before all moves and splits. Returns false as `hide_table` does.
     pub fn restore_table(&mut self) -> bool {
-        let backup = self.backup.clone();
-        backup.is_some_and(|backup| {
-            self.operate(|store, _, exit| operator::restore(store, backup, exit))
-        })
+        let backup = self.first_table().and(self.backup.clone());
+        self.operate_on(backup, operator::restore)
     }
 
     /// Writes the present record of a table of the bank again after a while, or soon after its
@@ -450,7 +451,7 @@ impl Cluster {
         let Some(table) = table else {
             return false;
         };
-        self.invariants.restored();
+        self.invariants.table_restored(table.id);
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
         if let Some(host) = self.hosts.get_mut(&OPERATOR) {
@@ -488,12 +489,6 @@ impl Cluster {
         let process = self.new_process(OPERATOR);
         let coordination = self.ensemble.client(u64::from(OPERATOR.0), process);
         let kept = self.backup.get_or_insert_with(|| table.clone()).clone();
-        if matches!(
-            command,
-            Command::Lose | Command::LoseAndDelete | Command::LoseIndexed
-        ) {
-            self.invariants.restored();
-        }
         let rng = self.rng.split();
         let (ensemble, invariants) = (self.ensemble.clone(), self.invariants.clone());
         let routers = self.routers().into_iter().map(grpc_address).collect();

@@ -15,7 +15,6 @@ use storage::snapshot::current_generation;
 use storage::state::{MemoryStore, StateStore, StoreError};
 
 use crate::invariants::records;
-use crate::lineage::children;
 use crate::network::HostId;
 use crate::rng::Rng;
 
@@ -145,7 +144,7 @@ impl NodeDisks {
     /// Whether the node has keys of a child of this shard that it has not started.
     pub(crate) fn has_copy_of(&self, shard: ShardId) -> bool {
         let view = self.store.view();
-        children(shard).any(|child| {
+        shard.children().any(|child| {
             matches!(current_generation(&*view, child), Ok(None))
                 && view.scan(&keys::shard(child)).next().is_some()
         })

@@ -13,7 +13,7 @@ mod stages;
 use std::sync::Arc;
 use std::time::Duration;
 
-use environment::{Environment, Offload};
+use environment::{Environment, Limits, Offload, Scheduler};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
@@ -30,6 +30,7 @@ pub const STOPPED: &str = "it was asked to";
 pub struct Host {
     id: HostId,
     clock: HostClock,
+    limits: Limits,
     process: Option<Process>,
     paused: bool,
     /// The speed of this host's stages.
@@ -112,10 +113,11 @@ impl Exit {
 }
 
 impl Host {
-    pub fn new(id: HostId, rng: Rng) -> Self {
+    pub fn new(id: HostId, limits: Limits, rng: Rng) -> Self {
         Self {
             id,
             clock: HostClock::default(),
+            limits,
             process: None,
             paused: false,
             speed: Speed::default(),
@@ -173,6 +175,7 @@ impl Host {
             network: Arc::new(network.start(self.id)),
             threads: Arc::new(stages.clone()),
             offload: Offload::Inline,
+            scheduler: Scheduler::new(self.limits),
         };
         let main = main(environment, exit.clone());
         runtime.spawn(main);

@@ -61,7 +61,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datanode::worker::{Outputs, Worker};
-use model::{NodeId, ShardId, Table};
+use model::{NodeId, ShardId, Table, TableId};
 use parking_lot::Mutex;
 use storage::disk::SimDisk;
 use storage::state::MemoryStore;
@@ -135,8 +135,11 @@ pub trait Invariant: Send {
     /// These replicas have lost their logs, and must not run from now on.
     fn log_lost(&mut self, _host: HostId, _shards: &BTreeSet<ShardId>) {}
 
-    /// ZooKeeper loses records, or gets older ones.
-    fn restored(&mut self) {}
+    /// ZooKeeper loses this table's record, or gets an older one.
+    fn table_restored(&mut self, _table: TableId) {}
+
+    /// ZooKeeper gets an older entry of the ledger.
+    fn ledger_restored(&mut self) {}
 
     /// Checks the tables in ZooKeeper, several times per second.
     fn tables(&mut self, _tables: &[Table]) -> Result<(), String> {
@@ -264,10 +267,18 @@ impl Invariants {
         });
     }
 
-    /// See [`Invariant::restored`].
-    pub fn restored(&self) {
+    /// See [`Invariant::table_restored`].
+    pub fn table_restored(&self, table: TableId) {
         self.each(|invariant| {
-            invariant.restored();
+            invariant.table_restored(table);
+            Ok(())
+        });
+    }
+
+    /// See [`Invariant::ledger_restored`].
+    pub fn ledger_restored(&self) {
+        self.each(|invariant| {
+            invariant.ledger_restored();
             Ok(())
         });
     }

@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 
 use crate::disks::NodeDisks;
 use crate::invariants::{Invariants, Turn};
-use crate::lineage::parent;
 use crate::network::HostId;
 use crate::rng::Rng;
 
@@ -107,7 +106,7 @@ impl Leaders {
 
     /// The number of shards of which a child has had a leader.
     pub fn splits(&self) -> u64 {
-        let parents = self.shards().into_iter().filter_map(parent);
+        let parents = self.shards().into_iter().filter_map(ShardId::parent);
         parents.collect::<BTreeSet<_>>().len() as u64
     }
 

@@ -345,7 +345,12 @@ impl<'a> Run<'a> {
             let splits = workload.splits.and_then(split);
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
+            let neighbours = workload.neighbours.then(|| worker(9100).zip(worker(9101)));
             let serve = async {
+                // They come first, because no other client may write the light client's keys.
+                if let Some((flood, light)) = neighbours.flatten() {
+                    Box::pin(flood.crowd(light, &workload)).await;
+                }
                 until(&phase, HEALED).await;
                 first.is_served(&workload, seed % 2 == 1).await;
                 phase.store(SERVED, Ordering::Relaxed);

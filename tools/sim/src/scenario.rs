@@ -5,6 +5,7 @@ mod disks;
 mod features;
 mod jobs;
 mod large;
+mod neighbours;
 mod replication;
 mod splits;
 mod tables;
@@ -136,6 +137,7 @@ pub fn all() -> Vec<Scenario> {
         backups::backup_clocks(),
         backups::last_writes(),
         backups::forks(),
+        backups::hand_overs(),
         backups::old_archives(),
         backups::recovered_archives(),
         splits::splits(),
@@ -143,6 +145,7 @@ pub fn all() -> Vec<Scenario> {
         splits::calm_splits(),
         splits::lost_splits(),
         splits::split_recovery(),
+        neighbours::neighbours(),
         large::hundred_nodes(),
     ]
 }
@@ -187,6 +190,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             purged_items: 0,
             backups: None,
             jobs: false,
+            neighbours: false,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,

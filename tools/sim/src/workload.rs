@@ -13,6 +13,7 @@ mod features;
 mod items;
 mod jobs;
 mod large;
+mod neighbours;
 mod pulse;
 mod purge;
 mod scan;
@@ -61,6 +62,7 @@ pub struct WorkTable {
 
 /// The parameters of the clients' work.
 #[derive(Debug, Clone)]
+#[allow(clippy::struct_excessive_bools)] // Independent kinds of clients.
 pub struct Workload {
     pub tables: Vec<WorkTable>,
     /// The number of clients.
@@ -106,6 +108,8 @@ pub struct Workload {
     pub backups: Option<Backups>,
     /// Clients of exports and imports take the place of those of backups (see `workload::jobs`).
     pub jobs: bool,
+    /// A flood, a light client and background work share the cluster (see `workload::neighbours`).
+    pub neighbours: bool,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.

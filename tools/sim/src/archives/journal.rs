@@ -22,7 +22,7 @@ use storage::state::MemoryStore;
 
 use super::FINAL;
 use crate::invariants::{Invariant, Turn};
-use crate::lineage::{children, recovered_root};
+use crate::lineage::recovered_root;
 use crate::shadow::{AnyError, Changed, Shadow};
 use crate::true_time::TrueTime;
 
@@ -252,7 +252,7 @@ impl Journal {
                 (Upkeep::Split { .. }, Some(Response::Moved(at))) => {
                     let parts = [shard.part(..at), shard.part(at..)];
                     self.shards.remove(&id);
-                    self.shards.extend(children(id).zip(parts));
+                    self.shards.extend(id.children().zip(parts));
                 }
                 (
                     Upkeep::Configure(_)

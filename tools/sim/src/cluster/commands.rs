@@ -50,7 +50,7 @@ pub(super) fn client(routers: Vec<String>, environment: Environment) -> Option<C
 /// Removes the records of the table that all clients use.
 pub(super) async fn lose(operator: Operator, table: Table, exit: Exit) {
     let id = table.id;
-    hide_for_good(&operator.coordination, table).await;
+    operator.lose_records(table).await;
     // Late writes of the removal can remove the records once more.
     sleep(LATE).await;
     operator.until_listed(id).await;
@@ -64,7 +64,7 @@ pub(super) async fn lose_and_delete(operator: Operator, exit: Exit) {
     };
     let table = operator.spare(&name).await;
     let id = table.id;
-    hide_for_good(&operator.coordination, table).await;
+    operator.lose_records(table).await;
     sleep(LATE).await;
     operator.until_listed(id).await;
     while operator.is_listed(id) {
@@ -86,9 +86,9 @@ pub(super) async fn lose_indexed(operator: Operator, mut rng: Rng, exit: Exit) {
     let (Some(owner), Some(index)) = (owner, index) else {
         return exit.with("no index serves");
     };
-    hide_for_good(&operator.coordination, owner.clone()).await;
+    operator.lose_records(owner.clone()).await;
     if rng.chance(0.5) {
-        hide_for_good(&operator.coordination, index.clone()).await;
+        operator.lose_records(index.clone()).await;
     }
     sleep(LATE).await;
     operator.until_listed(owner.id).await;
@@ -174,6 +174,11 @@ pub(super) async fn recover(
 }
 
 impl Operator {
+    async fn lose_records(&self, table: Table) {
+        self.invariants.table_restored(table.id);
+        hide_for_good(&self.coordination, table).await;
+    }
+
     fn is_listed(&self, table: TableId) -> bool {
         self.ensemble
             .tree()

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use datanode::Tuning;
+use environment::Limits;
 use storage::log::LogOptions;
 
 use crate::invariants::Bounds;
+use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::workload::{BACKUP_SHARDS, BUCKET, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
 
@@ -33,6 +35,24 @@ pub(super) fn tuning(scenario: &Scenario) -> Tuning {
         read_mode: scenario.read_mode,
         ..Tuning::default()
     }
+}
+
+/// The scheduler's limits, which must not depend on the machine that simulates. Small ones let two
+/// puts run at a time, so that a few clients form queues. Some seeds of each scenario have them,
+/// unless its clients must be served in a fixed time.
+pub(super) fn limits(seed: u64, scenario: &Scenario) -> Limits {
+    let (work, mut limits) = (&scenario.workload, Limits::for_cores(2));
+    let is_timed = work.pulses
+        || work.longest_write.is_some()
+        || work.index_lookups > 0.0
+        || work.purged_items > 0
+        || scenario.is_large();
+    if work.neighbours || !is_timed && Rng::new(seed, "limits").chance(0.125) {
+        limits.wave = 200;
+        limits.window = limits.wave;
+        limits.patience = Duration::from_secs(1);
+    }
+    limits
 }
 
 /// Each worker sends heartbeats to every other node. With the usual ten a second, they would take

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeSet;
 
+use model::ShardId;
 use storage::meta::ReplicaState;
 use storage::snapshot::{current_generation, stored_shards, verify_shard};
 use storage::state::StateStore as _;
 
 use super::found::records;
 use super::{Disks, Invariant};
-use crate::lineage::parent;
 
 pub(super) struct AppliedWithData;
 
@@ -31,8 +31,8 @@ impl Invariant for AppliedWithData {
             .iter()
             .filter(|(_, state)| **state == ReplicaState::Hosted);
         let there: BTreeSet<_> = hosted.map(|(shard, _)| *shard).chain(stored).collect();
-        let is_copy = |shard| {
-            parent(shard).is_some_and(|it| records.contains_key(&it))
+        let is_copy = |shard: ShardId| {
+            shard.parent().is_some_and(|it| records.contains_key(&it))
                 && matches!(current_generation(&*view, shard), Ok(None))
         };
         for shard in there {

@@ -1,19 +1,18 @@
 //! An available table can be used: a table becomes available only after each of its shards has had
-//! a leader. The children of a split are listed under the same condition, unless records were lost
-//! or a shard is recovered.
+//! a leader. The children of a split are listed under the same condition, unless the table's record
+//! was lost or a shard is recovered.
 
 use std::collections::BTreeSet;
 
-use model::{ShardId, Table, TableState};
+use model::{ShardId, Table, TableId, TableState};
 use raft::Role;
 
 use super::{Invariant, Turn};
-use crate::lineage::parent;
 
 #[derive(Default)]
 pub(super) struct AvailableHasLed {
     led: BTreeSet<ShardId>,
-    was_restored: bool,
+    restored: BTreeSet<TableId>,
 }
 
 impl Invariant for AvailableHasLed {
@@ -30,8 +29,8 @@ impl Invariant for AvailableHasLed {
         Ok(())
     }
 
-    fn restored(&mut self) {
-        self.was_restored = true;
+    fn table_restored(&mut self, table: TableId) {
+        self.restored.insert(table);
     }
 
     fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
@@ -41,7 +40,10 @@ impl Invariant for AvailableHasLed {
         // A recovered shard joins a table that is available already.
         let shards = available.flat_map(Table::shard_ids);
         let mut shards = shards.filter_map(|(id, shard)| {
-            let is_exempt = parent(id).map_or(shard.is_recovered(), |_| self.was_restored);
+            let is_exempt = match id.parent() {
+                Some(_) => self.restored.contains(&id.table),
+                None => shard.is_recovered(),
+            };
             (!is_exempt).then_some(id)
         });
         match shards.find(|shard| !self.led.contains(shard)) {

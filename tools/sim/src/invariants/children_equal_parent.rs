@@ -16,7 +16,6 @@ use super::found::records;
 use super::one_owner::Parents;
 use super::stored::Contents;
 use super::{Disks, Invariant, Turn};
-use crate::lineage::{children, parent};
 use crate::network::HostId;
 use crate::shadow::AnyError;
 
@@ -34,7 +33,7 @@ impl Invariant for ChildrenEqualParent {
 
     fn turned(&mut self, turn: &Turn<'_>) -> Result<(), String> {
         for (shard, _) in turn.worker.replicas() {
-            if let Some(parent) = parent(shard)
+            if let Some(parent) = shard.parent()
                 && self.started.insert((turn.host, shard))
             {
                 let checked = self.check_start(turn, parent, shard);
@@ -86,7 +85,7 @@ impl ChildrenEqualParent {
                 Err("another node has built something else".into())
             };
         }
-        let is_upper = children(parent).next() != Some(shard);
+        let is_upper = parent.children().next() != Some(shard);
         compare_records(shard, frozen, &child, *cut, is_upper)?;
         // `applied_with_data` checks the totals.
         let expected = ShardMeta {

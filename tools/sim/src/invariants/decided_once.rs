@@ -64,7 +64,7 @@ impl Invariant for DecidedOnce {
         "decided-once"
     }
 
-    fn restored(&mut self) {
+    fn ledger_restored(&mut self) {
         self.was_restored = true;
     }
 

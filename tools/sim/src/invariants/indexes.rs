@@ -2,9 +2,9 @@
 //!
 //! A faulty index is built again, so clients would see an equal one in the end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Backups, Cursor, Progress, ShardId, codec};
+use model::{Backups, Cursor, Progress, ShardId, TableId, codec};
 use storage::keys::{Derived, Key};
 use storage::snapshot::current_generation;
 use storage::state::StateStore as _;
@@ -17,7 +17,7 @@ use crate::lineage::recovered_root;
 pub(super) struct Indexes {
     /// For each shard of an index and each source: the position of its cursor by applied index.
     cursors: BTreeMap<(ShardId, u32), BTreeMap<u64, u64>>,
-    was_restored: bool,
+    restored: BTreeSet<TableId>,
 }
 
 impl Invariant for Indexes {
@@ -25,8 +25,8 @@ impl Invariant for Indexes {
         "indexes-follow"
     }
 
-    fn restored(&mut self) {
-        self.was_restored = true;
+    fn table_restored(&mut self, table: TableId) {
+        self.restored.insert(table);
     }
 
     fn disks(&mut self, disks: &Disks<'_>) -> Result<(), String> {
@@ -45,7 +45,8 @@ impl Invariant for Indexes {
             let feeds = progress.iter().flat_map(|progress| &progress.feeds);
             let mut feeds = feeds.filter(|feed| backups.archive(feed.table.0).is_none());
             // A recovery in the middle of a split loses writes that the index may have.
-            let is_damaged = self.was_restored && recovered_root(shard.number).is_some();
+            let is_damaged =
+                self.restored.contains(&shard.table) && recovered_root(shard.number).is_some();
             if let Some(feed) = feeds.find(|feed| feed.fault.is_some() && !is_damaged) {
                 return Err(format!("shard {shard} has a faulty index: {feed:?}"));
             }

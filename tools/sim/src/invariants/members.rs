@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use datanode::worker::ApplyJob;
 use model::split::{ancestors, is_within};
-use model::{Fate, NodeId, ShardId, Table, TableState};
+use model::{Fate, NodeId, ShardId, Table, TableId, TableState};
 use raft::{Index, Member, Membership, ReplicaId};
 
 use super::{Invariant, Turn};
-use crate::lineage::children;
 
 /// The latest committed configuration of each group.
 #[derive(Default)]
@@ -106,11 +105,11 @@ impl Invariant for UncreatedAreSilent {
     }
 }
 
-/// ZooKeeper names the node of every member, unless it was restored from a backup.
+/// ZooKeeper names the node of every member, unless the table's record was restored from a backup.
 #[derive(Default)]
 pub(super) struct RowsCoverVoters {
     committed: Committed,
-    was_restored: bool,
+    restored: BTreeSet<TableId>,
 }
 
 impl Invariant for RowsCoverVoters {
@@ -123,15 +122,16 @@ impl Invariant for RowsCoverVoters {
         Ok(())
     }
 
-    fn restored(&mut self) {
-        self.was_restored = true;
+    fn table_restored(&mut self, table: TableId) {
+        self.restored.insert(table);
     }
 
     fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
-        if self.was_restored || self.committed.0.values().all(|group| group.version == 0) {
+        if self.committed.0.values().all(|group| group.version == 0) {
             return Ok(());
         }
-        for (id, shard) in tables.iter().flat_map(Table::shard_ids) {
+        let intact = tables.iter().filter(|it| !self.restored.contains(&it.id));
+        for (id, shard) in intact.flat_map(Table::shard_ids) {
             let mut members = self
                 .committed
                 .0
@@ -161,15 +161,17 @@ pub(super) struct MembersStay {
     destroyed: Vec<(NodeId, ShardId)>,
     /// All replicas that have ever run.
     started: BTreeSet<(NodeId, ShardId)>,
-    was_restored: bool,
+    restored: BTreeSet<TableId>,
 }
 
 impl MembersStay {
     fn is_needed(&self, table: &Table, shard: ShardId) -> bool {
-        let has_children = children(shard).any(|it| self.committed.0.contains_key(&it));
+        let has_children = shard
+            .children()
+            .any(|it| self.committed.0.contains_key(&it));
         match table.fate(shard.number) {
             // The node has followed a newer record.
-            _ if self.was_restored && has_children => false,
+            _ if self.restored.contains(&table.id) && has_children => false,
             Fate::Listed | Fate::Unlisted => true,
             Fate::GivenUp | Fate::Unknown => false,
             Fate::Split => table.shards.iter().any(|row| {
@@ -219,8 +221,8 @@ impl Invariant for MembersStay {
         Ok(())
     }
 
-    fn restored(&mut self) {
-        self.was_restored = true;
+    fn table_restored(&mut self, table: TableId) {
+        self.restored.insert(table);
     }
 
     fn tables(&mut self, tables: &[Table]) -> Result<(), String> {

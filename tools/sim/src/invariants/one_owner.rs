@@ -22,7 +22,6 @@ use storage::state::{MemoryStore, StateStore as _, StateView};
 use super::found::records;
 use super::stored::Contents;
 use super::{Disks, Invariant, Turn};
-use crate::lineage::parent;
 use crate::shadow::{AnyError, Shadow};
 
 /// The retired shards, with their states at the end of the entry that split them.
@@ -84,7 +83,7 @@ impl OneOwner {
         let mut parents = self.parents.lock();
         let shadow = match self.shadows.entry(shard) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
-            _ if parent(shard).is_some_and(|it| !parents.contains_key(&it)) => {
+            _ if shard.parent().is_some_and(|it| !parents.contains_key(&it)) => {
                 return Err("its parent is not retired".into());
             }
             btree_map::Entry::Vacant(new) => new.insert(Shadow::new(shard, store)?),

@@ -58,7 +58,7 @@ impl Losses {
                         timestamp: None,
                         ..entry.clone()
                     };
-                    cluster.invariants.restored();
+                    cluster.invariants.ledger_restored();
                     cluster.ensemble.restore(&path, pending.encode());
                 } else {
                     cluster.ensemble.lose(&path);

@@ -14,7 +14,6 @@ use storage::state::StateStore as _;
 
 use crate::cluster::Cluster;
 use crate::invariants::{intents, ledger_entries, name_of, records_at_rest};
-use crate::lineage::parent;
 use crate::network::HostId;
 use crate::znodes::tables_of;
 
@@ -108,7 +107,7 @@ fn still_splits(cluster: &Cluster, node: HostId, tables: &[Table]) -> Option<Str
     stored_shards(&*view).ok()?.into_iter().find_map(|shard| {
         let table = tables.iter().find(|table| table.id == shard.table);
         let what = match load_meta(&*view, shard).ok()? {
-            None => parent(shard).map(|_| "a copy")?,
+            None => shard.parent().map(|_| "a copy")?,
             Some((generation, _)) => match table?.fate(shard.number) {
                 Fate::Split => "a parent",
                 Fate::Unlisted | Fate::GivenUp => "not listed",

@@ -13,7 +13,6 @@ use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
 
 use super::{Complete, Replicas};
 use crate::node::plan::Standing;
-use crate::splits::children;
 
 impl Replicas {
     fn standing(&self, shard: ShardId) -> Option<Standing> {
@@ -52,7 +51,8 @@ impl Replicas {
             let is_new = matches!(self.standing(*child), None | Some(Standing::HalfMade));
             self.standing(parent) == Some(Standing::Running) && is_new && has_place(child.number)
         };
-        children(parent).map(|child| child.filter(is_missing))
+        let mut both = parent.children();
+        [both.next(), both.next()].map(|child| child.filter(is_missing))
     }
 
     /// The same, and keeps snapshots away from their keys until they are released.
@@ -68,7 +68,7 @@ impl Replicas {
     /// Whether the node builds this replica, or soon will. A parent that has stopped or can't catch
     /// up builds nothing, so then the child may come as a snapshot.
     pub(super) fn builds(&self, child: ShardId) -> bool {
-        let parent = model::split::parent(child.number).map(|number| ShardId { number, ..child });
+        let parent = child.parent();
         let retired = parent.filter(|&it| self.hands.readers.retired(it).is_some());
         self.claimed.contains(&Some(child))
             || retired.is_some_and(|it| self.missing_children(it).contains(&Some(child)))
@@ -145,7 +145,7 @@ impl Replicas {
 
     /// The children whose creation was interrupted. Without their parent they can't be completed.
     pub(super) fn half_made_children(&self, parent: ShardId) -> impl Iterator<Item = ShardId> {
-        let both = children(parent).into_iter().flatten();
+        let both = parent.children();
         both.filter(|&child| self.standing(child) == Some(Standing::HalfMade))
     }
 }
