@@ -19,7 +19,7 @@ const FORMAT: u32 = 1;
 /// No file is larger.
 pub(crate) const MAX_FILE_BYTES: u64 = 128 << 20;
 /// How much text is packed or unpacked at a time.
-const PIECE_BYTES: usize = 64 << 10;
+const PIECE_BYTES: usize = 16 << 10;
 const CHANGED: &str = "is cut or changed: its checksum does not match";
 
 #[derive(Serialize, Deserialize)]
@@ -32,8 +32,13 @@ struct Envelope<'a> {
 
 /// The SHA-256 of the bytes, in hexadecimal.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
+    let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+    for piece in bytes.chunks(PIECE_BYTES) {
+        environment::give_way();
+        digest.update(piece);
+    }
     digest
+        .finish()
         .as_ref()
         .iter()
         .fold(String::new(), |mut text, byte| {
@@ -86,6 +91,7 @@ impl Packer {
     }
 
     pub(crate) fn end_line(&mut self) {
+        environment::give_way();
         self.text.push(b'\n');
         if self.text.len() >= PIECE_BYTES {
             // Can't fail: a vector takes all bytes.

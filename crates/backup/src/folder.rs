@@ -5,6 +5,7 @@ use std::fmt;
 use std::io::BufRead;
 
 use bytes::Bytes;
+use environment::Scheduler;
 use items::KeySchema;
 use model::{ArchiveId, Key, Timestamp};
 use serde::de::DeserializeOwned;
@@ -70,6 +71,14 @@ impl Folder {
             is_own: true,
             ..self
         }
+    }
+
+    /// The same folder for background work, which packs or unpacks each file in a slice.
+    #[must_use]
+    pub fn in_background(&self, scheduler: &Scheduler) -> Self {
+        let mut folder = self.clone();
+        folder.repository.scheduler = Some(scheduler.clone());
+        folder
     }
 
     /// `None` if there is no such archive.
@@ -161,6 +170,17 @@ impl Folder {
         schema: KeySchema,
     ) -> Result<Vec<(Key, Bytes)>, Error> {
         let read = move |text: &mut dyn BufRead| lines::read_items(text, &schema);
+        self.read_lines(&self.copy_path(copy), name, read).await
+    }
+
+    /// Like [`Self::read_items`], but decodes only the first key.
+    pub(crate) async fn first_key(
+        &self,
+        copy: u64,
+        name: &str,
+        schema: KeySchema,
+    ) -> Result<Option<Key>, Error> {
+        let read = move |text: &mut dyn BufRead| lines::first_key(text, &schema);
         self.read_lines(&self.copy_path(copy), name, read).await
     }
 

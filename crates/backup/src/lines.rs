@@ -56,6 +56,14 @@ pub(crate) fn read_items(
     })
 }
 
+pub(crate) fn first_key(text: &mut dyn BufRead, schema: &KeySchema) -> Result<Option<Key>, String> {
+    let mut first = Vec::new();
+    read_line(text, &mut first)?;
+    Ok(read_items(&mut &first[..], schema)?
+        .pop()
+        .map(|(key, _)| key))
+}
+
 pub(crate) fn write_changes(header: &Header, changes: Vec<ChangeLine>) -> Result<Bytes, String> {
     let mut out = Packer::new();
     serde_json::to_writer(&mut out.text, header).map_err(|error| error.to_string())?;
@@ -133,6 +141,7 @@ fn read_each<T>(
 ) -> Result<Vec<T>, String> {
     let (mut all, mut line) = (Vec::new(), Vec::new());
     while read_line(text, &mut line)? {
+        environment::give_way();
         let found = Json::parse(&line).ok().as_ref().and_then(&read);
         all.push(found.ok_or_else(|| format!("has an invalid line {}", first + all.len()))?);
     }

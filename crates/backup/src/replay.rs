@@ -9,17 +9,18 @@
 //! | the changes to undo | count these changes, newest first |
 //! | a shard of a continuous archive | those of its change log |
 
+mod copy;
+
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::join;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
 
 use crate::folder::MISSING;
 use crate::lineage::Lineage;
-use crate::{ChangeLine, Error, FileName, Folder, Header, Manifest, Positions, StoreError};
+use crate::{ChangeLine, Error, Folder, Header, Manifest, Positions, StoreError};
 
 /// The source of the copy's items. No shard has this number.
 const COPY: u32 = u32::MAX;
@@ -30,9 +31,15 @@ const READ_AHEAD: usize = 3;
 
 /// A table that is being restored.
 #[async_trait]
-pub trait Target: Send {
+pub trait Target: Send + Sized {
     /// Why a restore ends early.
     type Error: From<Error> + Send;
+
+    /// Divides the table into at most `most` parts that can load at the same time. Returns them in
+    /// order, each with its lowest hash. A part has its own cursors, and ignores the keys of others.
+    fn parts(&self, _most: usize) -> Result<Vec<(u64, Self)>, Self::Error> {
+        Ok(Vec::new())
+    }
 
     /// The position up to which the table has all writes of a source.
     async fn loaded(&mut self, source: u32) -> Result<u64, Self::Error>;
@@ -67,29 +74,13 @@ pub async fn replay<T: Target>(
 ) -> Result<(), T::Error> {
     let info = folder.required_info().await?;
     let manifest = folder.manifest(copy).await?;
-    let loaded = target.loaded(COPY).await?;
-    let mut names = manifest.files.clone();
-    names.retain(|name| FileName::parse(name).is_none_or(|name| name.number > loaded));
-    let source = (folder.clone(), info.table.settings.schema.clone());
-    let read = move |name: String| {
-        let (folder, schema) = source.clone();
-        async move {
-            let items = folder.read_items(copy, &name, schema).await?;
-            Ok::<_, Error>((FileName::parse(&name).map_or(0, |name| name.number), items))
-        }
+    let files = copy::Files {
+        folder,
+        copy,
+        schema: &info.table.settings.schema,
+        names: &manifest.files,
     };
-    let mut files = stream::iter(names).then(read).boxed();
-    let mut next = files.next().await;
-    while let Some((last, items)) = next.transpose()? {
-        let before = last.saturating_sub(items.len() as u64);
-        let writes = numbered(
-            before,
-            items.into_iter().map(|(key, item)| (key, Some(item))),
-        );
-        let loaded;
-        (loaded, next) = join(target.load(COPY, writes, last), files.next()).await;
-        loaded?;
-    }
+    files.load(target).await?;
     if info.time.is_some() {
         undo(folder, &manifest, time, target).await
     } else {

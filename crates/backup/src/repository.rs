@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use environment::Offload;
+use environment::{Offload, Priority, Scheduler};
 use futures::future::try_join_all;
 use model::{ArchiveId, ClusterId, TableId};
 
@@ -23,6 +23,8 @@ const DELETED_AT_ONCE: usize = 1000;
 pub struct Repository {
     store: Arc<dyn Store>,
     offload: Offload,
+    /// Packing and unpacking wait for its slices.
+    pub(crate) scheduler: Option<Scheduler>,
     timeout: Duration,
 }
 
@@ -32,6 +34,7 @@ impl Repository {
         Self {
             store,
             offload,
+            scheduler: None,
             timeout,
         }
     }
@@ -134,6 +137,10 @@ impl Repository {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
+        let _slice = match &self.scheduler {
+            Some(scheduler) => Some(scheduler.background(Priority::Normal).await),
+            None => None,
+        };
         Ok(self
             .offload
             .run(work)

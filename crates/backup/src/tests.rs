@@ -15,6 +15,7 @@ use super::*;
 
 mod forks;
 mod many_copies;
+mod parts;
 mod splits;
 
 const ID: ArchiveId = ArchiveId {

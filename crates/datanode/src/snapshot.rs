@@ -4,6 +4,7 @@
 //! heartbeat waits behind a gigabyte of data. If either side crashes, only an unused generation of
 //! keys remains. The next start removes it, and the leader begins again.
 
+mod pace;
 mod receive;
 mod send;
 #[cfg(test)]

@@ -94,12 +94,12 @@ pub struct Feed {
     pub fault: Option<IndexFault>,
 }
 
-/// The copying of existing items to a new index table. They go through the change log.
+/// The copying of existing items to a new index table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Backfill {
     /// It continues after this key, or begins with the first item.
     After(Option<Key>),
-    /// All items were logged, at this position or before.
+    /// The index table has all items once it has the changes up to this position.
     Logged(u64),
 }
 
@@ -155,6 +155,17 @@ pub struct ChangePage {
     pub is_last: bool,
     /// The requested changes were removed. The page is empty.
     pub is_trimmed: bool,
+}
+
+impl IndexWrite {
+    /// Brings the writes of one command into the order of a shard's store. The writes of one key
+    /// keep their order. Never sort across commands: a cursor skips all lower positions.
+    pub fn sort(writes: &mut [Self]) {
+        writes.sort_by_cached_key(|it| it.key.hash().0);
+        for same in writes.chunk_by_mut(|a, b| a.key.partition == b.key.partition) {
+            same.sort_by(|a, b| a.key.sort.cmp(&b.key.sort));
+        }
+    }
 }
 
 impl Progress {

@@ -106,6 +106,7 @@ impl StateMachine {
             configured: &mut self.configured,
             lineage: &mut self.lineage,
             cause: Cause::Write,
+            is_bulk: false,
             batch: Batch::new(),
             responses: &mut self.responses,
             work: Work::default(),
@@ -179,6 +180,8 @@ pub(super) struct Step<'a> {
     pub(super) lineage: &'a mut Lineage,
     /// Why items change at the moment.
     pub(super) cause: Cause,
+    /// The current command is [bulk](super::bulk) work.
+    pub(super) is_bulk: bool,
     pub(super) batch: Batch,
     pub(super) responses: &'a mut Responses,
     /// What the programs of the current entry have done.
@@ -607,7 +610,9 @@ impl Step<'_> {
         let now = new.as_ref().map(|(now, _)| *now);
         self.meta
             .replace_counted(old.map(|old| old.count), now.map(|now| now.count));
-        if now.is_some() || !mutant!(SummaryOutlivesDelete) {
+        // An absent key has no summary that could become stale.
+        let is_cached = !self.is_bulk || old.is_some();
+        if is_cached && (now.is_some() || !mutant!(SummaryOutlivesDelete)) {
             self.known.replace(&at, now);
         }
         match new {

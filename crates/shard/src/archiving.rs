@@ -20,7 +20,7 @@ use model::{
     Level, Response, Timestamp, TransactionId,
 };
 use serde::{Deserialize, Serialize};
-use storage::keys::{self, Derived};
+use storage::keys::Derived;
 use storage::meta::PreparedRecord;
 
 use super::apply::{APPLIED, Step};
@@ -206,7 +206,7 @@ impl Step<'_> {
     pub(super) fn load_items(
         &mut self,
         source: u32,
-        writes: Vec<IndexWrite>,
+        mut writes: Vec<IndexWrite>,
         last: u64,
     ) -> Result<Response, Broken> {
         if !self.is_loading() {
@@ -214,18 +214,15 @@ impl Step<'_> {
         }
         let record = Derived::Cursor(source);
         let mut cursor: Cursor = self.record(&record)?.unwrap_or_default();
-        for write in writes {
-            if write.position > cursor.position || mutant!(LoadIgnoresCursor) {
-                let at = keys::item(self.shard, self.generation, &write.key);
-                let old = self.find(&at, false)?.old;
-                let action = if write.entry.is_empty() {
-                    Action::Delete
-                } else {
-                    Action::Put(write.entry)
-                };
-                self.write(at, old, &write.key, action)?;
-            }
-        }
+        writes.retain(|write| write.position > cursor.position || mutant!(LoadIgnoresCursor));
+        self.in_bulk(writes, |step, at, old, write| {
+            let action = if write.entry.is_empty() {
+                Action::Delete
+            } else {
+                Action::Put(write.entry)
+            };
+            step.write(at, old, &write.key, action).map(drop)
+        })?;
         if last > cursor.position {
             cursor.position = last;
             self.set(&record, Some(&cursor))?;

@@ -64,6 +64,7 @@ mod mutant;
 
 mod apply;
 mod archiving;
+mod bulk;
 pub mod clock;
 pub mod command;
 mod commits;

@@ -15,6 +15,8 @@ mod children;
 mod copy;
 mod halving;
 
+use std::collections::BTreeSet;
+
 use model::split::{parent, source};
 use model::{Backfill, Cut, Progress, Response, ShardId, TableId};
 use serde::{Deserialize, Serialize};
@@ -65,6 +67,16 @@ impl Lineage {
         let writer = ancestors.find(|(_, last)| position <= *last && !mutant!(ParentChangesAsOwn));
         let (number, last) = writer.unwrap_or((own, u64::MAX));
         (source(number), last)
+    }
+
+    /// The ancestors' sources that the shard `own` leaves after this position.
+    pub fn sources_left(&self, own: u32, position: u64) -> BTreeSet<u32> {
+        let (next, _) = self.source_at(own, position + 1);
+        let ended = self.ancestors.iter().filter(|(_, last)| *last == position);
+        ended
+            .map(|(number, _)| source(*number))
+            .filter(|source| *source != next && !mutant!(BackfillOutlivesSplit))
+            .collect()
     }
 
     /// The sum of the shard's entries in an index table, minus what the cursors of its source count.

@@ -10,6 +10,7 @@ use model::{
 };
 use storage::keys::{self, Derived};
 use storage::meta::ContentHash;
+use storage::state::Scan;
 
 use super::apply::{APPLIED, Step};
 use super::archiving;
@@ -261,18 +262,26 @@ impl Step<'_> {
     fn index(
         &mut self,
         source: u32,
-        writes: Vec<IndexWrite>,
+        mut writes: Vec<IndexWrite>,
         last: u64,
     ) -> Result<Response, Broken> {
         let record = Derived::Cursor(source);
         let mut cursor: Cursor = self.record(&record)?.unwrap_or_default();
         let before = self.meta.content;
-        for write in writes {
-            if write.position > cursor.position || mutant!(CursorIgnored) {
+        writes.retain(|write| write.position > cursor.position || mutant!(CursorIgnored));
+        let apply = |step: &mut Self, at, old, write: IndexWrite| {
+            let new = (!write.entry.is_empty()).then(|| entry_item(write.entry));
+            step.replace(at, old, new);
+            Ok(())
+        };
+        let is_backfill = writes.first().is_some_and(|write| write.position > last);
+        if is_backfill {
+            self.in_bulk(writes, apply)?;
+        } else {
+            for write in writes {
                 let at = keys::item(self.shard, self.generation, &write.key);
                 let old = self.find(&at, false)?.old;
-                let new = (!write.entry.is_empty()).then(|| entry_item(write.entry));
-                self.replace(at, old, new);
+                apply(self, at, old, write)?;
             }
         }
         let added = self.meta.content.0.wrapping_sub(before.0);
@@ -297,9 +306,10 @@ impl Step<'_> {
         let (mut settled, mut saved) = (position, 0);
         if has_stream && !feed.is_filled() {
             settled = feed.settled;
+            let mut stored = self.stored_changes(settled);
             while settled < position && !self.work.is_used_up() {
                 settled += 1;
-                let (encoded, change) = self.change(settled)?;
+                let (encoded, change) = self.change(settled, &mut stored)?;
                 if change.cause == Cause::Backfill(table) {
                     let key = Key {
                         partition: Bytes::new(),
@@ -324,9 +334,19 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// A change that is not trimmed, with its encoding.
-    fn change(&mut self, position: u64) -> Result<(Bytes, Change), Broken> {
-        let encoded = self.encoded(&Derived::Change(position))?;
+    /// The store's changes after a position. One scan is cheaper than a search for each.
+    fn stored_changes(&self, after: u64) -> Scan {
+        let range = keys::changes(self.shard, self.generation, after);
+        self.store.view().scan(&range)
+    }
+
+    /// A change that is not trimmed, with its encoding. `stored` has reached its position.
+    fn change(&mut self, position: u64, stored: &mut Scan) -> Result<(Bytes, Change), Broken> {
+        let at = Derived::Change(position).encode(self.shard, self.generation);
+        let encoded = match stored.next().transpose()? {
+            Some((key, value)) if key == at && self.batch.get(&at).is_none() => Some(value),
+            _ => self.stored(&at)?,
+        };
         let encoded = encoded.ok_or_else(|| damaged(self.shard, &"a change is missing"))?;
         self.work.read += CHANGE_WORK + encoded.len() as u64;
         let change = decode(self.shard, &encoded)?;
@@ -341,9 +361,10 @@ impl Step<'_> {
         // A majority of clocks has agreed to `keep_from_millis`. If the shard's clock is before
         // that, a leader that is behind has set it back, and the changes' own dates are right.
         let is_behind = self.meta.clock_millis < keep_from_millis && !mutant!(ResetAgesChanges);
+        let mut stored = self.stored_changes(progress.trimmed);
         while progress.trimmed < progress.last {
             let position = progress.trimmed + 1;
-            let (encoded, change) = self.change(position)?;
+            let (encoded, change) = self.change(position, &mut stored)?;
             progress.oldest_millis = if is_behind {
                 change.millis
             } else {

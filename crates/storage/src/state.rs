@@ -194,6 +194,11 @@ impl Batch {
         }
     }
 
+    /// Makes the batch [cold](Self::cold).
+    pub fn set_cold(&mut self) {
+        self.is_cold = true;
+    }
+
     /// Sets a key.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         self.insert(key.into(), Some(value.into()));

@@ -76,7 +76,7 @@ impl Opened {
             incarnation,
             Handle::current(),
             environment.network.clone(),
-        );
+        ).telling(environment.scheduler.clone());
         let ((stop, stopping), (tasks, requests)) = (watch::channel(false), Tasks::new());
         let common = Common {
             node,
@@ -148,7 +148,7 @@ impl Common {
             self.peers.clone(),
             self.workers.clone(),
             tuning,
-            environment.offload,
+            environment,
             self.stopping.clone(),
         );
         let metrics = MetricsSource {
@@ -226,9 +226,10 @@ impl Common {
             pool: self.forwarder.pool(),
             clock: environment.clock.clone(),
             offload: environment.offload,
+            scheduler: environment.scheduler.clone(),
             clocks: parking_lot::Mutex::default(),
             comparing: tokio::sync::Mutex::default(),
-            backfilling: tokio::sync::Mutex::default(),
+            backfilling: tokio::sync::Semaphore::new(Links::BACKFILL_STEPS),
         };
         Service {
             node: self.node,
@@ -240,6 +241,7 @@ impl Common {
             clock: environment.clock.clone(),
             network: environment.network.clone(),
             offload: environment.offload,
+            scheduler: environment.scheduler.clone(),
             admission,
             readers: self.readers.clone(),
             workers: self.workers.clone(),
@@ -250,7 +252,7 @@ impl Common {
                 self.store.clone(),
                 self.workers.clone(),
                 self.tasks.clone(),
-                environment.offload,
+                environment,
                 self.failed.clone(),
                 watcher.takes_snapshots.clone(),
             ),

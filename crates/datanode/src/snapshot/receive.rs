@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::internal::{SnapshotAnswer, SnapshotFrame, SnapshotStart, snapshot_frame::Kind};
-use environment::Offload;
+use environment::{Environment, Offload, Scheduler};
 use futures::{Stream, StreamExt};
 use model::{NodeId, ShardId};
 use parking_lot::Mutex;
@@ -18,6 +18,7 @@ use storage::state::StateStore;
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::pace::Pace;
 use crate::failure::Failed;
 use crate::runtime::Workers;
 use crate::tasks::{FirstSnapshot, Tasks};
@@ -33,6 +34,7 @@ pub struct Receiver {
     tasks: Tasks,
     receiving: Arc<Mutex<BTreeSet<ShardId>>>,
     offload: Offload,
+    scheduler: Scheduler,
     failed: Failed,
     /// Whether the disk has enough space.
     has_room: Arc<AtomicBool>,
@@ -57,7 +59,7 @@ impl Receiver {
         store: Arc<dyn StateStore>,
         workers: Workers,
         tasks: Tasks,
-        offload: Offload,
+        environment: &Environment,
         failed: Failed,
         has_room: Arc<AtomicBool>,
     ) -> Self {
@@ -66,7 +68,8 @@ impl Receiver {
             store,
             workers,
             tasks,
-            offload,
+            offload: environment.offload,
+            scheduler: environment.scheduler.clone(),
             failed,
             has_room,
             receiving: Arc::default(),
@@ -195,12 +198,14 @@ impl Receiver {
             .blocking(move || SnapshotSink::begin(store, header, first_generation))
             .await?
             .map_err(|error| self.refused(&error))?;
+        let mut pace = Pace::new();
         while let Some(frame) = frames.next().await.transpose()? {
             let Some(Kind::Chunk(chunk)) = frame.kind else {
                 return Err(Status::invalid_argument(
                     "only chunks may follow the start of a snapshot",
                 ));
             };
+            let _slice = pace.slice(&self.scheduler).await;
             let added = self.blocking(move || {
                 let added = SnapshotChunk::decode(chunk).and_then(|chunk| sink.add(chunk));
                 added.map(|()| sink)

@@ -1,4 +1,4 @@
-//! Sends snapshots. It reads from a view of the store, so writes continue, and limits the speed.
+//! Sends snapshots. It reads from a view of the store, so writes continue.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -6,23 +6,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::internal::{SnapshotFrame, SnapshotStart, snapshot_frame::Kind};
-use environment::Offload;
+use environment::{Environment, Offload, Scheduler};
 use model::NodeId;
 use raft::Index;
 use storage::snapshot::{SnapshotError, SnapshotSource};
 use storage::state::StateStore;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::pace::Pace;
 use crate::metrics::SnapshotCounters;
 use crate::peers::Peers;
 use crate::runtime::Workers;
 use crate::wire;
 use crate::worker::{Input, SendSnapshot};
-
-/// Maximum speed for sending a snapshot, in bytes per second.
-const BYTES_PER_SECOND: u64 = 200 << 20;
 
 /// The maximum number of snapshots that a node sends at a time.
 const CONCURRENT: usize = 2;
@@ -42,12 +40,11 @@ pub struct Sender {
     pub peers: Arc<Peers>,
     /// The workers, which are told the result.
     pub workers: Workers,
-    /// Size of a chunk in bytes.
+    /// Size of a chunk in bytes, while no clients are active.
     pub chunk_bytes: usize,
-    /// Maximum speed in bytes per second.
-    pub rate: u64,
     /// Runs the reads from the store.
     pub offload: Offload,
+    scheduler: Scheduler,
     pub(crate) counters: Arc<SnapshotCounters>,
     turns: Arc<Semaphore>,
     /// True once the node shuts down.
@@ -61,7 +58,7 @@ impl Sender {
         peers: Arc<Peers>,
         workers: Workers,
         tuning: &crate::tuning::Tuning,
-        offload: Offload,
+        environment: &Environment,
         stop: watch::Receiver<bool>,
     ) -> Self {
         Self {
@@ -70,8 +67,8 @@ impl Sender {
             peers,
             workers,
             chunk_bytes: tuning.snapshot_chunk_bytes,
-            rate: BYTES_PER_SECOND,
-            offload,
+            offload: environment.offload,
+            scheduler: environment.scheduler.clone(),
             counters: Arc::default(),
             turns: Arc::new(Semaphore::new(CONCURRENT)),
             stop,
@@ -140,8 +137,7 @@ impl Sender {
         Ok((index > 0).then_some(Index(index)))
     }
 
-    /// Reads and sends chunks, at most at the configured speed. Ends early without an error if the
-    /// follower has ended the transfer.
+    /// Reads and sends chunks. Ends early without an error if the follower has ended the transfer.
     ///
     /// The view of the store prevents overwritten data from being removed. So the transfer fails if
     /// the follower accepts no chunks for a while, or if the store has grown too much.
@@ -176,7 +172,7 @@ impl Sender {
             index_term: header.term(),
             header: header.encode(),
         };
-        let (begun, chunk_bytes) = (Instant::now(), self.chunk_bytes);
+        let mut pace = Pace::new();
         let (mut sent, mut looked, mut kind) = (0, 0, Kind::Start(start));
         loop {
             let patience = if mutant!(SnapshotWaitsForEver) {
@@ -189,9 +185,8 @@ impl Sender {
                 Ok(Err(_)) => return Ok(sent),
                 Err(_) => return Err("the follower does not accept data".to_owned()),
             }
-            let earliest =
-                begun + Duration::from_micros(sent.saturating_mul(1_000_000) / self.rate);
-            tokio::time::sleep_until(earliest).await;
+            let _slice = pace.slice(&self.scheduler).await;
+            let chunk_bytes = self.scheduler.slice_bytes(self.chunk_bytes);
             let look = (sent >= looked + LOOK_BYTES).then(|| self.store.clone());
             looked = if look.is_some() { sent } else { looked };
             let read = self.read(move || {

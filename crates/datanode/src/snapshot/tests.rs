@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::internal::{SnapshotFrame, SnapshotStart, snapshot_frame::Kind};
-use environment::{Environment, Offload};
+use environment::Environment;
 use futures::stream;
 use model::{NodeId, RequestId, ShardId, TableId};
 use raft::{Entry, Replica, Restored};
@@ -82,7 +82,7 @@ impl Harness {
                 store.clone(),
                 workers,
                 Tasks::new().0,
-                Offload::Threads,
+                &Environment::default(),
                 failed,
                 Arc::new(true.into()),
             ),

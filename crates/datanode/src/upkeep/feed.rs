@@ -5,23 +5,26 @@
 //! last position that the shard's log has recorded. The index's cursors skip what is sent twice.
 //! If a shard of the index was split or recovered, the round fails, and is repeated by the new rows.
 
+mod backfill;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use environment::Priority;
 use futures::future::join_all;
 use items::{EncodedItem, Projection};
 use model::{
-    Backfill, Cause, Change, Cursor, Feed, HashRange, Index, IndexWrite, NodeId, Response, Scan,
-    Select, Shard, ShardId, TableId, TableState, Upkeep, split,
+    Cause, Change, Cursor, Feed, Index, IndexWrite, NodeId, Response, Shard, ShardId, TableId,
+    TableState, Upkeep, split,
 };
 use parking_lot::Mutex;
 use shard::{Configured, IndexSum, ReadHandle};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::board::wait_for_news;
 use super::links::Links;
 
 /// The maximum number of changes in a round.
@@ -30,12 +33,8 @@ const ROUND_CHANGES: usize = 4096;
 const GATHER: Duration = Duration::from_millis(10);
 /// The pause while something is missing, or nothing is due.
 const PAUSE: Duration = Duration::from_millis(200);
-/// A step of a backfill or of a comparison reads this many bytes.
-const STEP_BYTES: u32 = 256 << 10;
-/// A step of a backfill that takes longer lets others go on, because a shard may be unavailable.
-const LONGEST_TURN: Duration = Duration::from_secs(2);
-/// A comparison reads 4 MiB a second.
-const COMPARISON_PAUSE: Duration = Duration::from_micros(62_500);
+/// A step of a backfill or of a comparison reads at most this many bytes.
+const STEP_BYTES: usize = 512 << 10;
 /// A comparison is given up if the index table does not catch up within this time.
 const COMPARISON_PATIENCE: Duration = Duration::from_secs(10);
 /// One round throttles writes at most this long, also the one that waited for the end of an outage.
@@ -54,6 +53,8 @@ pub(super) struct Feeder<'a> {
     projection: Option<Projection>,
     /// All shards of the index table have applied the changes up to this position.
     sent: watch::Sender<u64>,
+    /// A step of the [`backfill`] holds the changes after this position back.
+    held: watch::Sender<Option<u64>>,
     /// The last known leaders of these shards.
     leaders: Mutex<BTreeMap<ShardId, NodeId>>,
     /// Since when changes have waited without any confirmation.
@@ -81,6 +82,7 @@ impl<'a> Feeder<'a> {
             index: index.clone(),
             projection: index.projection(&schema.keys),
             sent: watch::Sender::new(configured.progress.feed(table)?.settled),
+            held: watch::Sender::new(None),
             leaders: Mutex::default(),
             waiting_since: Mutex::default(),
             change_bytes: AtomicU64::new(0),
@@ -140,6 +142,7 @@ impl<'a> Feeder<'a> {
     async fn send_all(&self) -> Infallible {
         let (board, shard) = (self.links.readers.board(), self.reader.shard());
         let mut applied = board.subscribe(shard);
+        let mut held = self.held.subscribe();
         let last = || self.state().map_or(0, |(_, last)| last);
         loop {
             applied.mark_unchanged();
@@ -154,7 +157,13 @@ impl<'a> Feeder<'a> {
             }
             let begun = Instant::now();
             self.waiting_since.lock().get_or_insert(begun);
-            let Some(oldest_millis) = self.round(target).await else {
+            let allowed = held.borrow_and_update().map_or(target, |it| it.min(target));
+            if allowed <= first {
+                // Can't fail: the sender is still there.
+                let _ = held.changed().await;
+                continue;
+            }
+            let Some(oldest_millis) = self.round(allowed).await else {
                 sleep(PAUSE).await;
                 continue;
             };
@@ -185,11 +194,13 @@ impl<'a> Feeder<'a> {
         let read = move || {
             let items = reader.items()?;
             // A round has only one source.
-            let (source, end) = items.lineage()?.source_at(reader.shard().number, after + 1);
+            let (lineage, own) = (items.lineage()?, reader.shard().number);
+            let (source, end) = lineage.source_at(own, after + 1);
             let most = usize::try_from(last.min(end).saturating_sub(after)).unwrap_or(usize::MAX);
-            Ok((source, items.changes(after, most.min(ROUND_CHANGES))?))
+            let changes = items.changes(after, most.min(ROUND_CHANGES))?;
+            Ok((source, lineage.sources_left(own, after), changes))
         };
-        let (source, changes) = self.links.read(read).await?;
+        let (source, left, changes) = self.links.read(read).await?;
         let (_, first) = changes
             .first()
             .filter(|(position, _)| *position == after + 1)?;
@@ -201,6 +212,15 @@ impl<'a> Feeder<'a> {
         let table = tables.get(&self.table)?;
         if table.state != TableState::Available {
             return None;
+        }
+        // A late page of an ancestor's backfill must not overwrite the changes of a new source.
+        for source in left {
+            let ends = table
+                .shard_ids()
+                .map(|(shard, _)| self.send(source, shard, Vec::new(), after));
+            if join_all(ends).await.contains(&None) {
+                return None;
+            }
         }
         let bytes: usize = changes.iter().map(|(_, change)| size(change)).sum();
         let each = bytes / changes.len();
@@ -275,64 +295,20 @@ impl<'a> Feeder<'a> {
         }
     }
 
-    /// Logs the items that are older than the index. It waits for the index table after each step.
-    /// A node takes one step at a time, and rests twice as long, to leave room for requests.
-    async fn backfill(&self) {
-        while let Some((
-            Feed {
-                backfill: Backfill::After(after),
-                ..
-            },
-            _,
-        )) = self.state()
-        {
-            let turn = self.links.backfilling.lock().await;
-            let begun = Instant::now();
-            let scan = Scan {
-                hashes: HashRange::ALL,
-                partition: None,
-                backward: false,
-                after: after.clone(),
-                limit: self.links.tuning.backfill_items,
-                max_bytes: STEP_BYTES,
-                filter: None,
-                select: Select::Keys,
-            };
-            let reader = self.reader.clone();
-            let Some(page) = self.links.read(move || reader.items()?.page(&scan)).await else {
-                continue;
-            };
-            let is_last = page.last_key.is_none();
-            let step = Upkeep::Backfill {
-                table: self.table,
-                after,
-                keys: page.items.into_iter().map(|(key, _)| key).collect(),
-                is_last,
-            };
-            let mut step = pin!(async {
-                self.links.propose(self.reader.shard(), step).await;
-                let logged = self.state().map_or(0, |(_, last)| last);
-                // Can't fail: the sender is still there.
-                drop(self.sent.subscribe().wait_for(|sent| *sent >= logged).await);
-            });
-            // Small tables need only the last step, and should not wait for each other.
-            if !is_last && timeout(LONGEST_TURN, &mut step).await.is_ok() {
-                sleep(GATHER.max(2 * begun.elapsed())).await;
-            } else {
-                drop(turn);
-                step.await;
-                sleep(GATHER).await;
-            }
-        }
-    }
-
     /// Returns when it is time for a comparison: regularly, and after a shard on either side was
     /// recovered, which may have lost writes. Returns these shards. This leader has compared
     /// `known` before.
     async fn until_comparison(&self, known: &[ShardId]) -> Vec<ShardId> {
         let interval = self.links.tuning.index_comparison_millis;
+        let mut news = self.links.readers.board().subscribe(self.reader.shard());
+        news.mark_changed();
         loop {
             sleep(COMPARISON_PATIENCE.min(Duration::from_millis(interval))).await;
+            let now = self.links.clock.now().wall_millis;
+            let age = self
+                .state()
+                .map(|(feed, _)| now.abs_diff(feed.compared_millis));
+            wait_for_news(&mut news, age.map(|age| interval.saturating_sub(age))).await;
             let (own, tables) = (self.reader.shard(), self.links.tables.borrow().clone());
             let both = [own.table, self.table].map(|id| tables.get(&id));
             let shards = both.into_iter().flatten().flat_map(|it| it.shard_ids());
@@ -372,13 +348,14 @@ impl<'a> Feeder<'a> {
         let (mut expected, found) = timeout(COMPARISON_PATIENCE, self.sums()).await.ok()??;
         let compared = async {
             loop {
-                let add = move || Ok((expected.add(STEP_BYTES as usize)?, expected));
+                let slice = self.links.scheduler.background(Priority::Normal).await;
+                let bytes = slice.bytes(STEP_BYTES);
+                let add = move || Ok((expected.add(bytes)?, expected));
                 let goes_on;
                 (goes_on, expected) = self.links.read(add).await?;
                 if !goes_on {
                     break;
                 }
-                sleep(COMPARISON_PAUSE).await;
             }
             let (shard, table) = (self.reader.shard(), self.table);
             let is_equal = expected.sum.0 == found;

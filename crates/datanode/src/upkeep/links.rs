@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::internal::{self, DescribeRequest};
-use environment::{Clock, Offload};
+use environment::{Clock, Offload, Scheduler};
 use futures::future::join_all;
 use model::{Command, NodeId, Operation, Response, ShardId, Table, TableId, Upkeep};
 use parking_lot::Mutex;
@@ -41,15 +41,19 @@ pub(crate) struct Links {
     pub(crate) pool: Arc<ConnectionPool>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) offload: Offload,
+    pub(crate) scheduler: Scheduler,
     /// The wall clocks of other nodes in milliseconds, and when they were asked.
     pub(crate) clocks: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
     /// Held during the comparison of an index, so that the node runs one at a time.
     pub(crate) comparing: tokio::sync::Mutex<()>,
-    /// The same for a step of a backfill.
-    pub(crate) backfilling: tokio::sync::Mutex<()>,
+    /// A permit for each step of a backfill.
+    pub(crate) backfilling: tokio::sync::Semaphore,
 }
 
 impl Links {
+    /// How many steps of backfills a node runs at a time.
+    pub(crate) const BACKFILL_STEPS: usize = 4;
+
     /// The space for the change log of one replica, in bytes.
     pub(super) fn change_log_share(&self) -> u64 {
         self.share_of(self.tuning.change_log_bytes)

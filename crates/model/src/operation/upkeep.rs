@@ -19,7 +19,8 @@ pub enum Upkeep {
         table: TableId,
         /// See [`Backfill::After`](crate::Backfill::After).
         after: Option<Key>,
-        /// The keys of the items that follow, in the shard's order.
+        /// The keys of the items that follow, in the shard's order. The leader leaves out items
+        /// that have no entry, or whose entries the index table has confirmed.
         keys: Vec<Key>,
         /// No further items follow.
         is_last: bool,
@@ -28,11 +29,12 @@ pub enum Upkeep {
     /// is the new cursor.
     ///
     /// The sender begins at a position up to which *all* shards of the index table have confirmed.
-    /// So there is never a gap before the first write.
+    /// So there is never a gap before the first write. The entries of a backfill have the position
+    /// that follows `last`.
     Index {
         /// The number of the shard whose changes these are.
         source: u32,
-        /// The writes for this shard, in the order of their positions.
+        /// The writes for this shard. Those of one key are in the order of their positions.
         writes: Vec<IndexWrite>,
         /// The writes are complete up to this position.
         last: u64,
@@ -88,7 +90,7 @@ pub enum Upkeep {
     Load {
         /// Names the sequence of these writes. Each one has its own cursor.
         source: u32,
-        /// The writes for this shard, in the order of their positions.
+        /// The writes for this shard. Those of one key are in the order of their positions.
         writes: Vec<IndexWrite>,
         /// The writes are complete up to this position.
         last: u64,

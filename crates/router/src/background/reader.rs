@@ -55,6 +55,8 @@ impl Reader {
         while memory < file_bytes
             && let Some((hash, after)) = self.next.take()
         {
+            let slice = shards::slice(admin).await;
+            let page_bytes = slice.bytes(file_bytes.min(limits::MAX_PAGE_BYTES));
             let entry = shards::current(admin, table)?;
             let Some((_, shard)) = entry.value.shard_of(KeyHash(hash)) else {
                 return Err(unexpected_response("search for a shard").into());
@@ -67,8 +69,8 @@ impl Reader {
                 partition: None,
                 backward: false,
                 after,
-                limit: (file_bytes / ITEM_BYTES).clamp(1, 8192) as u32,
-                max_bytes: file_bytes.min(limits::MAX_PAGE_BYTES) as u32,
+                limit: (page_bytes / ITEM_BYTES).clamp(1, 8192) as u32,
+                max_bytes: page_bytes as u32,
                 filter: None,
                 select: Select::All,
             });

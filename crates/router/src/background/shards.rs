@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use environment::{Priority, Slice};
 use futures::{StreamExt as _, stream};
 use model::{Command, Operation, Response, Table, TableId, TableState};
 use tokio::time::Instant;
@@ -20,6 +21,12 @@ pub(crate) const AT_ONCE: usize = 32;
 /// Whether the table's shards still serve background work.
 pub(crate) fn has_shards(table: &Table) -> bool {
     table.state != TableState::Deleting || table.stores_last_writes()
+}
+
+/// Waits until the next step of work on a whole table may run.
+pub(crate) async fn slice(admin: &Admin) -> Slice {
+    let scheduler = &admin.options.environment.scheduler;
+    scheduler.background(Priority::Normal).await
 }
 
 pub(crate) fn soon() -> Instant {

@@ -15,6 +15,10 @@ use crate::background::reporter::Topic;
 impl Target for Loader<'_> {
     type Error = Error;
 
+    fn parts(&self, most: usize) -> Result<Vec<(u64, Self)>, Error> {
+        Ok(self.divide(most)?)
+    }
+
     async fn loaded(&mut self, source: u32) -> Result<u64, Error> {
         Ok(self.resume(source).await?)
     }
@@ -51,6 +55,7 @@ async fn attempt(
     time: Timestamp,
 ) -> Result<(), Error> {
     let folder = repository(admin)?.folder(archive);
+    let folder = folder.in_background(&admin.options.environment.scheduler);
     let _permit = admin.shared.loads.acquire().await;
     let mut loader = Loader::new(admin, table).await?;
     match backup::replay(&folder, copy, time, &mut loader).await {

@@ -88,7 +88,7 @@ pub(super) async fn attempt(
     Ok(())
 }
 
-/// Returns the hidden table once it has all items. If two controllers have created one each,
+/// Returns the hidden table once it has all items. If two routers have created one each,
 /// either will do.
 async fn restore(
     admin: &Admin,
@@ -186,12 +186,14 @@ async fn write_items(
         reader = next;
         written.bytes += piece.bytes;
         let is_last = reader.is_done();
+        let slice = shards::slice(admin).await;
         let full;
         (full, packer) = compute(admin, move || {
             let (piece, mut packer) = (piece, packer);
             (packer.add(&piece.items, is_last), packer)
         })
         .await?;
+        drop(slice);
         for (file, content) in full.map_err(internal)? {
             bucket.put(&file.data_file_s3_key, content.into()).await?;
             written.files.push(file);
@@ -213,6 +215,7 @@ impl Packer {
     fn add(&mut self, items: &[Bytes], is_last: bool) -> io::Result<Vec<(DataFile, Vec<u8>)>> {
         let (mut full, mut json) = (Vec::new(), Vec::new());
         for item in items {
+            environment::give_way();
             if self.open.bytes() >= self.part_bytes {
                 full.push(self.end_file()?);
             }

@@ -18,7 +18,7 @@ use super::bucket::Bucket;
 use super::{Stop, Work, advance, compute, create, failure, internal, record, until};
 use crate::admin::Admin;
 use crate::background::loader::Loader;
-use crate::background::shards::soon;
+use crate::background::shards::{self, soon};
 use crate::backups::load;
 use crate::directory::TableEntry;
 use crate::tables::create::NewTable;
@@ -65,7 +65,7 @@ async fn begin(admin: &Admin, job: &Job) -> Result<Job, Stop> {
     let files = identify(&Bucket::of(admin, job)?.list(&job.prefix).await?);
     let from = LoadFrom::Import(job.id.to_string());
     let found = admin.directory.look_up(job.table.clone(), soon()).await?;
-    // Another controller may have created the table meanwhile, which may even be complete or deleted.
+    // Another router may have created the table meanwhile, which may even be complete or deleted.
     let job = advance(admin, job.id, |_| {}).await?;
     if job.table_id.is_some() {
         return Ok(job);
@@ -195,11 +195,11 @@ impl Import<'_> {
             None => Lines::whole(first),
         };
         loop {
-            let (table, path, bytes) = (
-                Arc::clone(&self.table),
-                file.path.clone(),
-                timing.file_bytes,
-            );
+            let (table, path) = (Arc::clone(&self.table), file.path.clone());
+            let slice = shards::slice(self.admin).await;
+            // Enough for one command to each shard.
+            let bytes = slice.bytes(timing.file_bytes) * table.value.shards.len();
+            let bytes = bytes.min(timing.file_bytes);
             let mut progress = self.progress.clone();
             let read = move || {
                 let read = parse(
@@ -214,6 +214,7 @@ impl Import<'_> {
             };
             let (pause, writes);
             ((pause, writes), lines, progress) = compute(self.admin, read).await?;
+            drop(slice);
             if progress.items > self.progress.items {
                 self.loader
                     .write(vec![(SOURCE, writes, progress.items)])
@@ -248,7 +249,7 @@ impl Import<'_> {
         Ok(Piece::new(bytes.into(), *offset == file.bytes))
     }
 
-    /// Records the progress, unless another controller has come further.
+    /// Records the progress, unless another router has come further.
     async fn save(&mut self) -> Result<Job, Stop> {
         self.saved = Instant::now();
         let own = &self.progress;
@@ -272,6 +273,7 @@ fn parse(
 ) -> (Pause, Vec<IndexWrite>) {
     let mut writes = Vec::new();
     let pause = lines.read(bytes, |record| {
+        environment::give_way();
         if record.number <= progress.line {
             return;
         }

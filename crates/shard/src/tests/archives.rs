@@ -271,3 +271,36 @@ fn a_shard_takes_either_loads_or_clients_and_each_load_once() {
     assert_eq!(replica.get("a").unwrap().0, "second");
     assert_eq!(replica.put_next("a", "client"), written(3));
 }
+
+#[test]
+pub(super) fn a_load_counts_an_item_once_wherever_its_earlier_write_is() {
+    let mut replica = Replica::new();
+    let loading = Some(Loading {
+        from: LoadFrom::Import(String::new()),
+        failure: None,
+    });
+    replica.set_backups(
+        1,
+        Backups {
+            loading,
+            ..Backups::default()
+        },
+    );
+    let load = |last, names: &[&'static str]| {
+        let write = |&name: &&'static str| IndexWrite {
+            position: last,
+            key: key(name),
+            entry: name.into(),
+        };
+        let writes = names.iter().map(write).collect();
+        Command::from(Upkeep::Load {
+            source: 0,
+            writes,
+            last,
+        })
+    };
+    replica.step(vec![load(1, &["a", "b", "a"]), load(2, &["b"])]);
+    replica.one(load(3, &["a"]));
+    replica.one(load(4, &["c", "b"]));
+    assert_eq!(replica.machine.meta().items, 3);
+}

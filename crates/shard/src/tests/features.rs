@@ -397,6 +397,10 @@ fn an_index_applies_each_change_once_whatever_arrives_late() {
     assert_eq!(send(0, &[(2, "y"), (4, "")], 4), (4, false, None));
     assert_eq!(send(0, &[(1, "x"), (2, "y")], 3), (4, false, None));
     assert_eq!(send(1, &[(1, "z")], 1), (1, true, Some("z".into())));
+    // A backfill's entry comes before the change at its position, or not at all.
+    assert_eq!(send(1, &[(3, "old")], 2), (2, true, Some("old".into())));
+    assert_eq!(send(1, &[(3, "")], 3), (3, false, None));
+    assert_eq!(send(1, &[(3, "old")], 2), (3, false, None));
 }
 
 #[test]

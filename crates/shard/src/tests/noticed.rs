@@ -42,6 +42,14 @@ fn each_of_these_tests_fails_with_its_mutant() {
             the_grouping_of_entries_does_not_show,
         ),
         (
+            Mutant::BackfillOutlivesSplit,
+            splits::only_the_upper_child_leaves_the_source_of_its_parent,
+        ),
+        (
+            Mutant::BulkMissesOwnWrites,
+            archives::a_load_counts_an_item_once_wherever_its_earlier_write_is,
+        ),
+        (
             Mutant::BackwardIgnored,
             attributes::a_query_returns_a_range_of_one_partition_in_both_directions,
         ),

@@ -309,3 +309,13 @@ fn the_chosen_hash_halves_the_bytes_and_never_a_partition_key() {
     replica.put_item("large", &[("v", s(&"v".repeat(20_000)))]);
     assert_eq!(choose(&replica), None);
 }
+
+#[test]
+pub(super) fn only_the_upper_child_leaves_the_source_of_its_parent() {
+    let left = filled().children(CUT).map(|child| {
+        let own = child.shard().number;
+        [19, 20, 21].map(|it| Vec::from_iter(child.lineage.sources_left(own, it)))
+    });
+    assert!(left[0].iter().all(Vec::is_empty));
+    assert_eq!(left[1], [vec![], vec![SHARD.number], vec![]]);
+}

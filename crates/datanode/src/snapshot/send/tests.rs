@@ -106,7 +106,10 @@ fn sender_to(follower: Follower) -> (Sender, impl FnMut() -> bool) {
         peers,
         Workers::new(&tuning),
         &tuning,
-        Offload::Inline,
+        &Environment {
+            offload: Offload::Inline,
+            ..Environment::default()
+        },
         watch::channel(false).1,
     );
     let frees_space = move || {

@@ -69,7 +69,7 @@ impl Recent {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.kept.get(key)
+        self.wants(key).then(|| self.kept.get(key))?
     }
 
     /// The cached value, or else the one that `read` finds in the tree.

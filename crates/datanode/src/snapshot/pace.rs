@@ -1,0 +1,58 @@
+//! Lets one side of a snapshot give way to clients, but only for a part of its time.
+//!
+//! The leader keeps a limited amount of log for the follower. A snapshot that always waited for its
+//! turn could be outrun by the clients to whom it gives way, and would have to begin again.
+
+use std::time::Duration;
+
+use environment::{Priority, Scheduler, Slice};
+use tokio::time::{Instant, timeout};
+
+/// The waits take at most one of this many parts of the transfer's time.
+const PARTS: u32 = 4;
+/// The longest single wait. The other side must see progress.
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
+
+/// See the [module](self).
+pub(super) struct Pace {
+    begun: Instant,
+    waited: Duration,
+}
+
+impl Pace {
+    pub(super) fn new() -> Self {
+        Self {
+            begun: Instant::now(),
+            waited: Duration::ZERO,
+        }
+    }
+
+    /// Waits before a chunk. After `None` the chunk goes on without a slice.
+    pub(super) async fn slice(&mut self, scheduler: &Scheduler) -> Option<Slice> {
+        self.wait(scheduler.background(Priority::Repair)).await
+    }
+
+    async fn wait<T>(&mut self, turn: impl Future<Output = T>) -> Option<T> {
+        let asked = Instant::now();
+        let left = ((asked - self.begun) / PARTS).checked_sub(self.waited)?;
+        let turn = timeout(left.min(LONGEST_WAIT), turn).await;
+        self.waited += asked.elapsed();
+        turn.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_that_never_gets_a_slice_takes_a_third_longer() {
+        let mut pace = Pace::new();
+        for _ in 0..300 {
+            pace.wait(std::future::pending::<()>()).await;
+            tokio::time::advance(Duration::from_millis(10)).await;
+        }
+        let millis = pace.begun.elapsed().as_millis();
+        assert!((3900..4100).contains(&millis), "{millis}");
+    }
+}
