@@ -119,6 +119,19 @@ impl Client {
         .await
     }
 
+    /// Returns the busiest tables, shards, access keys and partition keys of the last seconds, at all
+    /// routers. Each list has up to `limit` rows: at most 100, and 0 means 10.
+    pub async fn top(&self, limit: u32) -> Result<v1::TopResponse, Error> {
+        self.admin(Kind::Read, |attempt| {
+            let request = attempt.request(v1::TopRequest {
+                limit,
+                only_this_router: false,
+            });
+            async move { attempt.cluster().top(request).await }
+        })
+        .await
+    }
+
     /// Lists all data nodes that are members, and forgotten ones that still have replicas in a
     /// table's placement.
     pub async fn list_nodes(&self) -> Result<Vec<v1::NodeDescription>, Error> {

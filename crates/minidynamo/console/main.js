@@ -11,10 +11,12 @@ import { overview } from "./views/overview.js";
 import { partiqlView } from "./views/partiql.js";
 import { tableView } from "./views/table.js";
 import { tablesView } from "./views/tables.js";
+import { topView } from "./views/top.js";
 
 /** @type {[RegExp, (page: Page, table: string) => unknown][]} */
 const VIEWS = [
   [/^\/?$/, overview],
+  [/^\/top$/, topView],
   [/^\/tables$/, tablesView],
   [/^\/tables\/([\w.-]+)$/, tableView],
   [/^\/tables\/([\w.-]+)\/items$/, itemsView],

@@ -149,6 +149,8 @@ pub enum Command {
     Migrate(commands::migrate::Args),
     /// Show routers, data nodes, and shards that can't serve
     Status(commands::status::Args),
+    /// Show the busiest tables, shards and keys
+    Top(commands::top::Args),
     /// List all data nodes, including those that are down
     ListNodes(commands::Columns),
     /// Move all replicas of a data node to other nodes

@@ -30,6 +30,7 @@ pub mod scan;
 pub mod split_shard;
 pub mod sql;
 pub mod status;
+pub mod top;
 pub mod transact_get;
 pub mod transact_put;
 pub mod transact_write;

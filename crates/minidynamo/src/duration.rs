@@ -56,6 +56,9 @@ pub mod text {
     ) -> Result<S::Ok, S::Error> {
         match duration {
             None => serializer.serialize_none(),
+            Some(duration) if !duration.subsec_nanos().is_multiple_of(1_000_000) => {
+                serializer.serialize_str(&format!("{}ms", duration.as_nanos() as f64 / 1e6))
+            }
             Some(duration) => serializer.serialize_str(&super::format(*duration)),
         }
     }

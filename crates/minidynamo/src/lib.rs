@@ -131,6 +131,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::Status(args) => Context::run(&cli.client, async |context| {
             commands::status::run(&args, &context).await
         }),
+        Command::Top(args) => Context::run(&cli.client, async |context| {
+            commands::top::run(&args, &context).await
+        }),
         Command::ListNodes(columns) => Context::run(&cli.client, async |context| {
             commands::list_nodes::run(&columns, &context).await
         }),

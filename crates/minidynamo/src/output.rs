@@ -14,6 +14,7 @@ pub mod quarantined;
 pub mod status;
 mod table;
 pub(crate) mod terminal;
+pub mod top;
 pub(crate) mod units;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,13 @@ fn outdated(reason: &str) -> String {
 /// tables are the only escape codes that reach a terminal.
 pub fn print(text: &str) -> Result<(), Failure> {
     print_with(lines(text).as_bytes(), terminal::STYLES)
+}
+
+/// Like [`print()`], in place of what the terminal shows.
+pub(crate) fn replace_screen(text: &str) -> Result<(), Failure> {
+    const HOME_AND_CLEAR: [&str; 2] = ["\x1b[H", "\x1b[J"];
+    print_with(HOME_AND_CLEAR.concat().as_bytes(), &HOME_AND_CLEAR)?;
+    print(text)
 }
 
 fn lines(text: &str) -> String {

@@ -120,12 +120,17 @@ impl Index {
         })
     }
 
+    /// The values of the partition attributes in an entry's partition key.
+    pub fn partition_values(&self, key: &[u8]) -> Option<Vec<Vec<u8>>> {
+        match self.partition.len() {
+            1 => Some(vec![key.to_vec()]),
+            count => Some(split(key, count)?.0),
+        }
+    }
+
     /// The key attributes of the index and the table, with their values in this entry's key.
     pub fn key_attributes(&self, table: &KeySchema, entry: &Key) -> Option<EncodedItem> {
-        let mut values = match self.partition.len() {
-            1 => vec![entry.partition.to_vec()],
-            count => split(&entry.partition, count)?.0,
-        };
+        let mut values = self.partition_values(&entry.partition)?;
         let (parts, rest) = split(&entry.sort, self.sort.len() + 1)?;
         values.extend(parts);
         values.push(rest.to_vec());

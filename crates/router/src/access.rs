@@ -6,6 +6,7 @@
 //! | part | does |
 //! |---|---|
 //! | [`keyring`] | holds the access keys, which can change while the router runs |
+//! | [`last_used`] | records when each key was last used |
 //! | [`limits`] | limits the rate of a key |
 //! | [`visit`] | holds the key of one operation, and what the audit log says about it |
 //! | [`audit`] | writes the audit log |
@@ -15,6 +16,7 @@
 pub(crate) mod audit;
 pub(crate) mod insecure;
 pub(crate) mod keyring;
+pub(crate) mod last_used;
 pub(crate) mod limits;
 pub(crate) mod sources;
 pub(crate) mod visit;

@@ -24,6 +24,7 @@ mod sender;
 pub(crate) mod server;
 pub(crate) mod shards;
 pub(crate) mod status;
+mod top;
 pub(crate) mod transact_get;
 pub(crate) mod transact_put;
 mod transaction;
@@ -120,7 +121,12 @@ impl v1::key_value_server::KeyValue for Services {
         request: Request<v1::DynamodbRequest>,
     ) -> Result<Response<v1::DynamodbResponse>, Status> {
         let (message, mut accepted) = self.data(request)?;
-        let response = dynamodb::dynamodb(&self.dynamodb, message, &mut accepted).await;
+        let bytes = message.body.len();
+        let response = {
+            let request =
+                std::pin::pin!(dynamodb::dynamodb(&self.dynamodb, message, &mut accepted));
+            self.database.decoding(bytes, request).await
+        };
         accepted.respond(response)
     }
 
@@ -185,6 +191,15 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::StatusResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
         accepted.respond(status::status(&self.database, message, accepted.call()).await)
+    }
+
+    async fn top(
+        &self,
+        request: Request<v1::TopRequest>,
+    ) -> Result<Response<v1::TopResponse>, Status> {
+        let key = request.metadata().get(top::KEY_HEADER).cloned();
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(top::top(&self.database, message, key, accepted.call()).await)
     }
 
     async fn adopt_backup_store(

@@ -21,11 +21,13 @@
 //! | [`background`] | has the tools for work that outlasts a request |
 //! | [`backups`] | writes archives to the backup store, and restores tables from them |
 //! | [`jobs`] | exports tables to buckets, and imports them |
+//! | [`duties`] | runs this router's share of the backups and jobs |
 //! | [`admin`] | holds the handles that `tables`, `cluster` and `backups` need |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`controller`] | makes the data nodes create and destroy replicas; one elected router runs it |
 //! | [`registration`] | keeps a [`session`] with the coordination store, and runs the tasks that need one |
 //! | [`metrics`] | counts requests, for monitoring |
+//! | [`activity`] | finds the busiest tables, shards and keys, and logs slow requests |
 //!
 //! The crate [`rpc`] sends operations to data nodes in batches.
 //!
@@ -48,6 +50,7 @@
 mod mutant;
 
 mod access;
+mod activity;
 mod admin;
 mod background;
 mod backups;
@@ -58,6 +61,7 @@ mod controller;
 mod data_nodes;
 mod database;
 mod directory;
+mod duties;
 mod dynamodb;
 mod fresh_index;
 mod grpc;
@@ -79,6 +83,8 @@ pub use access::audit::AuditLog;
 pub use access::keyring::Keyring;
 pub use access::sources::{Sources, WebPage};
 pub use access::{Access, Demands};
+pub use activity::series::TableMetrics;
+pub use activity::slow::SlowLog;
 pub use background::report::TableBackups;
 pub use grpc::in_process::{Channel, InProcess};
 pub use health::Health;

@@ -9,6 +9,7 @@ use api::{Error, Reason};
 use model::{Action, Response, Scan};
 use tokio::time::Instant;
 
+use crate::activity::series::TableMetrics;
 use crate::background::report::TableBackups;
 
 /// What a router reports for monitoring.
@@ -16,6 +17,10 @@ use crate::background::report::TableBackups;
 pub struct Metrics {
     /// The requests since the start, by operation.
     pub requests: Vec<RequestMetrics>,
+    /// The requests by table.
+    pub tables: Vec<TableMetrics>,
+    /// The queues in which requests wait for their turn.
+    pub scheduler: environment::Counts,
     /// Operations that wait for data nodes' answers.
     pub in_flight: usize,
     /// Memory of requests and responses in bytes.
@@ -109,6 +114,23 @@ const LIMITS: [u64; 15] = [
     1_000_000, 2_500_000, 5_000_000,
 ];
 
+/// One for each limit, and one for slower requests.
+pub(crate) const BUCKETS: usize = LIMITS.len() + 1;
+
+pub(crate) fn bucket_of(micros: u64) -> usize {
+    LIMITS.partition_point(|limit| *limit < micros)
+}
+
+/// The number of requests up to each limit.
+pub(crate) fn cumulative(buckets: [u64; BUCKETS]) -> Vec<(Duration, u64)> {
+    let limits = LIMITS.into_iter().map(Duration::from_micros);
+    let sums = buckets.into_iter().scan(0, |sum, count| {
+        *sum += count;
+        Some(*sum)
+    });
+    limits.chain([Duration::MAX]).zip(sums).collect()
+}
+
 /// Counts the requests of clients. An attempt that the router itself repeats for a client of
 /// DynamoDB's protocol counts as another request.
 #[derive(Debug, Default)]
@@ -117,8 +139,7 @@ pub(crate) struct Requests([Counters; Kind::NAMES.len()]);
 #[derive(Debug, Default)]
 struct Counters {
     outcomes: [AtomicU64; CANCELLED + 1],
-    /// One for each limit, and one for slower requests.
-    durations: [AtomicU64; LIMITS.len() + 1],
+    durations: [AtomicU64; BUCKETS],
     total_micros: AtomicU64,
 }
 
@@ -147,29 +168,21 @@ impl Requests {
 
 impl Counters {
     fn count(&self, outcome: usize, micros: u64) {
-        let duration = LIMITS.partition_point(|limit| *limit < micros);
         self.outcomes[outcome].fetch_add(1, Ordering::Relaxed);
-        self.durations[duration].fetch_add(1, Ordering::Relaxed);
+        self.durations[bucket_of(micros)].fetch_add(1, Ordering::Relaxed);
         self.total_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
     fn show(&self, operation: &'static str) -> RequestMetrics {
         let reasons = Reason::ALL.iter().map(|reason| reason.as_str());
         let outcomes = reasons.chain(["ok", "cancelled"]).zip(&self.outcomes);
-        let limits = LIMITS.into_iter().map(Duration::from_micros);
-        let limits = limits.chain([Duration::MAX]).zip(&self.durations);
-        let mut sum = 0;
+        let buckets = self.durations.each_ref();
         RequestMetrics {
             operation,
             outcomes: outcomes
                 .map(|(outcome, count)| (outcome, count.load(Ordering::Relaxed)))
                 .collect(),
-            durations: limits
-                .map(|(limit, count)| {
-                    sum += count.load(Ordering::Relaxed);
-                    (limit, sum)
-                })
-                .collect(),
+            durations: cumulative(buckets.map(|count| count.load(Ordering::Relaxed))),
             total: Duration::from_micros(self.total_micros.load(Ordering::Relaxed)),
         }
     }

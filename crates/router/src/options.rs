@@ -8,6 +8,7 @@ use environment::Environment;
 
 use crate::access::Access;
 use crate::access::sources::Sources;
+use crate::activity::slow::SlowLog;
 use crate::own_writes;
 
 /// Keeps requests below 512 MiB: a request that is being forwarded is in memory twice for a moment.
@@ -75,6 +76,8 @@ pub struct Options {
     pub dynamodb: Option<DynamoDb>,
     /// Access keys and the audit log. TLS is a part of the [network](Self::environment).
     pub access: Access,
+    /// `None`: slow requests are not logged.
+    pub slow_log: Option<Arc<SlowLog>>,
     /// Allow tables with one replica. Only for `dev --nodes 1`.
     pub allow_single_replica: bool,
     /// A read of a global index waits, up to a second, for the writes that this router has
@@ -94,6 +97,8 @@ pub struct Options {
     /// The buckets that exports may write and imports may read, by the names that clients use. All
     /// routers of a cluster need the same.
     pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
+    /// Their URLs. A router gets no jobs for a bucket if most routers have another URL for it.
+    pub export_bucket_urls: BTreeMap<String, String>,
     /// The data nodes of this process. The router calls them directly, and prefers them for eventual
     /// reads.
     pub local_nodes: rpc::local::LocalNodes,
@@ -113,6 +118,7 @@ impl Options {
             also_listen: None,
             dynamodb: None,
             access: Access::default(),
+            slow_log: None,
             allow_single_replica: false,
             fresh_index_reads: false,
             recent_writes: own_writes::PLACES,
@@ -121,6 +127,7 @@ impl Options {
             backup_store: None,
             backup_store_url: None,
             export_buckets: BTreeMap::new(),
+            export_bucket_urls: BTreeMap::new(),
             local_nodes: rpc::local::LocalNodes::default(),
             timing: Timing::default(),
             environment: Environment::default(),
@@ -240,7 +247,7 @@ pub struct BackupTiming {
     pub copy_every: (Duration, Duration),
     /// Interval between garbage collections.
     pub collect_every: Duration,
-    /// The controller removes a backup whose router has not fixed its time for this long.
+    /// A backup is removed if the router that began it has not fixed its time for this long.
     pub abandon_after: Duration,
     /// How long a request to the backup store may take.
     pub store_timeout: Duration,

@@ -622,6 +622,81 @@ pub struct StatusResponse {
     /// The number of shards that are too large and can't split, up to 100. `notices` has the reasons.
     #[prost(uint32, tag = "21")]
     pub oversized_shards: u32,
+    /// The access keys of this router, by id.
+    #[prost(message, repeated, tag = "22")]
+    pub access_keys: ::prost::alloc::vec::Vec<AccessKeyUse>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccessKeyUse {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// When any router last got a request with it, in milliseconds since the Unix epoch. It may be
+    /// some seconds too late. 0 if no use is recorded.
+    #[prost(uint64, tag = "2")]
+    pub last_used_millis: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopRequest {
+    /// The most rows in each list, up to 100. 0 means 10.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// Leaves out the requests that other routers got.
+    #[prost(bool, tag = "2")]
+    pub only_this_router: bool,
+}
+/// Each list begins with the row that has the most work.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TopResponse {
+    /// The number of routers whose requests are included.
+    #[prost(uint32, tag = "1")]
+    pub routers: u32,
+    /// Which routers are left out, and why.
+    #[prost(string, repeated, tag = "2")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "3")]
+    pub tables: ::prost::alloc::vec::Vec<TopRow>,
+    /// Estimated from samples.
+    #[prost(message, repeated, tag = "4")]
+    pub shards: ::prost::alloc::vec::Vec<TopRow>,
+    #[prost(message, repeated, tag = "5")]
+    pub access_keys: ::prost::alloc::vec::Vec<TopRow>,
+    /// Estimated from samples.
+    #[prost(message, repeated, tag = "6")]
+    pub partition_keys: ::prost::alloc::vec::Vec<TopRow>,
+}
+/// Rates of requests. Each item of a batch or transaction counts as a request, and so does a page.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TopRow {
+    /// Empty for an access key.
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// The global index that has the shard or the partition key, if any.
+    #[prost(string, tag = "2")]
+    pub index: ::prost::alloc::string::String,
+    /// The shard's number, the access key's id, or the partition key. Empty for a table. Binary values
+    /// are in Base64. The parts of an index's partition key have ", " between them.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// The type of a partition key, or of each part: S, N or B. The key of a plain value is S if it is
+    /// UTF-8.
+    #[prost(string, tag = "4")]
+    pub key_type: ::prost::alloc::string::String,
+    #[prost(double, tag = "5")]
+    pub reads_per_second: f64,
+    #[prost(double, tag = "6")]
+    pub writes_per_second: f64,
+    /// The reads and writes that ended with an error, or were cancelled.
+    #[prost(double, tag = "7")]
+    pub failures_per_second: f64,
+    /// Of the items that were read or put.
+    #[prost(double, tag = "8")]
+    pub bytes_per_second: f64,
+    /// A request counts 1 for each 4 KiB that it reads or each KiB that it puts, and at least 1.
+    #[prost(double, tag = "9")]
+    pub work_per_second: f64,
+    /// The mean duration of a request in the router, including its wait in the queue.
+    #[prost(double, tag = "10")]
+    pub mean_millis: f64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ZookeeperServer {
@@ -655,6 +730,9 @@ pub struct TableBackups {
     /// What holds up this work, for example a backup store that is away. Empty if nothing does.
     #[prost(string, tag = "7")]
     pub trouble: ::prost::alloc::string::String,
+    /// The address of the router that has this work. Empty if that is not known.
+    #[prost(string, tag = "8")]
+    pub router: ::prost::alloc::string::String,
 }
 /// Counters of the answering router since its start, unless stated otherwise. Transactions within
 /// one shard are included.
@@ -2743,6 +2821,29 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "Status"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the busiest tables, shards, access keys and partition keys of about the last 10 seconds,
+        /// at all routers together. Leaves out the tables that the caller may not read. Only an operator
+        /// sees other access keys than its own.
+        pub async fn top(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TopRequest>,
+        ) -> std::result::Result<tonic::Response<super::TopResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/Top",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("minidynamo.v1.Cluster", "Top"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes this router's backup store the cluster's store. Routers refuse every other store from
         /// then on. Fails with CONDITION_FAILED if the router can't write to a store. Safe to repeat.
         pub async fn adopt_backup_store(
@@ -3053,6 +3154,13 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
+        /// Returns the busiest tables, shards, access keys and partition keys of about the last 10 seconds,
+        /// at all routers together. Leaves out the tables that the caller may not read. Only an operator
+        /// sees other access keys than its own.
+        async fn top(
+            &self,
+            request: tonic::Request<super::TopRequest>,
+        ) -> std::result::Result<tonic::Response<super::TopResponse>, tonic::Status>;
         /// Makes this router's backup store the cluster's store. Routers refuse every other store from
         /// then on. Fails with CONDITION_FAILED if the router can't write to a store. Safe to repeat.
         async fn adopt_backup_store(
@@ -3259,6 +3367,49 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/Top" => {
+                    #[allow(non_camel_case_types)]
+                    struct TopSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::TopRequest>
+                    for TopSvc<T> {
+                        type Response = super::TopResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TopRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::top(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TopSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

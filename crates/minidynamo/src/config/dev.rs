@@ -57,6 +57,7 @@ settings! {
         #[arg(help = "Number of workers of each data node [default: by its share of the machine]")]
         workers,
         split_size,
+        slow_requests,
         /// [default: a temporary one, removed at the end]
         data_dir,
         /// File or folder to import at the start, unless the database has tables. May be repeated
@@ -81,6 +82,7 @@ impl Settings {
             cache_memory: None,
             workers: None,
             split_size: Some(Size(router::DEFAULT_SPLIT_BYTES)),
+            slow_requests: None,
             data_dir: None,
             seed: None,
             zookeeper: None,

@@ -130,6 +130,7 @@ mod tests {
                 change_log_space: Some(Size(1)),
                 cache_memory: Some(Size(1)),
                 workers: Some(1),
+                slow_requests: Some(std::time::Duration::from_secs(1)),
                 ..server::Settings::defaults()
             },
             security: security::Settings {
@@ -139,6 +140,7 @@ mod tests {
             router: router::Settings {
                 zookeeper: Some(String::new()),
                 advertise: Some(String::new()),
+                slow_requests: Some(std::time::Duration::from_secs(1)),
                 ..router::Settings::defaults()
             },
             datanode: datanode::Settings {
@@ -159,6 +161,7 @@ mod tests {
                 seed: Some(Vec::new()),
                 data_dir: Some("x".into()),
                 zookeeper: Some(String::new()),
+                slow_requests: Some(std::time::Duration::from_secs(1)),
                 ..dev::Settings::defaults()
             },
             dynamodb: dynamodb::Settings {

@@ -90,6 +90,13 @@ macro_rules! settings {
         #[serde(with = "crate::duration::text")]
         replace_after: std::time::Duration
     }};
+    (@shared slow_requests $state:tt) => { settings! { @add $state
+        /// Log requests for items that take this long, for example 100ms [default: none]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_SLOW_REQUESTS")]
+        #[arg(value_parser = crate::duration::parse_positive)]
+        #[serde(with = "crate::duration::text")]
+        slow_requests: std::time::Duration
+    }};
     (@shared split_size $state:tt) => { settings! { @add $state
         /// Split a shard when its items reach this size. 0: only by `split-shard` [default: 2GiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_SPLIT_SIZE")]

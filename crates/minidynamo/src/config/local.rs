@@ -2,11 +2,12 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use router::WebPage;
 
 use super::{backup, log, security};
-use crate::number;
+use crate::{duration, number};
 
 const AFTER_HELP: &str = "\
 Flags work with one dash too, as in DynamoDB Local. All keys and regions see the same tables.
@@ -54,6 +55,9 @@ pub struct Args {
     /// The file is ignored. Prints `CorsParams` when ready, because set-ups wait for that word
     #[arg(long, value_name = "FILE")]
     pub jar: Option<PathBuf>,
+    /// Log requests for items that take this long, for example 100ms
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
+    pub slow_requests: Option<Duration>,
     /// TLS and the audit log.
     #[command(flatten)]
     pub security: security::Settings,

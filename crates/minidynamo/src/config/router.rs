@@ -49,6 +49,7 @@ settings! {
         request_memory,
         replace_after,
         split_size,
+        slow_requests,
     }
 }
 
@@ -64,6 +65,7 @@ impl Settings {
             request_memory: Some(Size(DEFAULT_REQUEST_MEMORY as u64)),
             replace_after: Some(Timing::default().replace_after),
             split_size: Some(Size(DEFAULT_SPLIT_BYTES)),
+            slow_requests: None,
         }
     }
 }

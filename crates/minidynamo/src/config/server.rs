@@ -71,6 +71,7 @@ settings! {
         request_memory,
         replace_after,
         split_size,
+        slow_requests,
         session_timeout,
     }
 }
@@ -88,6 +89,7 @@ impl Settings {
             request_memory: router.request_memory,
             replace_after: router.replace_after,
             split_size: router.split_size,
+            slow_requests: router.slow_requests,
             session_timeout: router.session_timeout,
             ..Self::default()
         }
@@ -152,6 +154,7 @@ impl Settings {
             request_memory: self.request_memory,
             replace_after: self.replace_after,
             split_size: self.split_size,
+            slow_requests: self.slow_requests,
         };
         Ok((datanode, router))
     }

@@ -34,6 +34,7 @@ type Answer = Result<Response, Refusal>;
 pub(super) fn routes(router: InProcess) -> Router {
     Router::new()
         .route("/status", post(status))
+        .route("/top", post(top))
         .route("/list-tables", post(list_tables))
         .route("/describe-table", post(describe_table))
         .route("/drain-node", post(drain_node))
@@ -58,6 +59,12 @@ async fn status(Extension(channel): Caller) -> Answer {
     let mut cluster = ClusterClient::new(channel).max_decoding_message_size(usize::MAX);
     let status = cluster.status(v1::StatusRequest {}).await?;
     Ok(document(json::status(status.get_ref())))
+}
+
+async fn top(Extension(channel): Caller) -> Answer {
+    let request = v1::TopRequest::default();
+    let top = ClusterClient::new(channel).top(request).await?;
+    Ok(document(json::top(top.get_ref())))
 }
 
 async fn list_tables(Extension(channel): Caller) -> Answer {

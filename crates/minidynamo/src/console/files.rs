@@ -39,6 +39,7 @@ const FILES: &[(&str, &str)] = embed![
     "views/partiql.js",
     "views/table.js",
     "views/tables.js",
+    "views/top.js",
 ];
 
 pub(super) fn routes() -> Router {

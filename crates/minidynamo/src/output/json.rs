@@ -15,8 +15,10 @@ use serde_json::Value;
 use super::list;
 
 mod operators;
+mod top;
 
 pub use operators::{drained, forgotten, nodes};
+pub use top::top;
 
 /// A line for a key that was read. If there is no item, `found` is false and the line ends there.
 pub fn item(table: &str, key: &[u8], item: Option<&Item>) -> String {
@@ -191,6 +193,14 @@ pub fn status(status: &v1::StatusResponse) -> String {
         backups: Vec<Backups<'a>>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         down_zookeeper_servers: Vec<&'a str>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        access_keys: Vec<AccessKey<'a>>,
+    }
+    #[derive(Serialize)]
+    struct AccessKey<'a> {
+        id: &'a str,
+        /// Null if no use is recorded.
+        last_used_millis: Option<std::num::NonZeroU64>,
     }
     /// What does not apply is null.
     #[derive(Serialize)]
@@ -202,6 +212,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
         running: u32,
         loading: bool,
         trouble: Option<&'a str>,
+        router: Option<&'a str>,
     }
     #[derive(Serialize)]
     struct TablesByState {
@@ -226,8 +237,13 @@ pub fn status(status: &v1::StatusResponse) -> String {
         reason: &'a str,
         detail: &'a str,
     }
+    let access_keys = status.access_keys.iter().map(|key| AccessKey {
+        id: &key.id,
+        last_used_millis: key.last_used_millis.try_into().ok(),
+    });
     render(&Document {
         cluster_id: &status.cluster_id,
+        access_keys: access_keys.collect(),
         down_zookeeper_servers: status
             .zookeeper_servers
             .iter()
@@ -283,6 +299,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
                 running: it.running,
                 loading: it.loading,
                 trouble: (!it.trouble.is_empty()).then_some(&it.trouble),
+                router: (!it.router.is_empty()).then_some(&it.router),
             })
             .collect(),
     })

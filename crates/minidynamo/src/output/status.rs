@@ -40,6 +40,9 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
     }
     parts.push(nodes(status, wide));
     parts.extend(backups::table(&status.backups));
+    if !status.access_keys.is_empty() {
+        parts.push(access_keys(status));
+    }
     let notices = status.notices.iter().map(|notice| format!("{notice}\n"));
     let reasons = problems(status)
         + &super::nodes::remarks(&status.nodes)
@@ -163,6 +166,18 @@ fn routers(status: &StatusResponse) -> String {
             cell(&router.dynamodb_address),
             cell(if router.controller { "controller" } else { "" }),
         ]);
+    }
+    table::render(&shown)
+}
+
+fn access_keys(status: &StatusResponse) -> String {
+    let mut shown = table::new(&[Column::Text("ACCESS KEY"), Column::Text("LAST USED")]);
+    for key in &status.access_keys {
+        let used = match key.last_used_millis {
+            0 => "not recorded".to_owned(),
+            millis => units::time(millis),
+        };
+        shown.add_row([cell(&key.id), cell(used)]);
     }
     table::render(&shown)
 }
@@ -370,6 +385,7 @@ data node 127.0.0.1:1 has 2 replicas QUARANTINED
             recovery_days,
             restorable_millis,
             lag_millis: 754_900,
+            router: "a:7400".to_owned(),
             trouble: trouble.to_owned(),
             ..TableBackups::default()
         };
@@ -384,16 +400,16 @@ data node 127.0.0.1:1 has 2 replicas QUARANTINED
         let text = cluster(&status, false);
         assert!(text.contains("\n2 tables with BACKUP TROUBLE\n"), "{text}");
         let end = "
-TABLE     RECOVERY PERIOD  RESTORABLE UNTIL  RUNNING
-new       1 day            not yet           first copy
-old       35 days          12m 34s ago       2 backups
-restored  off                                restore or import
+TABLE     RECOVERY PERIOD  RESTORABLE UNTIL  RUNNING            ROUTER
+new       1 day            not yet           first copy         a:7400
+old       35 days          12m 34s ago       2 backups          a:7400
+restored  off                                restore or import  a:7400
 
 tables new, old: the store is full
 ";
         assert!(text.ends_with(end), "{text}");
         let json = crate::output::json::status(&status);
-        let end = r#"{"table":"restored","recovery_days":null,"restorable_millis":null,"lag_millis":null,"running":0,"loading":true,"trouble":null}]}"#;
+        let end = r#"{"table":"restored","recovery_days":null,"restorable_millis":null,"lag_millis":null,"running":0,"loading":true,"trouble":null,"router":"a:7400"}]}"#;
         assert!(json.ends_with(end), "{json}");
     }
 

@@ -158,6 +158,7 @@ pub(super) struct Plan {
     pub(super) recent_writes: Option<usize>,
     /// See [`router::Options::split_bytes`].
     pub(super) split_bytes: u64,
+    pub(super) slow_requests: Option<Duration>,
     /// Unless the data is in memory.
     pub(super) storage: Arc<dyn Storage>,
     pub(super) segment_bytes: u64,
@@ -226,6 +227,7 @@ impl Plan {
             stores: backup::Stores::default(),
             recent_writes: None,
             split_bytes: config::router::split_bytes(settings.split_size)?,
+            slow_requests: settings.slow_requests,
             storage: machine.storage(settings.cache_memory),
             segment_bytes: SEGMENT_BYTES,
             min_free_bytes: None,
@@ -321,6 +323,7 @@ impl Dev {
             options.fresh_index_reads = plan.fresh_index_reads;
             options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
             options.split_bytes = plan.split_bytes;
+            options.slow_log = plan.slow_requests.map(router::SlowLog::new);
             routers.push(router_role::start(options, "--listen").await?);
         }
         let nodes = (1..=plan.nodes).map(|number| {

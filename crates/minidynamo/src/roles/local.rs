@@ -56,6 +56,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
         split_bytes: 0,
+        slow_requests: args.slow_requests,
         storage: Arc::new(SizedStorage::small()),
         segment_bytes: MIB / 2,
         // A laptop's disk is often fuller than a server's should be.

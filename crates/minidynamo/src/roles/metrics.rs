@@ -182,7 +182,58 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     ] {
         text.gauge(name, help, value);
     }
+    add_tables(text, &metrics.tables);
+    add_scheduler(text, &metrics.scheduler);
     add_backups(text, &metrics.backups);
+}
+
+fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
+    for metrics in tables {
+        let table = ("table", metrics.table.as_str());
+        for (kind, count) in [("read", metrics.reads), ("write", metrics.writes)] {
+            text.add(
+                "minidynamo_table_requests_total",
+                "counter",
+                "Requests for items, by table. Tables beyond 100 share the label (other).",
+                &[table, ("kind", kind)],
+                count,
+            );
+        }
+        text.add(
+            "minidynamo_table_failures_total",
+            "counter",
+            "Requests for a table's items that ended with an error, or were cancelled.",
+            &[table],
+            metrics.failures,
+        );
+        text.histogram(
+            "minidynamo_table_request_seconds",
+            "Duration of requests for a table's items, including the wait for their turn.",
+            table,
+            &metrics.durations,
+            metrics.total,
+        );
+    }
+}
+
+fn add_scheduler(text: &mut Exposition, counts: &environment::Counts) {
+    text.gauge(
+        "minidynamo_scheduler_waiting_requests",
+        "Requests that wait for their turn.",
+        counts.waiting,
+    );
+    text.add(
+        "minidynamo_scheduler_refused_requests_total",
+        "counter",
+        "Requests that were refused because they had waited too long for their turn.",
+        &[],
+        counts.refused,
+    );
+    text.gauge(
+        "minidynamo_scheduler_window",
+        "The estimated cost of the requests that may run at once.",
+        counts.window,
+    );
 }
 
 fn add_backups(text: &mut Exposition, tables: &[router::TableBackups]) {

@@ -80,6 +80,7 @@ pub(super) fn options(
         options.request_memory = checked_memory(size)?;
     }
     options.split_bytes = config::router::split_bytes(settings.split_size)?;
+    options.slow_log = settings.slow_requests.map(router::SlowLog::new);
     if let Some(away) = settings.replace_after {
         let timing = &mut options.timing;
         timing.replace_after = away;

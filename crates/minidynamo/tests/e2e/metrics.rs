@@ -68,6 +68,15 @@ async fn metrics_of_routers_and_data_nodes() {
             1,
         ),
         (r#"request_seconds_count{part="router",operation="get"}"#, 3),
+        (
+            r#"table_requests_total{part="router",table="people",kind="write"}"#,
+            5,
+        ),
+        (
+            r#"table_request_seconds_count{part="router",table="people"}"#,
+            7,
+        ),
+        (r#"table_failures_total{part="router",table="people"}"#, 0),
         (r#"shards{part="router"}"#, 2),
         (r#"expected_replicas{part="router"}"#, 6),
         ("zookeeper_connected", 1),
@@ -77,6 +86,8 @@ async fn metrics_of_routers_and_data_nodes() {
         let sample = format!("minidynamo_{sample}");
         assert_eq!(value(&router, &sample), expected, "{sample}");
     }
+
+    assert!(!router.contains("nobody"));
 
     let led = |node: &str| {
         let sample = r#"minidynamo_replicas{part="datanode",state="leader"}"#;

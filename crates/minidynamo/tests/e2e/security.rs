@@ -48,6 +48,8 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
     let mut dev = dev(&directory)
         .with_variable("MINIDYNAMO_CERTS", path("certs/cluster").to_str().unwrap())
         .with_variable("MINIDYNAMO_AUDIT_LOG", path("audit.log").to_str().unwrap())
+        .with_variable("MINIDYNAMO_ROUTERS", "2")
+        .with_variable("MINIDYNAMO_SLOW_REQUESTS", "0.01ms")
         .with_variable("MINIDYNAMO_LOG_LEVEL", "debug,h2=info");
     dev.start().await;
     let router = dev.address().to_owned();
@@ -98,6 +100,30 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
     ] {
         run(line, variables).await.assert_failed(code, said);
     }
+
+    // The first router asks the second one over TLS.
+    let put = format!(
+        "minidynamo put shop-orders hot-key 1 --router {}",
+        dev.addresses()[1]
+    );
+    eventually("top and the log", Duration::from_secs(30), || async {
+        ok(&put, &shop).await;
+        let text = ok("minidynamo top", &operator).await
+            + &ok("minidynamo top --output json", &shop).await
+            + &ok("minidynamo status", &operator).await
+            + &dev.stderr();
+        let expected = [
+            "at 2 routers",
+            "\nhot-key ",
+            r#"{"table":"shop-orders","partition_key":"hot-key","key_type":"S","#,
+            "LAST USED",
+            r#"slow request operation="Put" table="shop-orders" access_key="shop" total_ms="#,
+        ];
+        let missing = expected.into_iter().find(|it| !text.contains(it));
+        missing.map_or(Ok(()), Err)
+    })
+    .await;
+    assert!(!dev.stderr().contains("hot-key"));
 
     // Each change has arrived when `status` reports it.
     let reload_until = async |said: &str, is_said: bool| {

@@ -1,12 +1,16 @@
 //! The access keys of a router.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ::dynamodb::access::{AccessKey, AccessKeys, InvalidAccessKeys, is_same_secret};
 use ::dynamodb::signature::{SignedRequest, Verifier};
 use arc_swap::ArcSwap;
+use coordination::records::KeysUsedRecord;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::limits::{Bucket, Use};
 
@@ -18,6 +22,9 @@ const OWN_ID: &str = "own process";
 pub struct Keyring {
     keys: ArcSwap<Keys>,
     own_secret: String,
+    last_used: Mutex<KeysUsedRecord>,
+    /// Notified when [`last_used`](Self::last_used()) has news.
+    pub(super) used: Notify,
 }
 
 struct Keys {
@@ -31,6 +38,8 @@ struct Keys {
 pub(crate) struct Grant {
     pub(crate) key: AccessKey,
     buckets: [Option<Bucket>; 2],
+    /// A request only sets this, which is cheaper than reading the clock.
+    was_used: AtomicBool,
 }
 
 impl Grant {
@@ -55,8 +64,11 @@ impl Keys {
             let kept = kept.filter(|grant| grant.key == *key).cloned();
             let new = || {
                 let buckets = key.limits().map(|limit| limit.map(Bucket::new));
-                let key = key.clone();
-                Arc::new(Grant { key, buckets })
+                Arc::new(Grant {
+                    key: key.clone(),
+                    buckets,
+                    was_used: AtomicBool::new(false),
+                })
             };
             (key.id().to_owned(), kept.unwrap_or_else(new))
         };
@@ -79,6 +91,8 @@ impl Keyring {
         Self {
             keys: ArcSwap::from_pointee(Keys::new(keys, checksum, None)),
             own_secret: format!("{:032x}", rand::random::<u128>()),
+            last_used: Mutex::default(),
+            used: Notify::new(),
         }
     }
 
@@ -126,7 +140,7 @@ impl Keyring {
         }
         let grant = keys.grants.get(id)?;
         let is_valid = is_same_secret(secret, grant.key.secret());
-        is_valid.then(|| Holder::Key(Arc::clone(grant)))
+        is_valid.then(|| Holder::Key(self.hand_out(grant)))
     }
 
     /// The key that has signed a request.
@@ -138,7 +152,28 @@ impl Keyring {
         let keys = self.keys.load();
         let key = keys.verifier.verify(request, now_seconds)?;
         // The verifier has the same keys.
-        Ok(Arc::clone(&keys.grants[key.id()]))
+        Ok(self.hand_out(&keys.grants[key.id()]))
+    }
+
+    fn hand_out(&self, grant: &Arc<Grant>) -> Arc<Grant> {
+        if !grant.was_used.load(Ordering::Relaxed) {
+            grant.was_used.store(true, Ordering::Relaxed);
+            self.used.notify_one();
+        }
+        Arc::clone(grant)
+    }
+
+    pub(super) fn ids(&self) -> BTreeSet<String> {
+        self.keys.load().grants.keys().cloned().collect()
+    }
+
+    /// When keys were last used in this process. Uses since the previous call get the time `now`.
+    pub(super) fn last_used(&self, now_millis: u64) -> KeysUsedRecord {
+        let (keys, mut record) = (self.keys.load(), self.last_used.lock());
+        let grants = keys.grants.iter();
+        let used = grants.filter(|(_, grant)| grant.was_used.swap(false, Ordering::Relaxed));
+        record.merge(used.map(|(id, _)| (id.clone(), now_millis)));
+        record.clone()
     }
 }
 

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The sizes of DynamoDB's capacity units.
-const READ_UNIT_BYTES: usize = 4096;
-const WRITE_UNIT_BYTES: usize = 1024;
+pub(crate) const READ_UNIT_BYTES: usize = 4096;
+pub(crate) const WRITE_UNIT_BYTES: usize = 1024;
 
 /// Which of a key's two limits applies.
 #[derive(Debug, Clone, Copy)]

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ::dynamodb::OperationName;
 use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use environment::Clock;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::audit::{AuditLog, Entry, Outcome, cut};
 use super::keyring::Grant;
 use super::limits::{Bucket, Use};
+use crate::activity::slow::Trace;
 use crate::options::Options;
 
 /// What a client has asked for.
@@ -37,10 +40,21 @@ impl Operation {
 /// An operation with its access key. If it has used the right `admin` or `operator`, it writes its
 /// line to the audit log when it is dropped. So a client that disconnects leaves a line too.
 pub(crate) struct Visit {
+    /// `None`: slow requests are not logged.
+    pub(crate) trace: Option<Trace>,
     /// `None`: the client needs no key, and may do everything.
     grant: Option<Arc<Grant>>,
     pub(crate) operation: Operation,
+    pub(crate) reads: Mutex<Reads>,
     audit: Option<Audit>,
+}
+
+/// What an operation has read for its answer.
+#[derive(Default)]
+pub(crate) struct Reads {
+    pub(crate) bytes: usize,
+    /// The turn of the last read, if that was large.
+    pub(crate) turn: Option<environment::Turn>,
 }
 
 struct Audit {
@@ -71,8 +85,10 @@ impl Visit {
             noted: Mutex::default(),
         });
         Self {
+            trace: options.slow_log.as_ref().map(Trace::new),
             grant,
             operation,
+            reads: Mutex::default(),
             audit,
         }
     }
@@ -80,9 +96,26 @@ impl Visit {
     /// An operation of this process itself, which is not audited.
     pub(crate) fn own(operation: Operation) -> Self {
         Self {
+            trace: None,
             grant: None,
             operation,
+            reads: Mutex::default(),
             audit: None,
+        }
+    }
+
+    /// For a request that was parsed before its visit began.
+    pub(crate) fn since(mut self, arrived: Instant) -> Self {
+        if let Some(trace) = &mut self.trace {
+            trace.arrived = arrived;
+        }
+        self
+    }
+
+    /// Notes that a step of the request has waited this long for its turn.
+    pub(crate) fn queued(&self, wait: Duration) {
+        if let Some(trace) = &self.trace {
+            trace.queued(wait);
         }
     }
 
@@ -165,6 +198,9 @@ impl Visit {
 
 impl Drop for Visit {
     fn drop(&mut self) {
+        if let Some(trace) = &self.trace {
+            trace.end(self.operation.name(), self.key_id());
+        }
         let Some(audit) = &self.audit else { return };
         let noted = audit.noted.lock();
         let outcome = noted.outcome.unwrap_or(Outcome::Unknown);

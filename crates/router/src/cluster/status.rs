@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use api::Error;
 use coordination::records::{EntryState, MemberRecord, RouterRecord, RouterSecurity};
-use coordination::tree::Node;
 use coordination::{Server, registry};
 use model::{ClusterId, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
@@ -16,8 +15,10 @@ use super::security;
 use super::shards::Shards;
 use super::splits::{self, SplitCounts};
 use super::survey::{Survey, Surveys};
+use crate::access::last_used;
 use crate::admin::Admin;
 use crate::background::report::{self, TableBackups};
+use crate::background::share::read_controller;
 use crate::data_nodes::describe::Answers;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::placement::{Cluster, too_many_away};
@@ -43,6 +44,8 @@ pub(crate) struct Status {
     /// The ages of all routers' pending transactions.
     pub(crate) in_doubt_millis: Vec<u64>,
     pub(crate) backups: Vec<TableBackups>,
+    /// Each with the time of its last use.
+    pub(crate) access_keys: Vec<(String, Option<u64>)>,
     /// What operators should know, apart from problems.
     pub(crate) notices: Vec<String>,
     /// Why the status may be outdated, or empty.
@@ -70,6 +73,10 @@ pub(crate) async fn status(
     {
         let deadline = deadline.min(Instant::now() + BACKUPS_TIMEOUT);
         let _ = timeout_at(deadline, report::refresh(admin, &*session.store)).await;
+    }
+    let mut access_keys = Vec::new();
+    if outdated.is_empty() {
+        access_keys = last_used::list(admin, deadline).await;
     }
     let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
     let Survey {
@@ -125,6 +132,7 @@ pub(crate) async fn status(
         transactions: counters.show(),
         in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
         backups: report::tables(admin),
+        access_keys,
         notices,
         outdated,
     })
@@ -326,7 +334,7 @@ async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
     read::sync(store).await?;
     let routers = registry::read_routers(store).await?.entries;
     let routers = routers.into_iter().map(|(id, record)| (id, record.value));
-    let controller = controller(session).await?;
+    let controller = read_controller(store).await?;
     let members = registry::read_members(store).await?.entries.into_values();
     let live = registry::read_live_nodes(store).await?.entries.into_keys();
     Ok(Processes {
@@ -348,18 +356,4 @@ async fn in_doubt(session: &Session) -> Result<Vec<u64>, registry::Error> {
     Ok(pending
         .map(|(_, entry)| entry.value.started_millis)
         .collect())
-}
-
-/// The controller is the router with the lowest candidate znode.
-async fn controller(session: &Session) -> Result<Option<RouterId>, registry::Error> {
-    let parent = Node::Controller.path();
-    let names = session.store.children(&parent).await?.unwrap_or_default();
-    let candidates =
-        names
-            .iter()
-            .filter_map(|name| match Node::parse(&format!("{parent}/{name}")) {
-                Ok(Node::Candidate(candidate)) => Some(candidate),
-                Ok(_) | Err(_) => None,
-            });
-    Ok(candidates.min().map(|candidate| candidate.router))
 }

@@ -2,8 +2,8 @@
 
 use api::Error;
 use api::v1::{
-    RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups, TransactionCounters,
-    ZookeeperServer,
+    AccessKeyUse, RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups,
+    TransactionCounters, ZookeeperServer,
 };
 use model::TableState;
 
@@ -57,8 +57,16 @@ pub(crate) async fn status(
         lag_millis: it.lag_millis.unwrap_or_default(),
         running: it.running as u32,
         loading: it.is_loading,
+        router: it.router,
         trouble: it.trouble,
     });
+    let access_keys = status
+        .access_keys
+        .into_iter()
+        .map(|(id, millis)| AccessKeyUse {
+            id,
+            last_used_millis: millis.unwrap_or_default(),
+        });
     let tables = || status.snapshot.tables().map(|entry| &entry.value);
     let in_state = |state| tables().filter(|table| table.state == state).count() as u32;
     let nodes: Vec<_> = status.nodes.iter().map(node_status).collect();
@@ -93,5 +101,6 @@ pub(crate) async fn status(
         outdated: status.outdated,
         backups: backups.collect(),
         zookeeper_servers: zookeeper.collect(),
+        access_keys: access_keys.collect(),
     })
 }

@@ -143,7 +143,7 @@ fn sample(route: &str) -> (Right, Vec<u8>) {
             Read,
             of!(DescribeTableRequest { name: table }).encode_to_vec(),
         ),
-        "ListTables" => (Read, Vec::new()),
+        "ListTables" | "Top" => (Read, Vec::new()),
         "Status" | "Transaction" | "ListNodes" | "ListQuarantined" | "AdoptBackupStore" => {
             (Operator, Vec::new())
         }
@@ -201,6 +201,7 @@ fn routes() -> Vec<String> {
 const UNAUTHENTICATED: &str = "16";
 const HEALTH: &str = "/grpc.health.v1.Health/Check";
 const LIST: &str = "/minidynamo.v1.Tables/ListTables";
+const TOP: &str = "/minidynamo.v1.Cluster/Top";
 
 #[tokio::test]
 async fn rights_hold_for_every_route() {
@@ -228,7 +229,8 @@ async fn rights_hold_for_every_route() {
         }
     }
     assert_eq!(call(&router, None, HEALTH, &[]).await.0, "0");
-    for route in routes().iter().filter(|route| *route != LIST) {
+    // These two refuse no key, but leave out what it may not see.
+    for route in routes().iter().filter(|it| *it != LIST && *it != TOP) {
         let (right, message) = sample(route);
         let enough = ["reader", "writer", "admin", "operator"][right as usize];
         for id in keys_without(right).iter().chain([&enough]) {
@@ -271,6 +273,82 @@ async fn no_page_of_tables_names_one_of_another_client() {
             "{text}"
         );
     }
+}
+
+#[tokio::test]
+async fn top_and_status_cover_all_routers_within_the_callers_rights() {
+    let without_relay = |options: &mut router::Options| {
+        options.environment.network = Arc::new(Tcp);
+        options.timing.describe_timeout = Duration::from_secs(10);
+    };
+    let (cluster, first, _) = start(KEYS, without_relay).await;
+    let mut options = cluster.options();
+    without_relay(&mut options);
+    let keys = Keyring::parse(&KEYS.replace("outsider", "newcomer")).unwrap();
+    options.access.keyring = Some(Arc::new(keys));
+    options.access.demands = Demands::KeysAndTls;
+    let second = router::start(options).await.unwrap();
+    second.ready().await.unwrap();
+    let (admin, stranger) = (client(&first, "admin"), client(&second, "stranger"));
+    admin.create_table("own-1", 1, 3).await.unwrap();
+    stranger.put("own-1", "mine", "1").await.unwrap();
+    stranger.put("own-missing", "k", "1").await.unwrap_err();
+    admin
+        .put("existing", "private", vec![0; 99_000])
+        .await
+        .unwrap();
+
+    let names = |rows: Vec<v1::TopRow>| {
+        let names = rows.iter().map(|row| format!("{}:{}", row.table, row.name));
+        names.collect::<Vec<_>>().join(" ")
+    };
+    let all = [
+        "existing: own-1:",
+        "existing:0 own-1:0",
+        ":admin :stranger",
+        "existing:private own-1:mine",
+    ];
+    let own = ["own-1:", "own-1:0", ":stranger", "own-1:mine"];
+    for router in [&first, &second] {
+        for (id, expected) in [("operator", all), ("stranger", own)] {
+            let top = client(router, id).top(0).await.unwrap();
+            assert_eq!(top.routers, 2, "{top:?}");
+            let lists = [top.tables, top.shards, top.access_keys, top.partition_keys];
+            assert_eq!(lists.map(names), expected, "{id}");
+        }
+    }
+    let top = client(&second, "newcomer").top(0).await.unwrap();
+    let notice = format!(
+        "Router {} is left out: it does not accept your access key.",
+        first.address()
+    );
+    assert!(top.routers == 1 && top.notices.contains(&notice), "{top:?}");
+
+    // The relay knows no `Top`, like an older router.
+    let mut options = cluster.options();
+    options.timing.describe_timeout = Duration::from_secs(10);
+    let third = router::start(options).await.unwrap();
+    third.ready().await.unwrap();
+    let top = client(&third, "reader").top(0).await.unwrap();
+    let notice = format!(
+        "Router {} is left out: it runs an older version.",
+        first.address()
+    );
+    assert!(top.notices.contains(&notice), "{top:?}");
+
+    // Only the first router has seen the key `admin`.
+    drop(admin);
+    drop(first);
+    let keys = client(&second, "operator")
+        .status()
+        .await
+        .unwrap()
+        .access_keys;
+    let is_used = |id: &str| keys.iter().find(|it| it.id == id).unwrap().last_used_millis > 0;
+    assert_eq!(
+        ["admin", "stranger", "writer"].map(is_used),
+        [true, true, false]
+    );
 }
 
 #[tokio::test]

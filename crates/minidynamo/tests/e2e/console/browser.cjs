@@ -245,6 +245,13 @@ async function keepsAForeignPageOut() {
   server.close();
 }
 
+async function seesAHotKey() {
+  await Promise.all(Array.from({ length: 20 }, () => stored({ ...KEY, id: { S: MARKUP } })));
+  await follow("Top");
+  await page.getByRole("rowheader", { name: MARKUP }).waitFor();
+  await page.goBack();
+}
+
 async function main() {
   const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
   const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"] });
@@ -257,6 +264,7 @@ async function main() {
       logsIn,
       drainsANode,
       createsATable,
+      seesAHotKey,
       editsAnItem,
       opensLargeItems,
       pagesQueriesAndFilters,

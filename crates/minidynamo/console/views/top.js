@@ -1,0 +1,73 @@
+// What causes the load of the whole cluster.
+
+import { call } from "../api.js";
+import { button, card, dataTable, empty, h, loading, patch } from "../dom.js";
+import { bytes, count, short } from "../format.js";
+import { address } from "../page.js";
+
+/**
+ * @typedef {{table?: string, index?: string, access_key?: string, shard?: number, partition_key?: string,
+ *   key_type?: string, work_per_second: number, reads_per_second: number, writes_per_second: number,
+ *   failures_per_second: number, bytes_per_second: number, mean_millis: number}} Row
+ * @typedef {{routers: number, notices: string[], tables: Row[], access_keys: Row[], shards: Row[], partition_keys: Row[]}} Top
+ */
+
+const FIGURES = ["Work", "Reads", "Writes", "Failed", "Data", "Mean time"].map((number) => ({ number }));
+
+/** @param {Row} row */
+function name({ table, index, access_key, shard, partition_key, key_type }) {
+  if (!table) return [access_key];
+  const place = [h("a", { href: address(["tables", table]) }, table), index && ` / ${index}`];
+  if (shard !== undefined) return [`Shard ${shard}`, h("small", {}, " of ", place)];
+  if (partition_key === undefined) return place;
+  return [h("span", { class: `value type-${key_type}`, title: partition_key }, partition_key), h("small", {}, " in ", place)];
+}
+
+/**
+ * @param {string} subject
+ * @param {Row[]} rows
+ * @param {number} total The work that fills a bar.
+ * @param {string} [remark]
+ */
+function list(subject, rows, total, remark) {
+  const cells = rows.map((row) => [
+    name(row),
+    h("progress", { "aria-label": "Share of the work", max: total, value: row.work_per_second }),
+    ...[row.work_per_second, row.reads_per_second, row.writes_per_second, row.failures_per_second].map(short),
+    bytes(row.bytes_per_second),
+    `${short(row.mean_millis)} ms`,
+  ]);
+  const title = `${subject}s`;
+  return rows.length > 0 && card(title, h("span", { class: "hint" }, remark), dataTable(title, [subject, "Share", ...FIGURES], cells));
+}
+
+/** @param {import("../page.js").Page} page */
+export function topView(page) {
+  const [errors, scope] = [h("div"), h("span", { class: "hint" })];
+  const lists = h("div", { class: "stack live busiest" }, loading("the cluster's load"));
+  let isPaused = false;
+  const pause = button("Pause", () => {
+    isPaused = !isPaused;
+    patch(pause, isPaused ? "Continue" : "Pause");
+    refresh();
+  });
+  page.title("Top", scope, pause);
+  page.root.append(errors, lists);
+  const refresh = page.poll(errors, async () => {
+    if (isPaused) return 2000;
+    /** @type {Top} */
+    const top = await call("top");
+    const total = top.tables.reduce((sum, row) => sum + row.work_per_second, 0);
+    patch(scope, `A second, in the last 10 s, at ${count(top.routers, "router")}`);
+    patch(
+      lists,
+      top.notices.map((notice) => h("p", { class: "notice warning" }, notice)),
+      total === 0 && empty("No requests", "The busiest tables, shards and keys appear here while clients read or write items."),
+      list("Table", top.tables, total, "Work: 1 for each 4 KiB read or 1 KiB put"),
+      list("Access key", top.access_keys, total),
+      list("Partition key", top.partition_keys, total, "Estimated from samples"),
+      list("Shard", top.shards, total, "Estimated from samples"),
+    );
+    return 2000;
+  });
+}

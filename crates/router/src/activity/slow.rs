@@ -1,0 +1,163 @@
+//! Logs slow requests for items, and where their time went. It never sees an item or its key.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tracing::warn;
+
+const LINES_PER_SECOND: u32 = 5;
+
+/// Decides which requests a router logs as slow.
+#[derive(Debug)]
+pub struct SlowLog {
+    threshold: Duration,
+    rate: Mutex<Rate>,
+}
+
+#[derive(Debug, Default)]
+struct Rate {
+    second_ends: Option<Instant>,
+    lines: u32,
+    skipped: u64,
+}
+
+impl SlowLog {
+    /// Logs requests that take at least this long.
+    pub fn new(threshold: Duration) -> Arc<Self> {
+        let rate = Mutex::default();
+        Arc::new(Self { threshold, rate })
+    }
+
+    /// If a request gets a line: how many slow ones got none since the last line.
+    fn admit(&self, took: Duration, now: Instant) -> Option<u64> {
+        if took < self.threshold {
+            return None;
+        }
+        let mut rate = self.rate.lock();
+        if rate.second_ends.is_none_or(|end| now >= end) {
+            (rate.second_ends, rate.lines) = (Some(now + Duration::from_secs(1)), 0);
+        }
+        if rate.lines == LINES_PER_SECOND {
+            rate.skipped += 1;
+            return None;
+        }
+        rate.lines += 1;
+        Some(std::mem::take(&mut rate.skipped))
+    }
+}
+
+/// The times of one request. Its *steps* are its operations on the database, which may overlap.
+pub(crate) struct Trace {
+    log: Arc<SlowLog>,
+    pub(crate) arrived: Instant,
+    steps: Mutex<Steps>,
+}
+
+#[derive(Default)]
+struct Steps {
+    count: u32,
+    failed: u32,
+    /// From the start of the first one to the end of the last one.
+    span: Option<(Instant, Instant)>,
+    sum: Duration,
+    /// The part of the sum that they waited for their turn.
+    queued: Duration,
+    longest: Duration,
+    /// Of the longest one. `None` if there is no such table.
+    table: Option<Arc<str>>,
+}
+
+impl Trace {
+    pub(crate) fn new(log: &Arc<SlowLog>) -> Self {
+        Self {
+            log: Arc::clone(log),
+            arrived: Instant::now(),
+            steps: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn queued(&self, wait: Duration) {
+        self.steps.lock().queued += wait;
+    }
+
+    pub(crate) fn step(&self, table: Option<Arc<str>>, begun: Instant, now: Instant, is_ok: bool) {
+        let mut steps = self.steps.lock();
+        let first = steps.span.map_or(begun, |(first, _)| first.min(begun));
+        let took = now - begun;
+        steps.span = Some((first, now));
+        steps.count += 1;
+        steps.failed += u32::from(!is_ok);
+        steps.sum += took;
+        if took >= steps.longest {
+            (steps.longest, steps.table) = (took, table);
+        }
+    }
+
+    /// Logs the request if it was slow.
+    pub(crate) fn end(&self, operation: &str, access_key: Option<&str>) {
+        let (steps, now) = (self.steps.lock(), Instant::now());
+        let Some((first, last)) = steps.span else {
+            return;
+        };
+        let Some(skipped) = self.log.admit(now - self.arrived, now) else {
+            return;
+        };
+        let (queue, shards) = steps.divide(last - first);
+        let millis = |time: Duration| time.as_micros() as f64 / 1000.0;
+        warn!(
+            operation,
+            table = steps.table.as_deref(),
+            access_key,
+            total_ms = millis(now - self.arrived),
+            request_ms = millis(first - self.arrived),
+            queue_ms = millis(queue),
+            shards_ms = millis(shards),
+            response_ms = millis(now - last),
+            steps = steps.count,
+            failed = steps.failed,
+            skipped,
+            "slow request"
+        );
+    }
+}
+
+impl Steps {
+    /// Divides their span between the queue and the shards, as their sum is divided.
+    fn divide(&self, span: Duration) -> (Duration, Duration) {
+        let queue = span.as_nanos() * self.queued.as_nanos() / self.sum.as_nanos().max(1);
+        let queue = Duration::from_nanos(queue as u64).min(span);
+        (queue, span.saturating_sub(queue))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn few_slow_requests_get_a_line_and_the_next_line_counts_the_rest() {
+        let (log, now) = (SlowLog::new(SECOND), Instant::now());
+        assert_eq!(log.admit(SECOND / 2, now), None);
+        let lines = (0..100).filter_map(|_| log.admit(SECOND, now));
+        assert_eq!(lines.collect::<Vec<_>>(), [0; 5]);
+        assert_eq!(log.admit(SECOND, now + SECOND), Some(95));
+        assert_eq!(log.admit(SECOND, now + SECOND), Some(0));
+    }
+
+    #[test]
+    fn steps_that_overlap_share_their_time() {
+        let (trace, begun) = (Trace::new(&SlowLog::new(SECOND)), Instant::now());
+        for (table, seconds) in [("quick", 4), ("slow", 8)] {
+            trace.queued(SECOND * seconds / 4);
+            trace.step(Some(table.into()), begun, begun + SECOND * seconds, true);
+        }
+        let steps = trace.steps.lock();
+        let (first, last) = steps.span.unwrap();
+        assert_eq!(steps.divide(last - first), (SECOND * 2, SECOND * 6));
+        assert_eq!(steps.table.as_deref(), Some("slow"));
+    }
+}
