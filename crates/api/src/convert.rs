@@ -138,6 +138,7 @@ pub fn result_message(
     internal::OperationResult {
         correlation,
         leader: leader.map_or(0, |node| node.0),
+        demand: 0,
         kind: Some(match answer {
             Ok(response) => Kind::Response(response.encode()),
             Err(error) => Kind::Failure(error.into()),

@@ -241,11 +241,9 @@ impl Applier {
                 Ok(applied) => {
                     self.readers.set_leader(shard, gathered.leader);
                     if machine.is_configured() {
-                        self.readers.board().applied(shard);
+                        self.readers.board().wake(shard);
                     }
-                    if machine.retired().is_some() {
-                        self.readers.splits().news.notify_one();
-                    }
+                    self.readers.note_change(shard, machine.retired());
                     if let Some(report) = self.report(shard, &applied) {
                         told.applied(report);
                     }
@@ -407,6 +405,7 @@ impl Applier {
             answer(None);
             return self.broke(shard, &broken);
         }
+        self.readers.note_change(shard, machine.retired());
         let membership = match machine.membership() {
             Ok(membership) => membership,
             Err(broken) => {

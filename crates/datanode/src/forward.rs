@@ -216,6 +216,7 @@ mod tests {
         let refused = Error::new(Reason::NoQuorum, "alone").with("term", 5);
         for result in [Ok(Response::Applied { version: 4 }), Err(refused)] {
             let given = rpc::Answer {
+                demand: environment::Demand::default(),
                 leader,
                 result: result.clone(),
             };

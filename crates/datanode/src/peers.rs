@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::internal::PeerFrame;
-use environment::Network;
+use environment::{Network, Scheduler};
 use model::{NodeId, ShardId};
 use parking_lot::Mutex;
 use rpc::local::LocalNodes;
@@ -37,6 +37,7 @@ pub struct Peers {
     runtime: Handle,
     network: Arc<dyn Network>,
     local: LocalNodes,
+    scheduler: Scheduler,
     links: Mutex<BTreeMap<NodeId, Link>>,
 }
 
@@ -57,8 +58,14 @@ impl Peers {
             runtime,
             network,
             local: LocalNodes::default(),
+            scheduler: Scheduler::default(),
             links: Mutex::default(),
         }
+    }
+
+    /// Tells the peers which clients this scheduler has.
+    pub(crate) fn telling(self, scheduler: Scheduler) -> Self {
+        Self { scheduler, ..self }
     }
 
     /// Calls these nodes directly.
@@ -92,7 +99,7 @@ impl Peers {
     }
 
     fn link(&self, node: NodeId, address: String) -> Result<Link, Error> {
-        let outbox = Arc::new(Outbox::new(self.empty_frame(node)));
+        let outbox = Arc::new(Outbox::new(self.scheduler.clone(), self.empty_frame(node)));
         let _context = self.runtime.enter();
         let connection = || channel(&self.network, &address, &timing());
         let (stream, bulk) = (connection()?, connection()?);
@@ -111,6 +118,7 @@ impl Peers {
             to: to.0,
             incarnation: self.incarnation,
             messages: Vec::new(),
+            demand: self.scheduler.demand_for_nodes().0,
         }
     }
 

@@ -134,6 +134,7 @@ impl Runtime {
         let at_once = parts.environment.threads.are_real();
         for (number, slot) in workers.slots.iter().enumerate() {
             let apply = Apply {
+                environment: parts.environment.clone(),
                 number,
                 applier: Applier::new(
                     parts.store.clone(),

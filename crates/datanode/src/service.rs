@@ -19,7 +19,7 @@ use api::internal::{
     ResultBatch, SnapshotAnswer, SnapshotFrame, SplitRequest, SplitResponse, StoredRequest,
     StoredResponse, VerifyRequest, VerifyResponse,
 };
-use environment::{Clock, Network, Offload};
+use environment::{Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
 use model::{NodeId, TableId};
 use rpc::local::{Answers, LocalNode, Operations};
@@ -47,6 +47,7 @@ pub struct Service {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) offload: Offload,
+    pub(crate) scheduler: Scheduler,
     pub(crate) admission: Admission,
     pub(crate) readers: ReplicaReaders,
     pub(crate) workers: Workers,
@@ -212,6 +213,7 @@ impl Service {
             self.workers.send_all(|| Input::Heard { from, incarnation });
             return Ok(());
         }
+        self.scheduler.hear_node(Demand(frame.demand));
         let mut slots: Vec<Vec<_>> = (0..self.workers.count()).map(|_| Vec::new()).collect();
         for message in frame.messages {
             // A newer version may have sent it. The other groups on this stream must not suffer.

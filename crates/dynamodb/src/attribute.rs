@@ -151,6 +151,7 @@ pub(crate) struct ItemJson(pub(crate) EncodedItem);
 
 impl Serialize for ItemJson {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        stint::give_way();
         let attributes = self.0.iter();
         serializer.collect_map(attributes.map(|(name, value)| (name, ValueJson(value, MAX_DEPTH))))
     }

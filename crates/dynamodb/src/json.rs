@@ -219,6 +219,7 @@ impl<'de> Visitor<'de> for Tree {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Json<'de>, A::Error> {
+        stint::give_way();
         let mut members = Vec::new();
         while let Some((Name(name), value)) = map.next_entry()? {
             if members.is_empty() {

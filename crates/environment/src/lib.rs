@@ -5,6 +5,7 @@
 //! | [`Clock`] | the system's clocks | clocks that drift and jump |
 //! | [`Network`] | TCP | in-memory connections that delay, stall and break |
 //! | [`Memory`] | a limit for the memory of requests and answers | the same |
+//! | [`Scheduler`] | shares the machine between clients and background work | the same |
 //! | [`Threads`] | one thread per [`Stage`] | stages run in turn on one thread, at any chosen speed |
 //! | [`Offload`] | the runtime's thread pool for blocking work | runs immediately on the calling thread |
 //!
@@ -23,6 +24,7 @@ mod http1;
 mod memory;
 mod network;
 mod offload;
+mod scheduler;
 mod threads;
 mod vital;
 
@@ -36,6 +38,8 @@ pub use network::{
     Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped, look_up,
 };
 pub use offload::{Offload, Panicked};
+pub use scheduler::{Cost, Counts, Demand, Flow, Lane, Limits, Priority, Scheduler, Slice, Turn};
+pub use stint::give_way;
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};
 pub use vital::Vital;
 
@@ -50,6 +54,8 @@ pub struct Environment {
     pub threads: Arc<dyn Threads>,
     /// Runs blocking work.
     pub offload: Offload,
+    /// Decides when the requests of clients and background work run.
+    pub scheduler: Scheduler,
 }
 
 impl Default for Environment {
@@ -60,6 +66,7 @@ impl Default for Environment {
             network: Arc::new(Tcp),
             threads: Arc::new(SystemThreads),
             offload: Offload::Threads,
+            scheduler: Scheduler::default(),
         }
     }
 }

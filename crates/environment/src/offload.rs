@@ -50,6 +50,14 @@ impl Offload {
         Some(self.in_place(work))
     }
 
+    /// Like [`Self::try_in_place`], for work that never waits. So it runs in any case.
+    pub(crate) fn compute<T>(work: impl FnOnce() -> T) -> T {
+        match IN_PLACE.try_acquire() {
+            Ok(place) => Self::Threads.in_place(holding(place, work)),
+            Err(_) => work(),
+        }
+    }
+
     /// Runs short work on the calling thread although it may wait for a disk. Another thread takes
     /// over this thread's other tasks meanwhile, which costs a few microseconds.
     pub fn in_place<T>(self, work: impl FnOnce() -> T) -> T {
@@ -99,7 +107,7 @@ async fn within<T: Send + 'static>(
 fn holding<P, T>(place: P, work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     move || {
         let _place = place;
-        work()
+        stint::long_work(work)
     }
 }
 

@@ -31,6 +31,7 @@ impl Routing {
             directory: Directory::new(),
             data_nodes: DataNodes::new(
                 rpc::ConnectionPool::new(Environment::default().network, rpc::Timing::default()),
+                environment::Scheduler::default(),
                 &Timing::default(),
             ),
         };

@@ -32,6 +32,7 @@ pub(crate) mod replicas;
 pub(crate) mod run;
 
 use api::{Error, Reason};
+use environment::Scheduler;
 use model::NodeId;
 use rpc::ConnectionPool;
 
@@ -43,15 +44,17 @@ use leaders::Leaders;
 pub(crate) struct DataNodes {
     pub(crate) pool: ConnectionPool,
     pub(crate) leaders: Leaders,
+    scheduler: Scheduler,
     timing: Timing,
 }
 
 impl DataNodes {
     /// Opens no connections yet.
-    pub(crate) fn new(pool: ConnectionPool, timing: &Timing) -> Self {
+    pub(crate) fn new(pool: ConnectionPool, scheduler: Scheduler, timing: &Timing) -> Self {
         Self {
             pool,
             leaders: Leaders::default(),
+            scheduler,
             timing: timing.clone(),
         }
     }

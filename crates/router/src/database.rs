@@ -7,9 +7,11 @@
 //! | [`call`] | says who asks, and waits for a leader if the caller wants that |
 //! | [`gate`] | checks the caller's rights, and opens tables |
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
+//! | [`measure`] | counts each operation for its table and its access key |
 //! | [`pages`] | reads pages of tables and indexes |
 //! | [`route`] | sends an operation to its shard |
 //! | [`streams`] | reads the shards of streams |
+//! | [`turn`] | lets a request wait for its turn |
 //!
 //! The modules [`transaction`](crate::transaction), [`tables`](crate::tables) and
 //! [`cluster`](crate::cluster) do the work of their operations. They get the parts that they need,
@@ -21,9 +23,11 @@ mod admission;
 pub(crate) mod call;
 pub(crate) mod gate;
 mod items;
+mod measure;
 mod pages;
 mod route;
 mod streams;
+pub(crate) mod turn;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +43,7 @@ use tokio::time::Instant;
 use self::call::Call;
 use self::items::RequestIds;
 use crate::access::insecure::Insecure;
+use crate::activity::Activity;
 use crate::admin::Admin;
 use crate::background::report;
 use crate::cluster::status::{self, Status};
@@ -67,6 +72,7 @@ pub(crate) struct Database {
     pub(crate) memory: Arc<Memory>,
     pub(crate) health: watch::Sender<Health>,
     pub(crate) requests: Requests,
+    pub(crate) activity: Activity,
     pub(crate) insecure: Insecure,
     /// Why the router does not speak DynamoDB's protocol, although it should.
     no_dynamodb: Option<String>,
@@ -82,7 +88,8 @@ impl Database {
         let pool = ConnectionPool::new(network, options.timing.connections.clone())
             .counting(Arc::clone(&memory))
             .with_local(options.local_nodes.clone());
-        let data_nodes = Arc::new(DataNodes::new(pool, &options.timing));
+        let scheduler = options.environment.scheduler.clone();
+        let data_nodes = Arc::new(DataNodes::new(pool, scheduler, &options.timing));
         let sessions = Arc::new(Sessions::default());
         let clock = Arc::clone(&options.environment.clock);
         let own_writes = Arc::new(OwnWrites::new(Arc::clone(&clock), options.recent_writes));
@@ -103,6 +110,7 @@ impl Database {
                 shared: Arc::default(),
             },
             surveys: Surveys::default(),
+            activity: Activity::new(Arc::clone(&directory)),
             own_writes,
             directory,
             data_nodes,
@@ -135,6 +143,8 @@ impl Database {
             splitting_shards,
             oversized_shards,
             requests: self.requests.show(),
+            tables: self.activity.metrics(),
+            scheduler: self.options.environment.scheduler.counts(),
             in_flight: self.data_nodes.pool.operations(),
             request_bytes: self.memory.used(),
             shards: shards.len(),

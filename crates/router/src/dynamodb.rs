@@ -101,7 +101,8 @@ impl Service {
         let operation = operation_of(head)?;
         let grant = self.signer(peer, head, sent)?;
         let options = &self.database.options;
-        let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation));
+        let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
+            .since(deadline - server::TIMEOUT);
         let context = Context {
             call: Call {
                 caller: Caller::Client(&visit),

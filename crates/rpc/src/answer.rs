@@ -1,4 +1,5 @@
 use api::{Error, convert, internal};
+use environment::Demand;
 use model::{NodeId, Response};
 
 /// The outcome of one attempt to run an operation on a data node.
@@ -11,6 +12,8 @@ pub struct Answer {
     pub leader: Option<NodeId>,
     /// The shard's response, or why the node could not get one.
     pub result: Result<Response, Error>,
+    /// Which clients that node has.
+    pub demand: Demand,
 }
 
 impl From<internal::OperationResult> for Answer {
@@ -18,6 +21,7 @@ impl From<internal::OperationResult> for Answer {
         Self {
             leader: (result.leader != 0).then_some(NodeId(result.leader)),
             result: convert::answer(result.kind),
+            demand: Demand(result.demand),
         }
     }
 }

@@ -24,6 +24,9 @@ pub struct Operation {
     /// The operation was forwarded by another data node and must not be forwarded again.
     #[prost(bool, tag = "5")]
     pub forwarded: bool,
+    /// Which clients the sender has: an `environment::Demand`.
+    #[prost(fixed64, tag = "8")]
+    pub demand: u64,
     #[prost(oneof = "operation::Kind", tags = "6, 7")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
@@ -51,6 +54,9 @@ pub struct OperationResult {
     /// The shard's leader as far as the node knows, or 0.
     #[prost(fixed64, tag = "2")]
     pub leader: u64,
+    /// Which clients the sender has: an `environment::Demand`.
+    #[prost(fixed64, tag = "5")]
+    pub demand: u64,
     #[prost(oneof = "operation_result::Kind", tags = "3, 4")]
     pub kind: ::core::option::Option<operation_result::Kind>,
 }
@@ -95,6 +101,9 @@ pub struct PeerFrame {
     /// copy of its data directory.
     #[prost(fixed64, tag = "4")]
     pub incarnation: u64,
+    /// Which clients the sender has: an `environment::Demand`.
+    #[prost(fixed64, tag = "5")]
+    pub demand: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerEnd {}

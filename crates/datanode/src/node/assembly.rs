@@ -76,7 +76,8 @@ impl Opened {
             incarnation,
             Handle::current(),
             environment.network.clone(),
-        ).telling(environment.scheduler.clone());
+        )
+        .telling(environment.scheduler.clone());
         let ((stop, stopping), (tasks, requests)) = (watch::channel(false), Tasks::new());
         let common = Common {
             node,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use api::internal::{GroupMessage, PeerFrame, group_message::Body};
+use environment::Scheduler;
 use futures::Stream;
 use model::limits;
 use parking_lot::Mutex;
@@ -30,6 +31,7 @@ const ENTRY_BYTES: usize = 32;
 pub(super) struct Outbox {
     /// An empty frame with the sender and the receiver.
     envelope: PeerFrame,
+    scheduler: Scheduler,
     state: Mutex<State>,
 }
 
@@ -45,9 +47,10 @@ struct State {
 }
 
 impl Outbox {
-    pub(super) fn new(envelope: PeerFrame) -> Self {
+    pub(super) fn new(scheduler: Scheduler, envelope: PeerFrame) -> Self {
         Self {
             envelope,
+            scheduler,
             state: Mutex::default(),
         }
     }
@@ -140,6 +143,7 @@ impl Stream for Frames {
         drop(state);
         Poll::Ready(Some(PeerFrame {
             messages,
+            demand: self.outbox.scheduler.demand_for_nodes().0,
             ..self.outbox.envelope
         }))
     }
@@ -164,12 +168,16 @@ mod tests {
     use super::*;
 
     fn outbox() -> Arc<Outbox> {
-        Arc::new(Outbox::new(PeerFrame {
-            from: 1,
-            to: 2,
-            incarnation: 3,
-            messages: Vec::new(),
-        }))
+        Arc::new(Outbox::new(
+            Scheduler::default(),
+            PeerFrame {
+                demand: 0,
+                from: 1,
+                to: 2,
+                incarnation: 3,
+                messages: Vec::new(),
+            },
+        ))
     }
 
     fn message(shard: u32, payload: usize) -> GroupMessage {

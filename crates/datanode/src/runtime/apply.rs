@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use environment::Environment;
+
 use super::combining::{Turned, Work};
 use super::workers::Workers;
 use crate::applier::Applier;
@@ -10,6 +12,8 @@ use crate::worker::ApplyJob;
 /// If more keys than this are to be read, the applier's own thread reads them. The submitting
 /// threads have other work.
 const READS_AT_ONCE: usize = 32;
+/// A longer turn holds up other shards so much that floods must slow down.
+const LONG_TURN_MILLIS: u64 = 5;
 
 /// See the [module](self).
 pub(super) struct Apply {
@@ -17,6 +21,7 @@ pub(super) struct Apply {
     pub(super) number: usize,
     pub(super) applier: Applier,
     pub(super) workers: Workers,
+    pub(super) environment: Environment,
 }
 
 /// An item contains the jobs from one turn of the worker.
@@ -31,8 +36,13 @@ impl Work<Vec<ApplyJob>> for Apply {
         }
         let (number, workers) = (self.number, &self.workers);
         let jobs = jobs.into_iter().flatten();
+        let now = || self.environment.clock.now().monotonic_millis;
+        let begun = now();
         self.applier
             .run_and_tell(jobs, &mut |input| workers.send_to(number, input));
+        if now() > begun + LONG_TURN_MILLIS {
+            self.environment.scheduler.note_delay();
+        }
         Turned::Worked
     }
 
@@ -77,6 +87,7 @@ mod tests {
         let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
         let readers = ReplicaReaders::default();
         let mut apply = Apply {
+            environment: Environment::default(),
             number: 0,
             applier: Applier::new(store.clone(), readers, clock, Failed::default()),
             workers: Workers::new(&Tuning::default()),

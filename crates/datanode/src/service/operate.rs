@@ -24,7 +24,7 @@ use std::task::{Context, Poll};
 use api::internal::operation_result::Kind;
 use api::internal::{self, OperationBatch, OperationResult, ResultBatch};
 use api::{Error, convert};
-use environment::{Clock, Offload};
+use environment::{Clock, Demand, Offload, Scheduler};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use model::{Consistency, Key, NodeId, Operation, Read, ShardId, limits};
@@ -82,7 +82,13 @@ impl Service {
     }
 
     fn intake(&self, answers: Answers, backlog: Arc<Backlog>) -> Intake {
+        let scheduler = self.scheduler.clone();
+        let answers = Box::new(move |result| {
+            let demand = scheduler.demand_for_routers().0;
+            answers(OperationResult { demand, ..result });
+        });
         Intake {
+            scheduler: self.scheduler.clone(),
             clock: self.clock.clone(),
             offload: self.offload,
             admission: self.admission.clone(),
@@ -97,6 +103,7 @@ impl Service {
 /// The incoming half of a stream. The outgoing half ends after this has ended and all operations
 /// were answered.
 struct Intake {
+    scheduler: Scheduler,
     clock: Arc<dyn Clock>,
     offload: Offload,
     admission: Admission,
@@ -297,6 +304,7 @@ impl Intake {
         now: u64,
         admitted: &mut Admitted,
     ) -> Result<(), Error> {
+        self.scheduler.hear_router(Demand(operation.demand));
         let shard = ShardId::new(operation.table, operation.shard);
         let (bytes, correlation) = (operation.content_bytes(), operation.correlation);
         let mut decoded = convert::operation(operation.kind)?;
@@ -436,6 +444,7 @@ mod tests {
             Offload::Threads,
         ));
         let intake = Intake {
+            scheduler: Scheduler::default(),
             clock: Arc::new(environment::SystemClock::default()),
             offload: Offload::Threads,
             admission: Admission::new(10, 1000),
@@ -513,6 +522,7 @@ mod tests {
         let (sender, mut results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
         let intake = Intake {
+            scheduler: Scheduler::default(),
             clock,
             offload: Offload::Threads,
             admission: Admission::new(10, 1000),

@@ -161,6 +161,7 @@ async fn unknown_messages_are_skipped_and_counted_and_their_stream_goes_on() {
     // Protobuf decodes a body of a newer version as none.
     let messages = vec![api::internal::GroupMessage::default(); 2];
     let frame = api::internal::PeerFrame {
+        demand: 0,
         from: 99,
         to: cluster.nodes()[0].0,
         messages,

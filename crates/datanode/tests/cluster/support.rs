@@ -143,6 +143,7 @@ impl Cluster {
         let mut client = client(node.address()).await;
         let (frames, queue) = tokio::sync::mpsc::channel(1);
         let frame = PeerFrame {
+            demand: 0,
             from: 99,
             to: node.node_id().0,
             messages: Vec::new(),
@@ -472,6 +473,7 @@ impl Cluster {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let operation = internal::Operation {
+                demand: 0,
                 correlation: 1,
                 table: shard.table.0,
                 shard: shard.number,

@@ -18,12 +18,12 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "dynamodb",
-        &["items", "model"],
+        &["items", "model", "stint"],
         &["tokio", "tonic", "futures", "rand", "hyper"],
     ),
     (
         "storage",
-        &["items", "model", "mutants"],
+        &["items", "model", "mutants", "stint"],
         &["tokio", "tonic", "zookeeper-client"],
     ),
     (
@@ -70,7 +70,12 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     // Generates the code of `api`, so it must work while `api` does not compile.
     ("api-codegen", &[], &["fjall", "zookeeper-client"]),
     ("commit", &[], &[]),
-    ("environment", &["mutants"], &["fjall", "zookeeper-client"]),
+    ("stint", &[], &["tokio"]),
+    (
+        "environment",
+        &["mutants", "stint"],
+        &["fjall", "zookeeper-client"],
+    ),
     // Only with the feature of the same name, see `a_plain_build_has_no_mutants`.
     ("mutants", &[], &["tokio", "tonic", "futures", "rand"]),
     (

@@ -272,7 +272,7 @@ impl Policy {
                 self.maybe_applied |= self.kind == Kind::Write;
                 Verdict::Unknown
             }
-            Outcome::Answer(Answer { leader, result }) => {
+            Outcome::Answer(Answer { leader, result, .. }) => {
                 let (error, verdict) = match result {
                     Ok(Response::Refused(refusal)) => match self.verdict_on_refusal(refusal) {
                         Ok(verdict) => (refusal.into(), verdict),

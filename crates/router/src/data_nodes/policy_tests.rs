@@ -73,7 +73,14 @@ impl Script {
     fn refuses(self, node: NodeId, refusal: Refusal) -> Self {
         let result = Ok(Response::Refused(refusal));
         let leader = None;
-        self.ended(node, Outcome::Answer(Answer { leader, result }))
+        self.ended(
+            node,
+            Outcome::Answer(Answer {
+                demand: environment::Demand::default(),
+                leader,
+                result,
+            }),
+        )
     }
 
     fn succeeds(self, node: NodeId) -> Self {
@@ -146,6 +153,7 @@ impl Script {
 
 fn refusal(reason: Reason, leader: Option<NodeId>) -> Outcome {
     Outcome::Answer(Answer {
+        demand: environment::Demand::default(),
         leader,
         result: Err(Error::new(reason, "as the node says")),
     })
@@ -153,6 +161,7 @@ fn refusal(reason: Reason, leader: Option<NodeId>) -> Outcome {
 
 fn answer(response: Response) -> Outcome {
     Outcome::Answer(Answer {
+        demand: environment::Demand::default(),
         leader: Some(A),
         result: Ok(response),
     })
@@ -719,7 +728,11 @@ fn the_mutants_are_noticed() {
 
 fn moved() -> Outcome {
     let (leader, result) = (None, Err(Error::moved(100)));
-    Outcome::Answer(Answer { leader, result })
+    Outcome::Answer(Answer {
+        demand: environment::Demand::default(),
+        leader,
+        result,
+    })
 }
 
 /// A write that is sent to `A`, for a child that is not listed.

@@ -183,16 +183,20 @@ impl DataNodes {
         let operation = internal::Operation {
             table: request.shard.table.0,
             shard: request.shard.number,
+            demand: self.scheduler.demand_for_nodes().0,
             kind: Some(operation.into()),
             ..internal::Operation::default()
         };
         self.pool.submit(node, operation, request.deadline)
     }
 
-    /// Updates the remembered leader from an attempt's outcome.
+    /// Updates the remembered leader and the scheduler from an attempt's outcome.
     fn learn(&self, request: &Request<'_>, node: NodeId, outcome: &Outcome) {
+        if let Outcome::Answer(answer) = outcome {
+            self.scheduler.hear_answer(answer.demand);
+        }
         let leader = match outcome {
-            Outcome::Answer(Answer { leader, result }) => leader
+            Outcome::Answer(Answer { leader, result, .. }) => leader
                 .filter(|leader| request.replicas.contains(leader))
                 // A replica that refuses may also be wrong about the leader, so its hint does not
                 // count.

@@ -13,6 +13,8 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use super::gate::TableRef;
+use super::measure::Subject;
+use super::turn::{Work, put_bytes};
 use super::{Database, before};
 use crate::access::limits::{Use, read_units, write_units, write_units_of};
 use crate::access::visit::Visit;
@@ -31,15 +33,22 @@ impl Database {
         key: &Key,
         consistency: Consistency,
     ) -> Result<Option<VersionedValue>, Error> {
+        let measure = self.measure(call, Subject::Get(table.name(), key));
         self.check_rate(call, Use::Read)?;
         let attempt = || async {
             let request = self.requests.begin(Kind::Get);
-            let item = self.get_item(table, key, consistency, call.deadline).await;
+            let item = async {
+                let turn = self.turn(call, table.name(), Work::Get(key)).await?;
+                let item = self.get_item(table, key, consistency, call.deadline).await;
+                item.inspect(|item| turn.has_read(size(item.as_ref())))
+            };
+            let item = item.await;
             request.end(failure(&item));
             item
         };
         call.paid_read(attempt, |item| read_units(size(item.as_ref()), consistency))
             .await
+            .inspect(|item| measure.read(size(item.as_ref())))
     }
 
     async fn get_item(
@@ -109,14 +118,13 @@ impl Database {
         write: &Write,
         request: Option<RequestId>,
     ) -> Result<Response, Error> {
+        let measure = self.measure(call, Subject::Write(table.name(), write));
         table.check_writable()?;
         table.check_indexes(write)?;
         self.check_rate(call, Use::Write)?;
         let attempt = || async {
             let counted = self.requests.begin(Kind::of(&write.action));
-            let response = self
-                .write_item(table, write.clone(), request, call.deadline)
-                .await;
+            let response = self.write_item(call, table, write.clone(), request).await;
             counted.end(write_failure(&response));
             response
         };
@@ -125,22 +133,30 @@ impl Database {
         let response = call.retry_until_leader(attempt).await?;
         let rest = || write_units(write, Some(&response)) - write_units(write, None);
         call.caller.charge(Use::Write, rest);
+        measure.wrote(matches!(
+            response,
+            Response::Applied { .. } | Response::Written(_)
+        ));
         Ok(response)
     }
 
     async fn write_item(
         &self,
+        call: Call<'_>,
         table: TableRef<'_>,
         write: Write,
         request: Option<RequestId>,
-        deadline: Instant,
     ) -> Result<Response, Error> {
+        let turn = self.turn(call, table.name(), Work::Write(&write)).await?;
         let request = request
             .filter(|_| !mutant!(FreshIdentityPerCall))
             .unwrap_or_else(|| self.request_ids.next());
         let key = write.key.clone();
         let operation = Command::Write { request, write }.into();
-        let (response, place) = self.operate(table, key.hash(), operation, deadline).await?;
+        let (response, place) = self
+            .operate(table, key.hash(), operation, call.deadline)
+            .await?;
+        turn.has_written(&response);
         match &response {
             Response::Applied { version } | Response::Written(Written { version, .. }) => {
                 self.own_writes.add(place.table.id, &key, *version);
@@ -158,6 +174,7 @@ impl Database {
         writes: &[(TableRef<'_>, Write)],
         token: &str,
     ) -> Result<Vec<u64>, WriteFailure> {
+        let measure = self.measure(call, Subject::TransactWrite(writes));
         for (table, _) in writes {
             table.check_writable()?;
         }
@@ -167,15 +184,19 @@ impl Database {
             .map(|(_, write)| 2.0 * write_units(write, None));
         call.caller.charge(Use::Write, || units.sum());
         let client = call.caller.visit().and_then(Visit::key_id);
+        let work = Work::Transaction {
+            items: writes.len(),
+            bytes: writes.iter().map(|(_, write)| put_bytes(write)).sum(),
+        };
         let attempt = || async {
             let request = self.requests.begin(Kind::TransactWrite);
-            let versions = transaction::write::write(
-                &self.transactions,
-                writes.to_vec(),
-                (client.unwrap_or_default(), token),
-                call.deadline,
-            )
-            .await;
+            let versions = async {
+                let _turn = self.turn(call, first_table(writes), work).await?;
+                let token = (client.unwrap_or_default(), token);
+                transaction::write::write(&self.transactions, writes.to_vec(), token, call.deadline)
+                    .await
+            };
+            let versions = versions.await;
             request.end(versions.as_ref().err().map(|failed| failed.error.reason));
             // What the shards have refused is not repeated.
             match versions {
@@ -201,7 +222,7 @@ impl Database {
         if mutant!(DecisionThrottled) {
             self.check_rate(call, Use::Write)?;
         }
-        versions
+        versions.inspect(|_| measure.wrote(true))
     }
 
     /// Reads several items at a single point in time.
@@ -210,17 +231,33 @@ impl Database {
         call: Call<'_>,
         keys: &[(TableRef<'_>, Key)],
     ) -> Result<Vec<Option<VersionedValue>>, Error> {
+        let measure = self.measure(call, Subject::TransactGet(keys));
         self.check_rate(call, Use::Read)?;
         let attempt = || async {
             let request = self.requests.begin(Kind::TransactGet);
-            let items = transaction::read::read(&self.transactions, keys, call.deadline).await;
+            let items = async {
+                let work = Work::Transaction {
+                    items: keys.len(),
+                    bytes: 0,
+                };
+                let turn = self.turn(call, first_table(keys), work).await?;
+                let items = transaction::read::read(&self.transactions, keys, call.deadline).await;
+                items.inspect(|all| turn.has_read(all.iter().map(|it| size(it.as_ref())).sum()))
+            };
+            let items = items.await;
             request.end(failure(&items));
             items
         };
         let units = |item: &Option<_>| 2.0 * read_units(size(item.as_ref()), Consistency::Strong);
         call.paid_read(attempt, |items| items.iter().map(units).sum())
             .await
+            .inspect(|all| measure.read(all.iter().map(|it| size(it.as_ref())).sum()))
     }
+}
+
+/// A transaction queues with the requests of this table.
+fn first_table<'a, T>(parts: &[(TableRef<'a>, T)]) -> &'a str {
+    parts.first().map_or("", |(table, _)| table.name())
 }
 
 fn size(item: Option<&VersionedValue>) -> usize {

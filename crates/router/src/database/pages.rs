@@ -6,7 +6,9 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
+use super::measure::Subject;
 use super::route::Place;
+use super::turn::Work;
 use super::{Database, before};
 use crate::access::limits::{Use, read_units};
 use crate::admin::shards::{gone, progress_in};
@@ -33,20 +35,12 @@ impl Database {
         scan: &Scan,
         consistency: Consistency,
     ) -> Result<Page, Error> {
-        let attempt = || async {
-            let request = self.requests.begin(Kind::of_page(scan));
-            let page = self
-                .scan_page(
-                    Scanned::Table(table),
-                    scan.clone(),
-                    consistency,
-                    call.deadline,
-                )
-                .await;
-            request.end(failure(&page));
-            page
-        };
-        self.paid_page(call, consistency, attempt).await
+        let measure = self.measure(call, Subject::Page(table.name(), scan));
+        let scanned = Scanned::Table(table);
+        let read = || self.scan_page(scanned, scan.clone(), consistency, call.deadline);
+        self.paid_page(call, table.name(), scan, consistency, read)
+            .await
+            .inspect(|page| measure.read(page.bytes as usize))
     }
 
     /// The same for an index of `owner`. `table` has its entries.
@@ -58,19 +52,33 @@ impl Database {
         scan: &Scan,
         consistency: Consistency,
     ) -> Result<Page, Error> {
+        let measure = self.measure(call, Subject::IndexPage(owner, table, scan));
         let deadline = call.deadline;
         let attempt = || self.index_page(owner, table, source, scan.clone(), consistency, deadline);
-        self.paid_page(call, consistency, attempt).await
+        self.paid_page(call, owner.value.name.as_str(), scan, consistency, attempt)
+            .await
+            .inspect(|page| measure.read(page.bytes as usize))
     }
 
     /// The caller pays for all that was read, also for what a filter has left out.
     async fn paid_page<F: Future<Output = Result<Page, Error>>>(
         &self,
         call: Call<'_>,
+        table: &str,
+        scan: &Scan,
         consistency: Consistency,
-        attempt: impl Fn() -> F,
+        read: impl Fn() -> F,
     ) -> Result<Page, Error> {
         self.check_rate(call, Use::Read)?;
+        let attempt = || async {
+            let request = self.requests.begin(Kind::of_page(scan));
+            let page = match self.turn(call, table, Work::Page(scan)).await {
+                Ok(turn) => read().await.inspect(|it| turn.has_read(it.bytes as usize)),
+                Err(error) => Err(error),
+            };
+            request.end(failure(&page));
+            page
+        };
         call.paid_read(attempt, |page| read_units(page.bytes as usize, consistency))
             .await
     }
@@ -84,9 +92,8 @@ impl Database {
         consistency: Consistency,
         deadline: Instant,
     ) -> Result<Page, Error> {
-        let request = self.requests.begin(Kind::of_page(&scan));
         let entry = self.directory.snapshot().by_id(table).cloned();
-        let page = match entry {
+        match entry {
             Some(entry) => {
                 let entries = self.directory.routes(entry);
                 let index = Scanned::Index(&entries, source);
@@ -100,9 +107,7 @@ impl Database {
                 }
             }
             None => Err(gone()),
-        };
-        request.end(failure(&page));
-        page
+        }
     }
 
     /// A page of a global index with this router's recent writes to `owner`. `None` if an eventual

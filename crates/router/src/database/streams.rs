@@ -12,7 +12,9 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use super::gate::OpenTable;
+use super::measure::Subject;
 use super::route::Place;
+use super::turn::Work;
 use super::{Database, before};
 use crate::access::limits::{Use, read_units};
 use crate::admin::shards::{gone, progress_in};
@@ -46,14 +48,26 @@ impl Database {
         stream: u64,
         range: (Option<u64>, u32),
     ) -> Result<Option<ChangePage>, Error> {
-        let attempt = || self.change_page(shard, stream, range, call.deadline);
-        self.check_rate(call, Use::Read)?;
-        let units = |page: &Option<ChangePage>| {
-            let changes = page.iter().flat_map(|page| &page.changes);
-            let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
-            read_units(images.map(Bytes::len).sum(), Consistency::Eventual)
+        let measure = self.measure(call, Subject::Changes(shard));
+        let bytes = |page: &Option<ChangePage>| page.as_ref().map_or(0, image_bytes);
+        let attempt = || async {
+            let request = self.requests.begin(Kind::ReadStream);
+            let page = async {
+                let turn = self
+                    .turn(call, shard.0.value.name.as_str(), Work::Changes)
+                    .await?;
+                let page = self.change_page(shard, stream, range, call.deadline).await;
+                page.inspect(|page| turn.has_read(bytes(page)))
+            };
+            let page = page.await;
+            request.end(failure(&page));
+            page
         };
-        call.paid_read(attempt, units).await
+        self.check_rate(call, Use::Read)?;
+        let units = |page: &_| read_units(bytes(page), Consistency::Eventual);
+        call.paid_read(attempt, units)
+            .await
+            .inspect(|page| measure.read(bytes(page)))
     }
 
     /// When a shard has logged the change at this position. Also `None` if it has trimmed the change.
@@ -92,16 +106,13 @@ impl Database {
             }
             page_in(answer)
         };
-        let request = self.requests.begin(Kind::ReadStream);
-        let page = if self.own_writes.touch(table.value.id, None)
+        if self.own_writes.touch(table.value.id, None)
             && let Ok(page) = read(Consistency::Strong, before(deadline)).await
         {
             Ok(page)
         } else {
             read(Consistency::Eventual, deadline).await
-        };
-        request.end(failure(&page));
-        page
+        }
     }
 
     /// Sends a read to the shard that has this shard's change log.
@@ -124,6 +135,12 @@ impl Database {
             Err(error) => Err(error),
         }
     }
+}
+
+fn image_bytes(page: &ChangePage) -> usize {
+    let changes = page.changes.iter();
+    let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
+    images.map(Bytes::len).sum()
 }
 
 /// Chooses whom to ask for a stream's shard, and what.

@@ -62,7 +62,8 @@ impl Service {
             }
         });
         let results = outcome(some_at_a_time(reads).await)?;
-        Ok(batch.response(&results))
+        let response = || batch.response(&results);
+        Ok(self.database.encode(call, response).await)
     }
 
     pub(super) async fn batch_write(

@@ -21,7 +21,8 @@ impl Service {
         let table = self.table(call, &get.table, Right::Read).await?;
         let key = get.key(&table.value.settings.schema)?;
         let item = self.get_one(call, &table, &key, get.consistency).await?;
-        Ok(get.response(item.as_ref()))
+        let response = || get.response(item.as_ref());
+        Ok(self.database.encode(call, response).await)
     }
 
     /// Reads an item. `None` if it does not exist.

@@ -44,7 +44,8 @@ impl Service {
         let page = self
             .read_page(call, &table, plan.index, &plan.scan, read.consistency)
             .await?;
-        Ok(read.response(&table.value, &page))
+        let response = || read.response(&table.value, &page);
+        Ok(self.database.encode(call, response).await)
     }
 
     /// Reads a page of a table, or of one of its indexes.

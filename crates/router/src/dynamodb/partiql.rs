@@ -50,7 +50,8 @@ impl Service {
         };
         if let Some(mut selection) = selection {
             self.fill(call, &table, statement, &mut selection).await?;
-            return Ok(execute.page_response(&selection, &table.value)?);
+            let response = || execute.page_response(&selection, &table.value);
+            return Ok(self.database.encode(call, response).await?);
         }
         let write = execute.write(&table.value.settings.schema)?;
         let planned = write.write(&table.value.settings.schema)?;
@@ -108,7 +109,8 @@ impl Service {
             runs.push(self.run_in_batch(call, &batch, planned.as_ref(), identify));
         }
         let outcomes = some_at_a_time(runs.into_iter()).await;
-        Ok(batch.response(&outcomes))
+        let response = || batch.response(&outcomes);
+        Ok(self.database.encode(call, response).await)
     }
 
     async fn plan_in_batch<'s>(
@@ -205,7 +207,8 @@ impl Service {
             let keys = keys.filter_map(|(name, it)| Some((tables.get(name)?, it.key.clone())));
             let keys: Vec<_> = keys.collect();
             let items = self.get_atomically(call, &keys).await?;
-            return Ok(transaction.read_response(&lookups, &items)?);
+            let response = || transaction.read_response(&lookups, &items);
+            return Ok(self.database.encode(call, response).await?);
         }
         let writes = transaction.writes(|name| schema_of(&tables, name))?;
         let committed = self.commit(call, &writes, &tables).await;

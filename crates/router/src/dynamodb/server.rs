@@ -46,7 +46,7 @@ use crate::options::DynamoDb;
 /// The longest body that DynamoDB accepts, in bytes. It holds before and after unpacking.
 pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 /// How long an operation may take. The SDKs wait longer.
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a connection may be idle, including the time for a request's headers. SDKs keep theirs
 /// for up to a minute. If the server closed them first, requests would fail.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -252,18 +252,21 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
     let result = match receive(service, peer, &parts, body, &held).await {
         Ok((sent, unpacked)) => {
             let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
-            let tree = Json::memory(body);
-            let packed = unpacked.as_ref().map_or(0, |_| sent.len());
-            if tree + 2 * body.len() + packed > service.database.memory.share() {
-                // It would never fit, so the client must not repeat it.
-                count_refusal(service, Reason::InvalidRequest);
-                Err(Error::validation(TOO_MANY_VALUES))
-            } else if held.grow(tree) {
-                let deadline = Instant::now() + TIMEOUT;
-                service.execute(peer, &parts, &sent, body, deadline).await
-            } else {
-                Err(overloaded(service, NO_MEMORY))
-            }
+            let request = std::pin::pin!(async {
+                let tree = Json::memory(body);
+                let packed = unpacked.as_ref().map_or(0, |_| sent.len());
+                if tree + 2 * body.len() + packed > service.database.memory.share() {
+                    // It would never fit, so the client must not repeat it.
+                    count_refusal(service, Reason::InvalidRequest);
+                    Err(Error::validation(TOO_MANY_VALUES))
+                } else if held.grow(tree) {
+                    let deadline = Instant::now() + TIMEOUT;
+                    service.execute(peer, &parts, &sent, body, deadline).await
+                } else {
+                    Err(overloaded(service, NO_MEMORY))
+                }
+            });
+            service.database.decoding(body.len(), request).await
         }
         Err(Unread::TooLong) => {
             count_refusal(service, Reason::InvalidRequest);
@@ -344,7 +347,8 @@ async fn receive(
         .map_err(Unread::Unsigned)?;
     // The items are not in these bytes, but in the unpacked ones.
     held.shrink(sent.len());
-    let unpacked = compression.unpack(&sent, held)?;
+    let unpack = || compression.unpack(&sent, held);
+    let unpacked = Box::pin(service.database.scheduler().compute(unpack)).await?;
     Ok((sent, Some(unpacked)))
 }
 

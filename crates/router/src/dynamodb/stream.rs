@@ -136,7 +136,8 @@ impl Service {
         let (shard, range) = ((&table, get.shard), (get.after, get.limit));
         let page = self.database.changes(call, shard, stream.id, range).await?;
         let page = page.ok_or_else(no_such_shard)?;
-        Ok(get.response(&table.value, &stream, page, now_millis)?)
+        let response = || get.response(&table.value, &stream, page, now_millis);
+        Ok(self.database.encode(call, response).await?)
     }
 
     async fn find_stream(

@@ -34,7 +34,9 @@ impl Service {
         let keys = keys.into_iter();
         let keys = keys.filter_map(|(name, key)| Some((tables.get(name)?, key)));
         let keys: Vec<_> = keys.collect();
-        Ok(transaction.response(&self.get_atomically(call, &keys).await?))
+        let items = self.get_atomically(call, &keys).await?;
+        let response = || transaction.response(&items);
+        Ok(self.database.encode(call, response).await)
     }
 
     /// Reads items at a single point in time.

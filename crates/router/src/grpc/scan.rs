@@ -57,8 +57,9 @@ pub(crate) async fn scan(
             version: item.version,
         })
     });
+    let items = || items.collect::<Result<_, Error>>();
     Ok(ScanResponse {
-        items: items.collect::<Result<_, Error>>()?,
+        items: database.encode(call, items).await?,
         next: page.last_key.map(|key| key.partition).unwrap_or_default(),
     })
 }

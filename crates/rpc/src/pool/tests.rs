@@ -191,6 +191,7 @@ async fn is_answered(nodes: &ConnectionPool) -> bool {
 #[tokio::test]
 async fn an_operation_is_answered_over_the_connection_that_is_made_for_it() {
     let answer = Answer {
+        demand: environment::Demand::default(),
         leader: None,
         result: Ok(Response::Item(None)),
     };

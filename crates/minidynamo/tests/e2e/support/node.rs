@@ -72,6 +72,7 @@ impl Direct {
         operation: Operation,
     ) -> Result<Response, Error> {
         let operation = internal::Operation {
+            demand: 0,
             correlation: 7,
             table: shard.table.0,
             shard: shard.number,

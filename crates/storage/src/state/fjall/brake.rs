@@ -2,7 +2,8 @@
 //!
 //! A merge writes its new tables before it removes the old ones. Their size is not known in
 //! advance, because deletions cancel values. So a merge just begins, and a compaction filter checks
-//! the free space as the values pass. The filter changes no value.
+//! the free space as the values pass. The filter changes no value. It also lets waiting threads
+//! have the core.
 
 use std::io;
 use std::panic::RefUnwindSafe;
@@ -12,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use fjall::compaction::filter::{
     CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
 };
+use stint::Stint;
 
 /// A merge checks the free space whenever it has written this many bytes.
 const CHECK_EVERY: usize = 256 << 10;
@@ -58,6 +60,7 @@ impl Factory for Brake {
         Box::new(Merge {
             brake: self.clone(),
             unchecked: CHECK_EVERY,
+            stint: Stint::begin(),
         })
     }
 }
@@ -66,10 +69,12 @@ struct Merge {
     brake: Brake,
     /// The bytes that have passed since the last check.
     unchecked: usize,
+    stint: Stint,
 }
 
 impl CompactionFilter for Merge {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
+        self.stint.give_way();
         self.unchecked += item.key().len() + item.value()?.len();
         if self.unchecked >= CHECK_EVERY {
             self.unchecked = 0;

@@ -128,6 +128,7 @@ impl Iterator for Pieces {
     type Item = Result<Entry, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        stint::give_way();
         loop {
             let next = match self.open.front_mut()? {
                 Open::Key(entry) => entry.take(),

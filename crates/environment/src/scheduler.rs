@@ -1,0 +1,354 @@
+//! Shares a busy router or data node between clients and background work.
+//!
+//! | part | decides |
+//! |---|---|
+//! | `queues` | which request of a client runs next |
+//! | `slices` | when the next step of background work runs |
+//! | `policy` | how much of both may be under way |
+//! | `demand` | what processes tell each other about their clients |
+//!
+//! These are state machines without I/O. [`Scheduler`] gives them the time, and wakes those who
+//! wait. Its task ticks only while there are clients. A tick that comes late shows that the machine
+//! is full.
+
+mod demand;
+mod policy;
+mod queues;
+mod slices;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+pub use self::demand::Demand;
+pub use self::policy::Limits;
+use self::policy::{Observed, Policy};
+use self::queues::Ticket;
+pub use self::queues::{Cost, Flow, Lane};
+pub use self::slices::Priority;
+use crate::Offload;
+
+/// A longer delay of a tick means that the machine is full. Timers alone cause up to 2 ms.
+const LATE: Duration = Duration::from_millis(3);
+/// A computation runs without a lane after this time, in case the lanes' holders are not polled.
+const LANE_PATIENCE: Duration = Duration::from_secs(5);
+
+pub(crate) fn knob(name: &str, default: u64) -> u64 {
+    std::fs::read_to_string(format!("/tmp/knob/{name}"))
+        .ok()
+        .and_then(|it| it.trim().parse().ok())
+        .unwrap_or(default)
+} // KNOB
+
+/// Somebody in a queue.
+trait Waiter {
+    fn has_left(&self) -> bool;
+}
+
+impl<T> Waiter for oneshot::Sender<T> {
+    fn has_left(&self) -> bool {
+        self.is_closed()
+    }
+}
+
+type State = Policy<oneshot::Sender<Turn>, oneshot::Sender<Slice>>;
+
+/// Decides when work runs. Clones share the queues.
+#[derive(Clone)]
+pub struct Scheduler(Arc<Shared>);
+
+struct Shared {
+    limits: Limits,
+    state: Mutex<State>,
+    lanes: Semaphore,
+    is_ticking: AtomicBool,
+    /// What was heard since the last tick.
+    of_routers: AtomicU64,
+    of_nodes: AtomicU64,
+    /// The answers from full nodes since the last tick, minus all other answers.
+    full_answers: AtomicI64,
+    was_delayed: AtomicBool,
+    /// What is told until the next tick.
+    for_nodes: AtomicU64,
+    for_routers: AtomicU64,
+    refused: AtomicU64,
+}
+
+/// For metrics.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// The requests in the queues.
+    pub waiting: usize,
+    /// The requests that have waited too long, since the start.
+    pub refused: u64,
+    /// The [`Cost`] that may be under way.
+    pub window: u64,
+}
+
+/// The right to execute a request. Dropping it lets the next ones in.
+pub struct Turn {
+    scheduler: Scheduler,
+    ticket: Ticket,
+}
+
+/// The right to do a step of background work. Drop it when the step is done.
+pub struct Slice {
+    scheduler: Scheduler,
+    number: u64,
+    bytes: usize,
+}
+
+impl Scheduler {
+    pub fn new(limits: Limits) -> Self {
+        Self(Arc::new(Shared {
+            limits,
+            state: Mutex::new(Policy::new(limits)),
+            lanes: Semaphore::new(limits.cores.max(1)),
+            is_ticking: AtomicBool::default(),
+            of_routers: AtomicU64::default(),
+            of_nodes: AtomicU64::default(),
+            full_answers: AtomicI64::default(),
+            was_delayed: AtomicBool::default(),
+            for_nodes: AtomicU64::default(),
+            for_routers: AtomicU64::default(),
+            refused: AtomicU64::default(),
+        }))
+    }
+
+    /// A turn for a request that need not wait.
+    pub fn try_turn(&self, flow: Flow, cost: Cost) -> Option<Turn> {
+        let ticket = self.0.state.lock().queues.pass(flow, cost);
+        self.keep_ticking();
+        ticket.map(|ticket| self.turn_for(ticket))
+    }
+
+    /// Waits for a turn, after [`Self::try_turn`] has given none. Requests with the same `place` are
+    /// cheaper if they run together. Returns `None` after seconds, or shortly before the deadline.
+    pub async fn turn(
+        &self,
+        flow: Flow,
+        cost: Cost,
+        place: u64,
+        deadline: Instant,
+    ) -> Option<Turn> {
+        let (waiter, turn) = oneshot::channel();
+        self.change(|state| state.queues.join(flow, cost, place, waiter));
+        let now = Instant::now();
+        let patience = deadline.saturating_duration_since(now) * 3 / 4;
+        let turn = timeout_at(now + patience.min(self.0.limits.patience), turn).await;
+        let Ok(Ok(turn)) = turn else {
+            self.0.refused.fetch_add(1, Relaxed);
+            return None;
+        };
+        Some(turn)
+    }
+
+    /// Waits until a step of background work may run. Don't hold a slice meanwhile.
+    pub async fn background(&self, priority: Priority) -> Slice {
+        loop {
+            let (waiter, slice) = oneshot::channel();
+            self.change(|state| state.slices.join(priority, waiter));
+            if let Ok(slice) = slice.await {
+                return slice;
+            }
+        }
+    }
+
+    /// How many bytes a step of background work should have now.
+    pub fn slice_bytes(&self, most: usize) -> usize {
+        most.min(self.0.state.lock().slice_bytes())
+    }
+
+    /// Runs a long computation while another thread takes over this thread's other tasks. The
+    /// caller's own task stands still.
+    pub async fn compute<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _lane = timeout(LANE_PATIENCE, self.0.lanes.acquire()).await;
+        Offload::compute(work)
+    }
+
+    /// What to tell data nodes, in operations and Raft's frames.
+    pub fn demand_for_nodes(&self) -> Demand {
+        Demand(self.0.for_nodes.load(Relaxed))
+    }
+
+    /// What to tell routers, in answers.
+    pub fn demand_for_routers(&self) -> Demand {
+        Demand(self.0.for_routers.load(Relaxed))
+    }
+
+    pub fn hear_router(&self, demand: Demand) {
+        self.hear(&self.0.of_routers, demand);
+    }
+
+    pub fn hear_node(&self, demand: Demand) {
+        self.hear(&self.0.of_nodes, demand);
+    }
+
+    /// Like [`Self::hear_node`]. If most answers come from full nodes, this process slows down too.
+    pub fn hear_answer(&self, demand: Demand) {
+        if demand.has_clients() {
+            let vote = if demand.is_full() { 1 } else { -1 };
+            self.0.full_answers.fetch_add(vote, Relaxed);
+            self.hear_node(demand);
+        }
+    }
+
+    /// Reports that work has waited long for one thread, although cores may be free.
+    pub fn note_delay(&self) {
+        self.0.was_delayed.store(true, Relaxed);
+    }
+
+    pub fn counts(&self) -> Counts {
+        let state = self.0.state.lock();
+        Counts {
+            waiting: state.queues.waiting(),
+            refused: self.0.refused.load(Relaxed),
+            window: state.queues.window,
+        }
+    }
+
+    fn hear(&self, heard: &AtomicU64, demand: Demand) {
+        if demand.has_clients() {
+            if demand.0 & !heard.load(Relaxed) != 0 {
+                heard.fetch_or(demand.0, Relaxed);
+            }
+            self.keep_ticking();
+        }
+    }
+
+    fn turn_for(&self, ticket: Ticket) -> Turn {
+        let scheduler = self.clone();
+        Turn { scheduler, ticket }
+    }
+
+    /// Changes the state, and wakes all who may go on.
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.0.state.lock();
+        change(&mut state);
+        let needs_ticks = !state.is_idle();
+        self.wake(state);
+        if needs_ticks {
+            self.keep_ticking();
+        }
+    }
+
+    fn wake(&self, mut state: MutexGuard<'_, State>) {
+        let slices = state.slices.release(Instant::now());
+        let bytes = state.slice_bytes();
+        self.wake_requests(state);
+        for (waiter, number) in slices {
+            let scheduler = self.clone();
+            let _ = waiter.send(Slice {
+                scheduler,
+                number,
+                bytes,
+            });
+        }
+    }
+
+    fn wake_requests(&self, mut state: MutexGuard<'_, State>) {
+        let turns = state.queues.release();
+        // A turn whose waiter has just left is dropped, which needs the lock.
+        drop(state);
+        for (waiter, ticket) in turns {
+            let _ = waiter.send(self.turn_for(ticket));
+        }
+    }
+
+    fn keep_ticking(&self) {
+        if !self.0.is_ticking.load(Relaxed)
+            && let Ok(runtime) = Handle::try_current()
+            && !self.0.is_ticking.swap(true, Relaxed)
+        {
+            runtime.spawn(self.clone().tick());
+        }
+    }
+
+    async fn tick(self) {
+        let (shared, mut due) = (&*self.0, Instant::now());
+        let late = Duration::from_micros(knob("late", LATE.as_micros() as u64)); // KNOB
+        loop {
+            let now = Instant::now();
+            let observed = Observed {
+                of_routers: Demand(shared.of_routers.swap(0, Relaxed)),
+                of_nodes: Demand(shared.of_nodes.swap(0, Relaxed)),
+                is_full: (now > due + late)
+                    | shared.was_delayed.swap(false, Relaxed)
+                    | (shared.full_answers.swap(0, Relaxed) > 0),
+            };
+            {
+                let mut state = shared.state.lock();
+                let told = state.tick(now, observed);
+                shared.for_nodes.store(told.for_nodes.0, Relaxed);
+                shared.for_routers.store(told.for_routers.0, Relaxed);
+                let is_idle = state.is_idle();
+                // Under the lock, so that whoever comes next starts a new task.
+                shared.is_ticking.store(!is_idle, Relaxed);
+                self.wake(state);
+                if is_idle {
+                    return;
+                }
+                due = now + told.next_tick;
+            }
+            sleep_until(due).await;
+        }
+    }
+}
+
+impl Default for Scheduler {
+    fn default() -> Self {
+        Self::new(Limits::default())
+    }
+}
+
+impl fmt::Debug for Scheduler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Scheduler").field(&self.0.limits).finish()
+    }
+}
+
+impl Turn {
+    /// Says what the request has really cost.
+    pub fn charge(&mut self, cost: u64) {
+        self.ticket.charged = cost;
+    }
+
+    /// Whether the request should let other tasks run first. Reads from memory end without ever
+    /// waiting. A flood of them would queue in the runtime, which is not fair, and never here.
+    pub fn should_yield(&self) -> bool {
+        self.ticket.should_yield
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        let mut state = self.scheduler.0.state.lock();
+        state.queues.finish(&self.ticket);
+        self.scheduler.wake_requests(state);
+    }
+}
+
+impl Slice {
+    /// How many bytes the step should have.
+    pub fn bytes(&self, most: usize) -> usize {
+        most.min(self.bytes)
+    }
+}
+
+impl Drop for Slice {
+    fn drop(&mut self) {
+        let mut state = self.scheduler.0.state.lock();
+        state.slices.finish(self.number, Instant::now());
+        self.scheduler.wake(state);
+    }
+}
+
+#[cfg(test)]
+mod tests;

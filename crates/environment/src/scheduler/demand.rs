@@ -1,0 +1,55 @@
+//! What processes tell each other about their clients.
+//!
+//! A flood must make room for a light client of another router, and so must the background work of
+//! a follower. So each operation, answer and frame of Raft carries one number.
+
+use std::ops::BitOr;
+
+/// A set of bits. The demand of several processes is the union. Older versions send 0.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Demand(pub u64);
+
+/// The bits from this one on each stand for a flood.
+const FIRST_FLOOD: u64 = 3;
+
+impl Demand {
+    pub(super) const NONE: Self = Self(0);
+    /// The sender's machine is full. This bit is never passed on.
+    pub(super) const FULL: Self = Self(1);
+    pub(super) const CLIENTS: Self = Self(2);
+    /// Some clients cause little work.
+    pub(super) const LIGHT: Self = Self(4);
+
+    /// All routers choose the same bit for a flood, so they see whether it is the only one.
+    pub(super) fn flood(hash: u64) -> Self {
+        Self(1 << (FIRST_FLOOD + hash % (64 - FIRST_FLOOD)))
+    }
+
+    pub(super) fn is_full(self) -> bool {
+        self.0 & Self::FULL.0 != 0
+    }
+
+    pub(super) fn has_clients(self) -> bool {
+        self.0 & Self::CLIENTS.0 != 0
+    }
+
+    pub(super) fn has_light_clients(self) -> bool {
+        self.0 & Self::LIGHT.0 != 0
+    }
+
+    pub(super) fn floods(self) -> u32 {
+        (self.0 >> FIRST_FLOOD).count_ones()
+    }
+
+    pub(super) fn of_clients(self) -> Self {
+        Self(self.0 & !Self::FULL.0)
+    }
+}
+
+impl BitOr for Demand {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}

@@ -1,0 +1,222 @@
+//! Sets the window of the clients' requests, and the share of background work.
+//!
+//! Both are halved when the machine is full, and grow slowly otherwise. Their bounds depend on who
+//! else is there:
+//!
+//! | clients | window | background work |
+//! |---|---|---|
+//! | none | | no limit |
+//! | one flood | the widest | a small share |
+//! | several floods | at least [`USUAL_WAVES`] | a small share |
+//! | floods and light clients | at least one wave | a small share, in small steps |
+//! | light clients | at least [`USUAL_WAVES`] | up to half of the cores, in small steps |
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::queues::Queues;
+use super::slices::{Slices, WHOLE};
+use super::{Demand, Waiter};
+
+/// The time between two ticks while there are floods or background work.
+const TICK: Duration = Duration::from_millis(10);
+/// How often the flows are judged.
+const PERIOD: Duration = Duration::from_millis(100);
+/// What others have told counts for this many periods.
+const HEARD_PERIODS: usize = 10;
+/// If the machine was not full for this long, the window grows quickly.
+const CALM: Duration = Duration::from_secs(1);
+/// Room for the bursts of light clients.
+const USUAL_WAVES: u64 = 8;
+const LEAST_SHARE: u32 = WHOLE / 8;
+/// The size of a step of background work beside light clients, and beside floods.
+const SMALL_STEP: usize = 32 << 10;
+const LARGE_STEP: usize = 256 << 10;
+
+/// The sizes that depend on the machine. The unit of costs is that of [`Cost`](super::Cost).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limits {
+    pub cores: usize,
+    /// The cost that leaves a queue at once. Also the narrowest window.
+    pub wave: u64,
+    /// The widest window.
+    pub window: u64,
+    /// A request is refused when it has waited this long.
+    pub patience: Duration,
+}
+
+impl Limits {
+    pub fn for_cores(cores: usize) -> Self {
+        let wave = 1000 * cores.max(2) as u64;
+        Self {
+            cores,
+            wave,
+            window: 200 * wave,
+            patience: Duration::from_secs(5),
+        }
+    }
+}
+
+impl Default for Limits {
+    /// The limits for this machine.
+    fn default() -> Self {
+        Self::for_cores(std::thread::available_parallelism().map_or(1, usize::from))
+    }
+}
+
+/// What has happened since the last tick.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Observed {
+    pub(super) of_routers: Demand,
+    pub(super) of_nodes: Demand,
+    pub(super) is_full: bool,
+}
+
+/// The result of a tick.
+pub(super) struct Told {
+    /// It lacks what nodes have said, or they would repeat it to each other for ever.
+    pub(super) for_nodes: Demand,
+    pub(super) for_routers: Demand,
+    pub(super) next_tick: Duration,
+}
+
+/// What was heard in the last periods, the newest first.
+#[derive(Default)]
+struct Heard([Demand; HEARD_PERIODS]);
+
+impl Heard {
+    /// Returns all that still counts.
+    fn add(&mut self, demand: Demand, is_new_period: bool) -> Demand {
+        if is_new_period {
+            self.0.rotate_right(1);
+            self.0[0] = Demand::NONE;
+        }
+        self.0[0] = self.0[0] | demand.of_clients();
+        self.0.iter().fold(Demand::NONE, |all, one| all | *one)
+    }
+}
+
+/// See the [module](self). `R` waits with a request, `B` with background work.
+pub(super) struct Policy<R, B> {
+    pub(super) queues: Queues<R>,
+    pub(super) slices: Slices<B>,
+    limits: Limits,
+    own: Demand,
+    of_routers: Heard,
+    of_nodes: Heard,
+    all: Demand,
+    period_began: Option<Instant>,
+    last_full: Option<Instant>,
+    k: [u64; 4], // KNOB
+}
+
+impl<R: Waiter, B: Waiter> Policy<R, B> {
+    pub(super) fn new(limits: Limits) -> Self {
+        Self {
+            queues: Queues::new(limits.wave, limits.window),
+            slices: Slices::new(),
+            limits,
+            own: Demand::NONE,
+            of_routers: Heard::default(),
+            of_nodes: Heard::default(),
+            all: Demand::NONE,
+            period_began: None,
+            last_full: None,
+            k: [32, SMALL_STEP as u64, 0, 0], // KNOB
+        }
+    }
+
+    pub(super) fn tick(&mut self, now: Instant, observed: Observed) -> Told {
+        let is_new_period = self.period_began.is_none_or(|at| now >= at + PERIOD);
+        if is_new_period {
+            self.period_began = Some(now);
+            self.own = self.queues.end_period();
+            if !cfg!(feature = "mutants") {
+                self.limits.wave = super::knob("wave", self.limits.wave);
+                self.queues.wave = self.limits.wave;
+                self.k = [
+                    super::knob("grow", 32),
+                    super::knob("step", SMALL_STEP as u64),
+                    super::knob("share", 0),
+                    0,
+                ];
+            } // KNOB
+        }
+        let near = self.own | self.of_routers.add(observed.of_routers, is_new_period);
+        self.all = near | self.of_nodes.add(observed.of_nodes, is_new_period);
+        let mut for_routers = self.all;
+        if observed.is_full && self.all.has_clients() {
+            self.last_full = Some(now);
+            for_routers = for_routers | Demand::FULL;
+        }
+        let is_calm = self.last_full.is_none_or(|at| now >= at + CALM);
+        self.adapt_window(observed.is_full, is_calm);
+        self.adapt_share(observed.is_full);
+        if self.k[2] > 0 {
+            self.slices.share = self.slices.share.map(|_| self.k[2] as u32);
+        } // KNOB
+        let is_busy = self.all.floods() > 0 || self.queues.has_waiters() || self.slices.is_active();
+        Told {
+            for_nodes: near,
+            for_routers,
+            next_tick: if is_busy { TICK } else { PERIOD },
+        }
+    }
+
+    fn adapt_window(&mut self, is_full: bool, is_calm: bool) {
+        let Limits {
+            wave,
+            window: widest,
+            ..
+        } = self.limits;
+        let usual = USUAL_WAVES * wave;
+        let least = match (self.all.has_light_clients(), self.own.floods()) {
+            (true, 1..) => wave,
+            (true, 0) => usual,
+            (false, _) if self.all.floods() > 1 => usual,
+            (false, _) => widest,
+        };
+        let (window, peak) = (self.queues.window, self.queues.take_peak());
+        let window = if is_full {
+            window.min(peak) / 2
+        } else if !self.queues.has_waiters() {
+            // Room that is not used would let the next flood in all at once.
+            window.min(usual.max(2 * peak))
+        } else if is_calm {
+            window + window / 4
+        } else {
+            window + window / self.k[0]
+        };
+        self.queues.window = window.max(least).min(widest);
+        self.queues.is_crowded = least < widest && !is_calm;
+    }
+
+    fn adapt_share(&mut self, is_full: bool) {
+        let part = if self.all.floods() > 0 { 8 } else { 2 };
+        let most = WHOLE * self.limits.cores.max(2) as u32 / part;
+        let share = self.slices.share.unwrap_or(most);
+        let share = if is_full {
+            share / 2
+        } else {
+            share + share / 16
+        };
+        self.slices.share = self
+            .all
+            .has_clients()
+            .then(|| share.clamp(LEAST_SHARE, most));
+    }
+
+    pub(super) fn slice_bytes(&self) -> usize {
+        match self.all {
+            all if all.has_light_clients() => self.k[1] as usize,
+            all if all.has_clients() => LARGE_STEP,
+            _ => usize::MAX,
+        }
+    }
+
+    /// Whether ticks would change nothing.
+    pub(super) fn is_idle(&self) -> bool {
+        self.all == Demand::NONE && self.queues.is_idle()
+    }
+}

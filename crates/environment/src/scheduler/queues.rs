@@ -1,0 +1,350 @@
+//! Fair queues for the requests of clients.
+//!
+//! The cost under way is limited by a *window*, so that the queues behind these stay short. When it
+//! has room, the flow that has got the least sends a *wave* (start-time fair queuing). A wave goes
+//! to one shard if it can. So its writes share an entry, a frame and a sync, and a flood stays
+//! efficient in a narrow window.
+//!
+//! A flow with little under way does not queue. It uses a *reserve* beside the window.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::{Demand, Waiter};
+
+/// The size of the reserve, in waves. Floods may use half of it.
+const RESERVE: u64 = 4;
+/// A flow is a flood if it asks for more waves than this in a period.
+const FLOOD: u64 = 5;
+/// A flood still counts for this many periods after its end.
+const FLOOD_PERIODS: u64 = 3;
+/// A flow is forgotten after this many periods without a request.
+const IDLE_PERIODS: u64 = 20;
+/// A flood is no light client for this many periods.
+const SUSPECT_PERIODS: u64 = IDLE_PERIODS + FLOOD_PERIODS;
+
+/// Requests that queue behind each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Flow {
+    /// A hash of the table and the access key, the same in all processes.
+    pub tenant: u64,
+    pub lane: Lane,
+}
+
+/// A kind of request. The large requests of a tenant don't hold up its small ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    Get,
+    Write,
+    Query,
+    Transaction,
+    Stream,
+    Scan,
+    BatchGet,
+    /// Batches and large items.
+    BulkWrite,
+}
+
+/// The work that a request causes in all processes, roughly in microseconds of a core.
+#[derive(Debug, Clone, Copy)]
+pub enum Cost {
+    Known(u64),
+    /// As much as the recent requests of its flow. The first ones cost this.
+    Usual(u64),
+}
+
+/// A request that is under way.
+#[derive(Debug)]
+pub(super) struct Ticket {
+    flow: Flow,
+    held: u64,
+    way: Way,
+    period: u64,
+    pub(super) charged: u64,
+    pub(super) should_yield: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Reserve,
+    Window,
+    /// Into the window, after a wait.
+    Queue,
+}
+
+/// The cost under way that began in this period and in the last one. Older requests wait for a
+/// leader, a lock or a disk, and cause no work.
+#[derive(Default)]
+struct UnderWay([u64; 2]);
+
+impl UnderWay {
+    fn total(&self) -> u64 {
+        self.0[0] + self.0[1]
+    }
+}
+
+struct Queue<W> {
+    /// By place. The places take turns.
+    waiting: BTreeMap<u64, VecDeque<(Cost, W)>>,
+    next_place: u64,
+    length: usize,
+    under_way: u64,
+    usual: Option<u64>,
+    /// The virtual time at which its last wave ends.
+    served_until: u64,
+    /// What its waves have cost beyond the estimate.
+    debt: u64,
+    /// The cost of this period's requests.
+    asked: u64,
+    /// These three are periods.
+    born: u64,
+    used: u64,
+    flooded: Option<u64>,
+}
+
+impl<W> Queue<W> {
+    fn new(period: u64) -> Self {
+        Self {
+            waiting: BTreeMap::new(),
+            next_place: 0,
+            length: 0,
+            under_way: 0,
+            usual: None,
+            served_until: 0,
+            debt: 0,
+            asked: 0,
+            born: period,
+            used: period,
+            flooded: None,
+        }
+    }
+
+    fn estimate(&self, cost: Cost) -> u64 {
+        match cost {
+            Cost::Known(cost) => cost,
+            Cost::Usual(first) => self.usual.unwrap_or(first),
+        }
+    }
+
+    fn has_flooded(&self, periods: u64, period: u64) -> bool {
+        self.flooded.is_some_and(|at| period - at <= periods)
+    }
+
+    /// Takes the requests of the next place, and of further ones while the wave is small.
+    fn take_wave(&mut self, size: u64) -> Vec<(u64, W)>
+    where
+        W: Waiter,
+    {
+        let (mut wave, mut total) = (Vec::new(), 0);
+        while total <= size / 2 {
+            let places = self.waiting.range(self.next_place..).chain(&self.waiting);
+            let Some(place) = places.map(|(place, _)| *place).next() else {
+                break;
+            };
+            self.next_place = place.wrapping_add(1);
+            let mut requests = self.waiting.remove(&place).unwrap_or_default();
+            while total < size
+                && let Some((cost, waiter)) = requests.pop_front()
+            {
+                self.length -= 1;
+                if !waiter.has_left() {
+                    total += self.estimate(cost);
+                    wave.push((self.estimate(cost), waiter));
+                }
+            }
+            if !requests.is_empty() {
+                self.waiting.insert(place, requests);
+            }
+        }
+        wave
+    }
+}
+
+/// See the [module](self).
+pub(super) struct Queues<W> {
+    pub(super) window: u64,
+    /// Whether floods hold up others at the moment.
+    pub(super) is_crowded: bool,
+    pub(super) wave: u64,
+    flows: BTreeMap<Flow, Queue<W>>,
+    /// The flows that wait, by the virtual time of their next wave.
+    order: BTreeSet<(u64, Flow)>,
+    /// The virtual time of the last wave.
+    clock: u64,
+    period: u64,
+    in_window: UnderWay,
+    in_reserve: UnderWay,
+    /// The most that was in the window since the last call of `take_peak`.
+    peak: u64,
+}
+
+impl<W: Waiter> Queues<W> {
+    pub(super) fn new(wave: u64, window: u64) -> Self {
+        Self {
+            window,
+            is_crowded: false,
+            wave: wave.max(1),
+            flows: BTreeMap::new(),
+            order: BTreeSet::new(),
+            clock: 0,
+            period: 0,
+            in_window: UnderWay::default(),
+            in_reserve: UnderWay::default(),
+            peak: 0,
+        }
+    }
+
+    /// Counts a new request, and lets it in if it need not wait.
+    pub(super) fn pass(&mut self, flow: Flow, cost: Cost) -> Option<Ticket> {
+        let (flow, period) = (distinct(flow), self.period);
+        let queue = self.flows.entry(flow).or_insert_with(|| Queue::new(period));
+        let cost = queue.estimate(cost);
+        queue.asked += cost;
+        queue.used = period;
+        let is_flood = queue.has_flooded(FLOOD_PERIODS, period);
+        let part = if is_flood { self.wave / 2 } else { self.wave };
+        let is_modest = queue.length == 0 && queue.under_way + cost <= part;
+        let way = if is_modest && self.in_reserve.total() < RESERVE * part {
+            Way::Reserve
+        } else if self.order.is_empty() && self.in_window.total() < self.window {
+            Way::Window
+        } else {
+            return None;
+        };
+        queue.under_way += cost;
+        let mut ticket = self.begin(flow, cost, way);
+        ticket.should_yield = is_flood && self.is_crowded;
+        Some(ticket)
+    }
+
+    /// Queues a request that did not pass.
+    pub(super) fn join(&mut self, flow: Flow, cost: Cost, place: u64, waiter: W) {
+        let place = if mutant!(FirstComeFirstServed) {
+            0
+        } else {
+            place
+        };
+        let (flow, period) = (distinct(flow), self.period);
+        let queue = self.flows.entry(flow).or_insert_with(|| Queue::new(period));
+        if queue.length == 0 {
+            self.order
+                .insert((queue.served_until.max(self.clock), flow));
+        }
+        queue.length += 1;
+        queue
+            .waiting
+            .entry(place)
+            .or_default()
+            .push_back((cost, waiter));
+    }
+
+    /// Returns the requests that may run now.
+    pub(super) fn release(&mut self) -> Vec<(W, Ticket)> {
+        let mut released = Vec::new();
+        // A few stragglers don't hold up the next wave.
+        while self.in_window.total() <= self.window.saturating_sub(self.wave * 3 / 4)
+            && let Some((start, flow)) = self.order.pop_first()
+            && let Some(queue) = self.flows.get_mut(&flow)
+        {
+            self.clock = start;
+            let wave = queue.take_wave(self.wave);
+            let cost: u64 = wave.iter().map(|(cost, _)| cost).sum();
+            queue.under_way += cost;
+            queue.served_until = start + cost + std::mem::take(&mut queue.debt);
+            if queue.length > 0 {
+                self.order.insert((queue.served_until, flow));
+            }
+            for (cost, waiter) in wave {
+                released.push((waiter, self.begin(flow, cost, Way::Queue)));
+            }
+        }
+        released
+    }
+
+    fn begin(&mut self, flow: Flow, cost: u64, way: Way) -> Ticket {
+        self.account(way).0[0] += cost;
+        self.peak = self.peak.max(self.in_window.total());
+        Ticket {
+            flow,
+            held: cost,
+            way,
+            period: self.period,
+            charged: cost,
+            should_yield: false,
+        }
+    }
+
+    fn account(&mut self, way: Way) -> &mut UnderWay {
+        match way {
+            Way::Reserve => &mut self.in_reserve,
+            Way::Window | Way::Queue => &mut self.in_window,
+        }
+    }
+
+    pub(super) fn finish(&mut self, ticket: &Ticket) {
+        let age = (self.period - ticket.period) as usize;
+        if let Some(cost) = self.account(ticket.way).0.get_mut(age) {
+            *cost -= ticket.held;
+        }
+        let Some(queue) = self.flows.get_mut(&ticket.flow) else {
+            return;
+        };
+        let extra = ticket.charged.saturating_sub(ticket.held);
+        queue.under_way -= ticket.held;
+        queue.asked += extra;
+        queue.usual = Some((3 * queue.usual.unwrap_or(ticket.charged) + ticket.charged) / 4);
+        if ticket.way == Way::Queue {
+            queue.debt += extra;
+        }
+    }
+
+    /// Begins the next period, and says which clients there are.
+    pub(super) fn end_period(&mut self) -> Demand {
+        let (period, wave, mut demand) = (self.period, self.wave, Demand::NONE);
+        self.flows.retain(|flow, queue| {
+            let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
+            if std::mem::take(&mut queue.asked).max(backlog) > FLOOD * wave {
+                queue.flooded = Some(period);
+            }
+            if queue.has_flooded(FLOOD_PERIODS, period) {
+                let is_bulk = u64::from(flow.lane >= Lane::Scan);
+                demand = demand | Demand::CLIENTS | Demand::flood(flow.tenant ^ is_bulk);
+            } else if queue.born < period && !queue.has_flooded(SUSPECT_PERIODS, period) {
+                demand = demand | Demand::CLIENTS | Demand::LIGHT;
+            } else if queue.used == period {
+                demand = demand | Demand::CLIENTS;
+            }
+            queue.length > 0 || queue.under_way > 0 || period - queue.used < IDLE_PERIODS
+        });
+        self.period += 1;
+        for account in [&mut self.in_window, &mut self.in_reserve] {
+            account.0 = [0, account.0[0]];
+        }
+        demand
+    }
+
+    pub(super) fn take_peak(&mut self) -> u64 {
+        std::mem::replace(&mut self.peak, self.in_window.total())
+    }
+
+    pub(super) fn has_waiters(&self) -> bool {
+        !self.order.is_empty()
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        self.flows.values().map(|queue| queue.length).sum()
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.flows.is_empty()
+    }
+}
+
+fn distinct(flow: Flow) -> Flow {
+    if mutant!(FirstComeFirstServed) {
+        return Flow {
+            tenant: 0,
+            lane: Lane::Get,
+        };
+    }
+    flow
+}

@@ -1,0 +1,229 @@
+//! The scheduler with clients and jobs that only sleep, in paused time.
+
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::*;
+
+const MILLI: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+const WAVE: u64 = 2000;
+
+/// Runs its tasks until it is dropped.
+struct Rig {
+    scheduler: Scheduler,
+    tasks: JoinSet<()>,
+}
+
+/// The number of finished requests or steps.
+type Done = Arc<AtomicU64>;
+
+fn flow(tenant: u64) -> Flow {
+    let lane = Lane::Write;
+    Flow { tenant, lane }
+}
+
+async fn turn(scheduler: &Scheduler, tenant: u64, cost: u64, place: u64) -> Option<Turn> {
+    let (flow, cost) = (flow(tenant), Cost::Known(cost));
+    match scheduler.try_turn(flow, cost) {
+        None => {
+            scheduler
+                .turn(flow, cost, place, Instant::now() + 60 * SECOND)
+                .await
+        }
+        turn => turn,
+    }
+}
+
+impl Rig {
+    fn new() -> Self {
+        Self {
+            scheduler: Scheduler::new(Limits::for_cores(2)),
+            tasks: JoinSet::new(),
+        }
+    }
+
+    /// A machine that is always full.
+    fn full() -> Self {
+        let mut rig = Self::new();
+        rig.repeat(1, |scheduler| async move {
+            scheduler.note_delay();
+            sleep(5 * MILLI).await;
+        });
+        rig
+    }
+
+    fn repeat<F: Future<Output = ()> + Send>(
+        &mut self,
+        tasks: usize,
+        step: impl Fn(Scheduler) -> F + Clone + Send + 'static,
+    ) -> Done {
+        let done = Done::default();
+        for _ in 0..tasks {
+            let (scheduler, done, step) = (self.scheduler.clone(), done.clone(), step.clone());
+            self.tasks.spawn(async move {
+                loop {
+                    step(scheduler.clone()).await;
+                    done.fetch_add(1, Relaxed);
+                }
+            });
+        }
+        done
+    }
+
+    /// Each request takes 10 ms.
+    fn clients(&mut self, count: usize, tenant: u64, (held, charged): (u64, u64)) -> Done {
+        self.repeat(count, move |scheduler| async move {
+            let mut turn = turn(&scheduler, tenant, held, 0).await.unwrap();
+            sleep(10 * MILLI).await;
+            turn.charge(charged);
+        })
+    }
+
+    /// Each step takes 10 ms.
+    fn jobs(&mut self, count: usize, priority: Priority) -> Done {
+        self.repeat(count, move |scheduler| async move {
+            let _slice = scheduler.background(priority).await;
+            sleep(10 * MILLI).await;
+        })
+    }
+}
+
+/// What each does in a second, once things have settled.
+async fn rates<const N: usize>(done: [&Done; N]) -> [u64; N] {
+    sleep(SECOND + MILLI).await;
+    for done in done {
+        done.store(0, Relaxed);
+    }
+    sleep(SECOND).await;
+    done.map(|done| done.load(Relaxed))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_is_held_back_only_beside_others_on_a_full_machine() {
+    let mut rig = Rig::full();
+    let flood = rig.clients(100, 10, (500, 500));
+    assert_eq!(rates([&flood]).await, [10_000]);
+    let light = rig.clients(1, 20, (100, 100));
+    let [flood, light] = rates([&flood, &light]).await;
+    assert_eq!(light, 100, "the light client never waits");
+    assert!((400..=500).contains(&flood), "{flood}");
+
+    let mut rig = Rig::new();
+    let light = rig.clients(1, 20, (100, 100));
+    sleep(SECOND).await;
+    let flood = rig.clients(100, 10, (500, 500));
+    assert_eq!(rates([&flood, &light]).await, [10_000, 100]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn floods_share_by_their_real_cost_and_not_by_their_clients() {
+    let mut rig = Rig::full();
+    let many = rig.clients(300, 10, (500, 500));
+    let large = rig.clients(20, 20, (5000, 5000));
+    let underrated = rig.clients(50, 30, (500, 2000));
+    let [many, large, underrated] = rates([&many, &large, &underrated]).await;
+    for work in [large * 5000, underrated * 2000] {
+        assert!(
+            work.abs_diff(many * 500) < work / 10,
+            "{many} {large} {underrated}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
+    let (mut here, mut there, node) = (Rig::full(), Rig::new(), Rig::new().scheduler);
+    for rig in [&mut here, &mut there] {
+        let node = node.clone();
+        rig.repeat(1, move |router| {
+            node.hear_router(router.demand_for_nodes());
+            node.hear_node(node.demand_for_nodes());
+            router.hear_answer(node.demand_for_routers());
+            sleep(10 * MILLI)
+        });
+    }
+    here.clients(50, 10, (500, 500));
+    there.clients(1, 20, (100, 100));
+    sleep(SECOND).await;
+    assert_eq!(here.scheduler.counts().window, WAVE);
+    drop(there);
+    sleep(4 * SECOND).await;
+    assert_eq!(here.scheduler.counts().window, 200 * WAVE);
+    let router = here.scheduler.clone();
+    drop(here);
+    sleep(5 * SECOND).await;
+    assert!(!router.0.is_ticking.load(Relaxed) && !node.0.is_ticking.load(Relaxed));
+}
+
+fn narrow() -> Scheduler {
+    Scheduler::new(Limits {
+        window: WAVE,
+        ..Limits::for_cores(2)
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn stuck_requests_stop_counting_and_only_a_wait_of_seconds_is_refused() {
+    let (scheduler, begun) = (narrow(), Instant::now());
+    let turns = (0..100).map(|_| async {
+        let turn = turn(&scheduler, 1, 2 * WAVE, 0).await;
+        assert!(turn.is_some() || begun.elapsed() == 5 * SECOND);
+        turn
+    });
+    let turns = futures::future::join_all(turns).await;
+    let granted = turns.into_iter().flatten().count() as u64;
+    assert!((25..=27).contains(&granted), "{granted}");
+    let counts = scheduler.counts();
+    assert_eq!((counts.refused, counts.waiting), (100 - granted, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wave_goes_to_one_place_and_the_places_take_turns() {
+    let (scheduler, served) = (&narrow(), &Mutex::new(Vec::new()));
+    let request = |cost, place| async move {
+        let _turn = turn(scheduler, 1, cost, place).await;
+        served.lock().push(place);
+        sleep(MILLI).await;
+    };
+    let requests = [1, 1, 1, 2, 3, 1, 2, 3].map(|place| request(WAVE / 2, place));
+    futures::future::join(request(2 * WAVE, 0), futures::future::join_all(requests)).await;
+    assert_eq!(*served.lock(), [0, 1, 1, 2, 2, 3, 3, 1, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn background_work_takes_what_is_left_and_repair_comes_first() {
+    let mut rig = Rig::full();
+    let jobs = rig.jobs(8, Priority::Normal);
+    assert_eq!(rates([&jobs]).await, [800]);
+    assert_eq!(rig.scheduler.slice_bytes(1 << 20), 1 << 20);
+    rig.clients(1, 20, (100, 100));
+    let [alone] = rates([&jobs]).await;
+    assert!((11..=14).contains(&alone), "{alone}");
+    assert!(rig.scheduler.slice_bytes(1 << 20) <= 64 << 10);
+    let repairs = rig.jobs(2, Priority::Repair);
+    let [jobs, repairs] = rates([&jobs, &repairs]).await;
+    assert!(jobs >= 10 && repairs >= 85, "{jobs} {repairs}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_hangs_does_not_stop_the_others() {
+    let mut rig = Rig::new();
+    rig.clients(1, 20, (100, 100));
+    sleep(SECOND).await;
+    let _hanging = rig.scheduler.background(Priority::Repair).await;
+    assert_eq!(rates([&rig.jobs(1, Priority::Normal)]).await, [100]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn other_tasks_run_during_a_computation() {
+    let computing = tokio::spawn(async {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let work = move || {
+            tokio::spawn(async move { sender.send(7) });
+            receiver.recv_timeout(60 * SECOND)
+        };
+        Scheduler::default().compute(work).await
+    });
+    assert_eq!(computing.await.unwrap(), Ok(7));
+}
