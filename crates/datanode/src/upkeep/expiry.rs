@@ -1,6 +1,6 @@
 //! Searches the shards that this node leads for expired items, and proposes their deletion.
 //!
-//! The shards take turns, a page at a time, and each page is a slice of background work. A shard is
+//! The shards take turns, a page at a time, and read each in a slice of background work. A shard is
 //! read again only if it has changed or one of its items is due. For a large table that is nearly
 //! always. So a shard rests after a search, in proportion to what it has read.
 
@@ -97,6 +97,8 @@ impl Searches {
             let read =
                 move || (reader.items()?).expiring(&name, after.as_ref(), before_seconds, page);
             let found = links.read(read).await?;
+            // The wait for a commit is no work, and must not lengthen the rest after the slice.
+            drop(slice);
             searched.bytes += found.bytes;
             searched.earliest = searched.earliest.into_iter().chain(found.earliest).min();
             if !found.expired.is_empty() && links.clocks_agree(shard, now_millis).await {
