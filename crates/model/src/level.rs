@@ -30,7 +30,7 @@ impl Level {
     pub const LASTING_CLOSE: Self = Self(7);
     /// Shards split. Features can have sections.
     pub const SPLITS: Self = Self(8);
-    /// Routers share the work of archives and jobs.
+    /// Routers share the work of archives and jobs. Groups quiesce without an absent member.
     pub const SHARING: Self = Self(9);
     /// The level of this version.
     pub const CURRENT: Self = Self::SHARING;

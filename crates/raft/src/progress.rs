@@ -74,6 +74,9 @@ pub(crate) struct Progress {
     denied: Option<(u64, u32)>,
     /// The tick of its latest answer in this term.
     pub(crate) answered_at: u64,
+    /// It has not answered since the leader woke. The leader's clock stood still until then, so
+    /// `answered_at` may be much older than it seems.
+    pub(crate) owes_answer: bool,
     /// The commit index that the follower will know if it receives everything that was sent.
     pub(crate) commit_sent: Index,
     /// The latest ReadIndex round that was sent to it.
@@ -102,6 +105,7 @@ impl Progress {
             fitness: Fitness::Following,
             denied: None,
             answered_at: now,
+            owes_answer: false,
             commit_sent: Index(0),
             read_sent: 0,
             read_echoed: 0,

@@ -1,6 +1,7 @@
 //! The nodes that have fallen silent, and the groups that have quiesced without them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use model::{NodeId, ShardId};
 
@@ -9,18 +10,8 @@ use crate::tuning::Tuning;
 /// A node is absent after this many election timeouts of silence. A replica without a leader asks
 /// for votes more often, so a node that can only send is never absent.
 const ABSENT_TIMEOUTS: u64 = 3;
-/// In each such period, this many leaders check that they still lead.
-const RECHECKS: usize = 256;
-
-/// What the frames of a node say about it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Presence {
-    /// It was heard within an election timeout.
-    Present,
-    /// It is silent, but not for long.
-    Doubtful,
-    Absent,
-}
+/// The longest period of the checks, however much silence the settings allow.
+const MAX_CHECK_TICKS: u64 = 1_000;
 
 /// See the [module](self).
 pub(super) struct Absences {
@@ -30,42 +21,41 @@ pub(super) struct Absences {
     heard_at: BTreeMap<NodeId, u64>,
     /// The groups whose leaders wait for a node's return.
     waiting: BTreeMap<NodeId, BTreeSet<ShardId>>,
-    /// Those of them that have not had their check in this round.
-    unchecked: BTreeSet<ShardId>,
+    /// The same groups, spread over the ticks of the period in which each has one check.
+    checks: Vec<BTreeSet<ShardId>>,
 }
 
 impl Absences {
     pub(super) fn new(tuning: &Tuning) -> Self {
+        // A leader whose check gets no answer needs an election timeout to step down.
+        let silence = tuning.behind_after_silence_millis / tuning.tick_millis.max(1);
+        let period = silence.saturating_sub(tuning.election_ticks.into());
         Self {
             election_ticks: tuning.election_ticks.into(),
             ticks: 0,
             heard_at: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            unchecked: BTreeSet::new(),
+            checks: vec![BTreeSet::new(); period.clamp(1, MAX_CHECK_TICKS) as usize],
         }
     }
 
     /// Called once per tick. Returns the groups whose leaders must check that they still lead.
     pub(super) fn tick(&mut self) -> BTreeSet<ShardId> {
         self.ticks += 1;
-        let period = ABSENT_TIMEOUTS * self.election_ticks;
-        if !self.ticks.is_multiple_of(period) || mutant!(LeadershipNotRechecked) {
+        if mutant!(LeadershipNotRechecked) {
             return BTreeSet::new();
         }
-        if self.unchecked.is_empty() {
-            self.unchecked = self.waiting.values().flatten().copied().collect();
-        }
-        let next = std::iter::from_fn(|| self.unchecked.pop_first());
-        next.take(RECHECKS).collect()
+        std::mem::take(self.checks_at(self.ticks))
     }
 
-    pub(super) fn presence(&self, node: NodeId) -> Presence {
+    fn checks_at(&mut self, tick: u64) -> &mut BTreeSet<ShardId> {
+        let period = self.checks.len() as u64;
+        &mut self.checks[(tick % period) as usize]
+    }
+
+    pub(super) fn is_absent(&self, node: NodeId) -> bool {
         let silence = self.ticks - self.heard_at.get(&node).unwrap_or(&0);
-        match silence / self.election_ticks.max(1) {
-            0 => Presence::Present,
-            1..ABSENT_TIMEOUTS => Presence::Doubtful,
-            _ => Presence::Absent,
-        }
+        silence >= ABSENT_TIMEOUTS * self.election_ticks
     }
 
     /// Records a frame from a node. Returns the groups that have waited for it.
@@ -79,7 +69,14 @@ impl Absences {
 
     /// Sets the nodes that a group waits for.
     pub(super) fn set(&mut self, shard: ShardId, nodes: &[NodeId]) {
-        self.unchecked.remove(&shard);
+        let mut hasher = DefaultHasher::new();
+        shard.hash(&mut hasher);
+        let checks = self.checks_at(hasher.finish());
+        if nodes.is_empty() {
+            checks.remove(&shard);
+        } else {
+            checks.insert(shard);
+        }
         self.waiting.retain(|_, groups| {
             groups.remove(&shard);
             !groups.is_empty()
@@ -95,15 +92,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_groups_take_turns_with_their_checks() {
+    fn any_number_of_groups_is_checked_evenly_within_fifty_ticks() {
         let mut absences = Absences::new(&Tuning::default());
-        for number in 0..3 * RECHECKS as u32 {
+        for number in 0..10_000 {
             absences.set(ShardId::new(1, number), &[NodeId(2)]);
         }
         let mut checked = BTreeSet::new();
-        for _ in 0..3 * ABSENT_TIMEOUTS * absences.election_ticks {
+        for _ in 0..50 {
             let due = absences.tick();
-            assert!(due.len() <= RECHECKS);
+            assert!(due.len() <= 300);
             for shard in due {
                 absences.set(shard, &[NodeId(2)]);
                 assert!(checked.insert(shard));

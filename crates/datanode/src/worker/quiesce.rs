@@ -10,17 +10,23 @@
 //! frame. An absent node gets no empty frames, so none of its replicas can go on relying on this one.
 //!
 //! An absent member may still reach the followers, and win an election whose messages to the old
-//! leader are lost. Empty frames would not reveal that. So such leaders take turns to wake for one
-//! heartbeat, whose answers have the present term.
+//! leader are lost. Empty frames would not reveal that. So such a leader regularly wakes until its
+//! followers have answered a heartbeat. If it was replaced, it steps down within
+//! [`Tuning::behind_after_silence_millis`].
 
 use std::collections::BTreeSet;
 
-use model::{NodeId, ShardId};
+use model::{Level, NodeId, ShardId};
 
-use super::absences::{Absences, Presence};
+use super::absences::Absences;
 use super::group::{Group, Running};
+use super::levels::Levels;
 use super::state::{Turn, Worker, peers};
 use crate::tuning::Tuning;
+
+/// A larger group leaves out no member. It could elect without one of its quiesced followers, which
+/// would begin to miss its leader only after that leader's check.
+const MAX_MEMBERS_WITH_ABSENCE: usize = 4;
 
 impl Worker {
     /// The tick for quiesced groups: sends signs of life to the other nodes, and wakes the groups
@@ -82,7 +88,7 @@ impl Worker {
             _ if !is_quiesced => (Vec::new(), Vec::new()),
             Some(leader) if leader != self.node => (Vec::new(), vec![leader]),
             _ => (peers(group, self.node).into_iter())
-                .partition(|&node| self.absences.presence(node) == Presence::Absent),
+                .partition(|&node| self.absences.is_absent(node)),
         };
         self.relied.set(shard, &relied);
         self.absences.set(shard, &absent);
@@ -99,7 +105,7 @@ impl Worker {
         if let Some(Group::Running(group)) = self.groups.get_mut(&shard)
             && group.is_idle(&self.tuning)
         {
-            group.quiesce(&self.absences);
+            group.quiesce(&self.absences, &self.levels);
             // At once, because an absent node's frame may be the next input.
             self.note_quiesced(shard);
         }
@@ -118,21 +124,20 @@ impl Running {
         done && !self.quarantined && self.replica.idle_ticks() >= Some(enough)
     }
 
-    fn quiesce(&mut self, absences: &Absences) {
-        let is_absent = |node| absences.presence(node) == Presence::Absent;
+    fn quiesce(&mut self, absences: &Absences, levels: &Levels) {
+        let is_absent = |node| absences.is_absent(node);
         let preferred = self.preferred_leader.node();
         if preferred.is_some_and(|node| self.leader() != Some(node) && !is_absent(node)) {
             return;
         }
-        let (members, mut absent) = (self.replica.membership().members(), Vec::new());
-        for member in members.filter(|it| it.id != self.replica.id()) {
-            match absences.presence(NodeId(member.node)) {
-                // The replica's clock stood still, so it may take an old answer for a recent one.
-                Presence::Doubtful if !mutant!(QuiesceWithSilentNode) => return,
-                Presence::Present | Presence::Doubtful => {}
-                Presence::Absent => absent.push(member.id),
-            }
+        let (absent, present): (Vec<_>, Vec<_>) = (self.replica.membership().members())
+            .partition(|it| it.id != self.replica.id() && is_absent(NodeId(it.node)));
+        // A follower of a lower level does not wake its leader when it is asked for its vote.
+        let may_leave_out = absent.len() + present.len() <= MAX_MEMBERS_WITH_ABSENCE
+            && levels.common(present.into_iter()) >= Level::SHARING;
+        if absent.is_empty() || may_leave_out {
+            let absent: Vec<_> = absent.iter().map(|it| it.id).collect();
+            self.replica.quiesce_without(&absent);
         }
-        self.replica.quiesce_without(&absent);
     }
 }

@@ -31,6 +31,7 @@
 //!   message would tell it.
 //! * A member that was [left out](Replica::quiesce_without) is not told to quiesce. It misses the
 //!   heartbeats, and so knows that its data may be old.
+//! * A leader that has woken quiesces again only after each present follower has answered.
 //! * A group without a majority never quiesces. A group that is replacing a member doesn't either.
 
 use super::{Replica, State};
@@ -71,7 +72,7 @@ impl Replica {
                 // The clock is about to stop, so the follower would count as active for ever.
                 !is_active
             } else {
-                is_active && follower.is_level(index)
+                is_active && !follower.owes_answer && follower.is_level(index)
             }
         });
         let members = self.configurations.latest();
@@ -107,6 +108,11 @@ impl Replica {
     /// Ends quiescence: a leader resumes its heartbeats, a follower waits for them again.
     pub fn wake(&mut self) {
         if std::mem::take(&mut self.quiesced) {
+            if let State::Leader(leader) = &mut self.state {
+                for follower in leader.followers.values_mut() {
+                    follower.owes_answer = !mutant!(QuiesceWithSilentNode);
+                }
+            }
             self.send_heartbeats();
         }
     }

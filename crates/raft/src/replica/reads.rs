@@ -108,6 +108,7 @@ impl Replica {
             return;
         };
         follower.answered_at = self.time.now;
+        follower.owes_answer = false;
         let sequence = if mutant!(ReadEchoOfAnyRound) {
             u64::MAX
         } else {

@@ -1,6 +1,6 @@
 //! Scenario tests for quiesced groups.
 
-use model::{Command, NodeId, ShardId, Timestamp, Upkeep};
+use model::{Command, Level, NodeId, ShardId, Timestamp, Upkeep};
 use raft::Role;
 
 use super::ELECTION;
@@ -24,7 +24,19 @@ fn quiesced(write: bool) -> (Harness, NodeId) {
         harness.settle_write(leader, "a", "1");
     }
     harness.ticks(idle());
+    announce(&mut harness, 3, None);
     (harness, leader)
+}
+
+/// Tells all nodes that all but `old` can quiesce without a member.
+fn announce(harness: &mut Harness, nodes: u64, old: Option<NodeId>) {
+    let nodes = (1..=nodes).map(NodeId);
+    for node in nodes.clone() {
+        let levels = nodes.clone().map(|it| (it, Level::SHARING));
+        let levels = levels.chain(old.map(|it| (it, Level::SPLITS)));
+        harness.input(node, Input::Levels(levels.collect()));
+    }
+    harness.settle();
 }
 
 #[test]
@@ -184,6 +196,7 @@ fn a_group_quiesces_without_its_preferred_leader_and_moves_back_to_it() {
     let preferred = NodeId(1);
     let mut harness = Harness::with(3, 1, Some(preferred));
     harness.ticks(idle());
+    announce(&mut harness, 3, None);
     harness.pause(preferred, true);
     harness.ticks(idle());
     let awake = (0..100).filter(|_| {
@@ -255,8 +268,6 @@ pub(super) fn a_quiesced_leader_finds_out_that_it_was_replaced_by_the_member_tha
 #[test]
 fn the_round_of_an_archive_wakes_a_group_only_briefly() {
     let (mut harness, leader) = quiesced(true);
-    let levels = (1..=3).map(|node| (NodeId(node), model::Level::CURRENT));
-    harness.input(leader, Input::Levels(levels.collect()));
     for has_client in [false, true] {
         harness.ticks(idle());
         let time = Timestamp::from_millis(harness.wall_millis());
@@ -272,4 +283,49 @@ fn the_round_of_an_archive_wakes_a_group_only_briefly() {
         harness.ticks(10);
         assert_eq!(harness.is_quiesced(leader, SHARD), !has_client);
     }
+}
+
+#[test]
+fn empty_frames_keep_a_leader_without_a_member_fresh_only_for_the_usual_silence() {
+    let tuning = Tuning::default();
+    let silence = (tuning.behind_after_silence_millis / tuning.tick_millis) as usize;
+    for phase in (0..silence).step_by(7) {
+        let (mut harness, [leader, follower, _]) = without_a_member();
+        harness.ticks(phase);
+        assert!(harness.read_eventually(leader, "a").unwrap().is_some());
+        harness.cut(leader);
+        for _ in 0..silence {
+            hear(&mut harness, leader, follower);
+            harness.ticks(1);
+        }
+        assert_eq!(harness.read_eventually(leader, "a"), Ok(None), "{phase}");
+    }
+}
+
+fn assert_stays_awake(harness: &mut Harness, node: NodeId) {
+    harness.ticks(idle());
+    for _ in 0..ELECTION {
+        harness.ticks(1);
+        assert!(!harness.is_quiesced(node, SHARD));
+    }
+}
+
+#[test]
+fn a_member_is_left_out_only_if_the_present_ones_know_the_level() {
+    let (mut harness, leader) = quiesced(true);
+    let [follower, away] = harness.others(leader);
+    announce(&mut harness, 3, Some(follower));
+    harness.cut(away);
+    assert_stays_awake(&mut harness, leader);
+    announce(&mut harness, 3, Some(away));
+    until_quiesced(&mut harness, leader);
+}
+
+#[test]
+fn a_group_of_five_leaves_out_no_member() {
+    let mut harness = Harness::new(5);
+    let leader = harness.elect();
+    announce(&mut harness, 5, None);
+    harness.cut(NodeId(leader.0 % 5 + 1));
+    assert_stays_awake(&mut harness, leader);
 }
