@@ -50,6 +50,9 @@ pub struct Job {
     /// [`Level::LASTING_CLOSE`](crate::Level::LASTING_CLOSE).
     #[serde(default)]
     pub is_wide: bool,
+    /// A router had the bucket when the job was added. Older controllers drop this.
+    #[serde(default)]
+    pub had_bucket: bool,
     /// How far it has come.
     pub progress: Progress,
     /// `None` while it runs. After that the record does not change.

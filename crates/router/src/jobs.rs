@@ -83,10 +83,11 @@ pub(crate) fn title(job: &Job) -> String {
     format!("{kind} {} of table {}", job.id, job.table)
 }
 
-/// Whether a router has worked on the job, and so had its bucket.
-fn has_begun(admin: &Admin, job: &Job) -> bool {
+/// Whether a router had the job's bucket, when the job was added or to work on it.
+fn had_bucket(admin: &Admin, job: &Job) -> bool {
     let snapshot = admin.directory.snapshot();
-    job.files.is_some()
+    job.had_bucket
+        || job.files.is_some()
         || snapshot
             .tables()
             .any(|it| it.value.export() == Some(job.id))
@@ -100,7 +101,7 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
     };
     let reporter = reporter(admin, &job);
     // The routers with the bucket may only be restarting. One that returns takes the job.
-    if !admin.options.export_buckets.contains_key(&job.bucket) && has_begun(admin, &job) {
+    if !admin.options.export_buckets.contains_key(&job.bucket) && had_bucket(admin, &job) {
         reporter.trouble(Some(format!("no router has bucket {}", job.bucket)));
         tokio::time::sleep(admin.options.timing.backups.job_patience).await;
     }

@@ -336,6 +336,7 @@ impl Common {
             tasks,
             stop: self.stopping.clone(),
             tables: self.readers.splits().tables.clone(),
+            readers: self.readers.clone(),
             epoch_begun: None,
         }
     }

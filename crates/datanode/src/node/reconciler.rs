@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use coordination::records::{Epoch, LiveNodeRecord, MemberRecord};
@@ -35,6 +36,7 @@ use crate::device::DataDirError;
 use crate::forward::Forwarder;
 use crate::health::Health;
 use crate::peers::Peers;
+use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::scope::Scope;
 use crate::tasks::Task;
@@ -109,6 +111,7 @@ pub(super) struct Reconciler {
     pub(super) peers: Arc<Peers>,
     pub(super) forwarder: Forwarder,
     pub(super) workers: Workers,
+    pub(super) readers: ReplicaReaders,
     pub(super) health: watch::Sender<Health>,
     pub(super) tasks: mpsc::Receiver<Task>,
     pub(super) stop: watch::Receiver<bool>,
@@ -368,6 +371,10 @@ impl Reconciler {
             members, levels, ..
         } = &self.known;
         self.workers.send_all(|| Input::Levels(levels.clone()));
+        // An unknown level is the lowest.
+        let lowest = members.keys().map(|id| levels.get(id)).min().flatten();
+        let all_share = &self.readers.board().all_share;
+        all_share.store(lowest >= Some(&Level::SHARING), Ordering::Relaxed);
         self.peers.set_members(members);
         self.forwarder.set_members(members);
     }

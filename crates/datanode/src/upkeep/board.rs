@@ -24,6 +24,8 @@ pub(crate) struct Board {
     pub(crate) space_is_short: AtomicBool,
     /// The bytes by which all streams together may still grow in such a shortage.
     pub(crate) stream_allowance: AtomicU64,
+    /// Whether all data nodes of the cluster have [`model::Level::SHARING`].
+    pub(crate) all_share: AtomicBool,
     /// The replicas that may have changed since upkeep last looked.
     changed: Mutex<BTreeSet<ShardId>>,
     /// Wakes the tasks of a shard.

@@ -43,6 +43,7 @@ fn import(millis: u64) -> Job {
         export: None,
         files: None,
         is_wide: true,
+        had_bucket: true,
         progress: Progress::default(),
         end: None,
     }

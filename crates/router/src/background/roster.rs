@@ -67,8 +67,9 @@ impl Roster {
         let rank = |(id, router): &(&RouterId, &RouterRecord)| {
             let is_proven = demand.proof.is_none_or(|it| self.has(router, it));
             (
-                is_proven,
+                // Routers lose and regain a proof at different moments of one outage.
                 router.offer.begun.contains(&demand.key),
+                is_proven,
                 !is_proven && self.controller == Some(**id),
                 xxh3_64_with_seed(&demand.key.to_le_bytes(), id.0),
             )
@@ -76,6 +77,10 @@ impl Roster {
         let routers = self.routers.iter();
         let able = routers.filter(|(_, router)| demand.needs.iter().all(|it| self.has(router, it)));
         able.max_by_key(rank).map(|(id, _)| *id).or(self.controller)
+    }
+
+    pub(crate) fn anyone_has(&self, ability: &str) -> bool {
+        self.routers.values().any(|it| self.has(it, ability))
     }
 
     fn has(&self, router: &RouterRecord, ability: &str) -> bool {
@@ -162,7 +167,7 @@ mod tests {
             (&["", "store"], &[1]),
             (&["", ""], &[0]),
             (&["store works", "store works begun"], &[1]),
-            (&["store works", "store begun"], &[0]),
+            (&["store works", "store begun"], &[1]),
             (
                 &["store=b works", "store=a works", "store=a works"],
                 &[1, 2],

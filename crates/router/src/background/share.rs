@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use coordination::records::RouterOffer;
 use coordination::tree::Node;
@@ -10,6 +11,7 @@ use model::job::{Job, JobId};
 use model::{LoadFrom, RouterId, Table, TableId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::backoff::Backoff;
@@ -22,6 +24,8 @@ const STORE: &str = "backup store";
 const CHECKED_STORE: &str = "checked backup store";
 /// A router announces this many keys of begun work, so that its record stays small.
 const MAX_BEGUN: usize = 1000;
+/// For this many rounds of an idle archive, a router keeps begun work that only others can do.
+const PATIENT_ROUNDS: u32 = 5;
 
 #[derive(Default)]
 pub(crate) struct Share {
@@ -31,15 +35,36 @@ pub(crate) struct Share {
     /// Notified when this router's abilities change.
     pub(crate) abilities_changed: Notify,
     is_store_checked: AtomicBool,
-    /// The number of [`Begun`] for each key.
-    begun: Mutex<BTreeMap<u64, usize>>,
+    hold: Mutex<Hold>,
+    /// The number of [`Begun`] for each key, and whether its work needs the store.
+    begun: Mutex<BTreeMap<(u64, bool), usize>>,
+}
+
+/// Decides whether a router keeps its begun work while its store fails.
+#[derive(Default)]
+struct Hold {
+    /// A store that has never worked has nothing that is worth the wait.
+    has_worked: bool,
+    /// Since when the store has worked only for other routers.
+    alone_since: Option<Instant>,
+}
+
+impl Hold {
+    fn keeps(&mut self, works: bool, works_for_any: bool, now: Instant, limit: Duration) -> bool {
+        self.has_worked |= works;
+        if works || !works_for_any {
+            self.alone_since = None;
+            return true;
+        }
+        self.has_worked && now - *self.alone_since.get_or_insert(now) < limit
+    }
 }
 
 /// While it lives, a new router does not take the work with its key. Otherwise one that keeps
 /// restarting would let no long copy end.
 pub(crate) struct Begun<'a> {
     share: &'a Share,
-    key: u64,
+    key: (u64, bool),
 }
 
 impl Share {
@@ -50,7 +75,7 @@ impl Share {
     }
 
     pub(crate) fn begin(&self, demand: &Demand) -> Begun<'_> {
-        let key = demand.key;
+        let key = (demand.key, demand.proof.is_some());
         *self.begun.lock().entry(key).or_default() += 1;
         Begun { share: self, key }
     }
@@ -113,6 +138,11 @@ fn bucket(name: &str) -> String {
     format!("bucket {name}")
 }
 
+pub(crate) fn anyone_has_bucket(admin: &Admin, name: &str) -> bool {
+    admin.options.export_buckets.contains_key(name)
+        || admin.shared.share.roster.borrow().anyone_has(&bucket(name))
+}
+
 /// What this router announces.
 pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     let (options, share) = (&admin.options, &admin.shared.share);
@@ -124,10 +154,17 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     if options.backup_store.is_some() {
         abilities.insert(STORE.to_owned(), String::new());
     }
-    if share.is_store_checked.load(Ordering::Relaxed) {
+    let works = share.is_store_checked.load(Ordering::Relaxed);
+    if works {
         abilities.insert(CHECKED_STORE.to_owned(), String::new());
     }
-    let begun = share.begun.lock().keys().take(MAX_BEGUN).copied().collect();
+    let works_for_any = share.roster.borrow().anyone_has(CHECKED_STORE);
+    let limit = options.timing.backups.round_every * PATIENT_ROUNDS;
+    let now = Instant::now();
+    let keeps = share.hold.lock().keeps(works, works_for_any, now, limit);
+    let all = share.begun.lock();
+    let kept = all.keys().filter(|(_, needs_store)| keeps || !needs_store);
+    let begun = kept.map(|(key, _)| *key).take(MAX_BEGUN).collect();
     RouterOffer { abilities, begun }
 }
 
@@ -186,6 +223,31 @@ pub(crate) async fn watch(store: &dyn Coordination, node: &Node) -> Watch {
         match store.watch(&node.path()).await {
             Ok(watch) => return watch,
             Err(_) => backoff.pause().await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn begun_work_is_given_up_only_after_the_store_has_long_worked_for_others_alone() {
+        let (mut hold, start, limit) = (Hold::default(), Instant::now(), Duration::from_mins(5));
+        for (minute, works, works_for_any, expected) in [
+            (0, false, true, false),
+            (1, true, true, true),
+            (2, false, true, true),
+            (3, false, false, true),
+            (60, false, true, true),
+            (64, false, true, true),
+            (65, false, true, false),
+            (66, true, true, true),
+            (67, false, true, true),
+        ] {
+            let now = start + Duration::from_mins(minute);
+            let keeps = hold.keeps(works, works_for_any, now, limit);
+            assert_eq!(keeps, expected, "{minute}");
         }
     }
 }

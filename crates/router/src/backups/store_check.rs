@@ -61,7 +61,7 @@ async fn look_for_mark(admin: &Admin) -> Infallible {
         report(admin, Some(trouble.to_owned()));
         return std::future::pending().await;
     };
-    let mut found_at = None;
+    let (mut found_at, mut has_failed) = (None, false);
     loop {
         let trouble = match timeout(timing.store_timeout, mark::check(admin, &**store)).await {
             Ok(Ok(())) => None,
@@ -71,8 +71,10 @@ async fn look_for_mark(admin: &Admin) -> Infallible {
         if trouble.is_none() {
             found_at = Some(Instant::now());
         }
-        // One failed request must not move the router's work, because copies would begin again.
-        let is_checked = found_at.is_some_and(|it| it.elapsed() <= timing.round_every / 2);
+        // One failed request must not move the router's work, however long it has taken.
+        let fails_again = std::mem::replace(&mut has_failed, trouble.is_some()) && has_failed;
+        let is_checked =
+            found_at.is_some_and(|it| !fails_again || it.elapsed() <= timing.round_every / 2);
         admin.shared.share.set_store_checked(is_checked);
         report(admin, trouble);
         sleep(timing.round_every / CHECKS_IN_A_ROUND).await;

@@ -7,6 +7,7 @@ use model::LoadFrom;
 use model::job::{Export, Job, JobId, Progress};
 
 use crate::admin::Admin;
+use crate::background::share;
 use crate::backups::restore::Point;
 use crate::directory::{read, unavailable};
 
@@ -91,6 +92,7 @@ pub(crate) async fn add(
         export: point.map(|point| export(admin, new, point)),
         files: None,
         is_wide: new.is_wide,
+        had_bucket: share::anyone_has_bucket(admin, &new.bucket),
         progress: Progress::default(),
         end: None,
     };

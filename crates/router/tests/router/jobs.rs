@@ -495,5 +495,10 @@ async fn a_job_runs_only_on_a_router_with_its_bucket_and_waits_for_one() {
     site.bucket.allow(usize::MAX);
     let _next = Client::start(right).await;
     assert_eq!(site.end(&begun).await["ImportedItemCount"], ITEMS);
+    // The router that took the calls lacks the bucket, but has noted that others had it.
+    let session = site.cluster.store.session();
+    let jobs = registry::read_jobs(&*session).await.unwrap();
+    let noted: Vec<_> = jobs.entries.values().map(|it| it.had_bucket).collect();
+    assert_eq!(noted, [true, true]);
     assert_eq!(site.items("books").await, items(0..ITEMS));
 }

@@ -11,9 +11,13 @@
 //! A shard of the index applies the entries only if it has no change from P on. So they never
 //! replace newer ones, however late they come. Its cursor shows whether it has applied them. If
 //! not, the page goes through the change log. So do a few items whenever step 1 has logged nothing.
+//!
+//! After a split, an older leader would not shut out its parent's late pages. So all pages go through
+//! the change log while the cluster has an older data node.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use environment::{Priority, give_way};
@@ -76,9 +80,12 @@ impl Feeder<'_> {
         }
         let (reader, table) = (self.reader.clone(), self.table);
         let most = (self.links.tuning.backfill_items, bytes);
-        let read = move || Page::read(&reader.items()?, shard, table, held, most);
+        let is_direct = self.links.readers.board().all_share.load(Ordering::Relaxed);
+        // A page that is logged anyway gains nothing by being short.
+        let short_until = is_direct.then_some(held);
+        let read = move || Page::read(&reader.items()?, shard, table, short_until, most);
         let mut page = self.links.read(read).await??;
-        if page.position > held && self.send_directly(&mut page).await.is_some() {
+        if is_direct && page.position > held && self.send_directly(&mut page).await.is_some() {
             page.keys = page.keys.pop().into_iter().collect();
         }
         let is_last = page.last_key.is_none();
@@ -124,12 +131,12 @@ impl Feeder<'_> {
 }
 
 impl Page {
-    /// `None` if the backfill has ended. The index table may have the changes up to `held`.
+    /// `None` if the backfill has ended. The page is short up to the position `short_until`.
     fn read(
         items: &Items,
         shard: ShardId,
         table: TableId,
-        held: u64,
+        short_until: Option<u64>,
         (limit, bytes): (u32, usize),
     ) -> Result<Option<Self>, ReadError> {
         let configured = items.configured()?.ok_or(ReadError::NoIndex)?;
@@ -161,7 +168,7 @@ impl Page {
         let projection = index.projection(&schema.keys);
         for (own, item) in found.items {
             give_way();
-            if position <= held && page.keys.len() == LOGGED_ENTRIES {
+            if short_until.is_some_and(|it| position <= it) && page.keys.len() == LOGGED_ENTRIES {
                 page.last_key = page.keys.last().cloned();
                 break;
             }
