@@ -53,18 +53,16 @@ impl Offload {
     /// Like [`Self::try_in_place`], for work that never waits. So it runs in any case.
     pub(crate) fn compute<T>(work: impl FnOnce() -> T) -> T {
         match IN_PLACE.try_acquire() {
-            Ok(place) => Self::Threads.in_place(holding(place, work)),
-            Err(_) => work(),
+            Ok(place) if has_threads() => Self::Threads.in_place(holding(place, work)),
+            _ => work(),
         }
     }
 
     /// Runs short work on the calling thread although it may wait for a disk. Another thread takes
     /// over this thread's other tasks meanwhile, which costs a few microseconds.
     pub fn in_place<T>(self, work: impl FnOnce() -> T) -> T {
-        use tokio::runtime::{Handle, RuntimeFlavor};
-        let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
-        match (self, flavor) {
-            (Self::Threads, Ok(RuntimeFlavor::MultiThread)) => tokio::task::block_in_place(work),
+        match self {
+            Self::Threads if has_threads() => tokio::task::block_in_place(work),
             _ => work(),
         }
     }
@@ -92,6 +90,12 @@ impl Offload {
             Self::Inline => Ok(work()),
         }
     }
+}
+
+/// Whether another thread can take over the tasks of this one.
+fn has_threads() -> bool {
+    use tokio::runtime::{Handle, RuntimeFlavor};
+    Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread)
 }
 
 async fn within<T: Send + 'static>(

@@ -40,14 +40,7 @@ const LATE: Duration = Duration::from_millis(3);
 /// A computation runs without a lane after this time, in case the lanes' holders are not polled.
 const LANE_PATIENCE: Duration = Duration::from_secs(5);
 
-pub(crate) fn knob(name: &str, default: u64) -> u64 {
-    std::fs::read_to_string(format!("/tmp/knob/{name}"))
-        .ok()
-        .and_then(|it| it.trim().parse().ok())
-        .unwrap_or(default)
-} // KNOB
-
-/// Somebody in a queue.
+/// A request or a step in a queue.
 trait Waiter {
     fn has_left(&self) -> bool;
 }
@@ -170,7 +163,12 @@ impl Scheduler {
     /// caller's own task stands still.
     pub async fn compute<T>(&self, work: impl FnOnce() -> T) -> T {
         let _lane = timeout(LANE_PATIENCE, self.0.lanes.acquire()).await;
-        Offload::compute(work)
+        let (result, waited) = Offload::compute(|| (work(), stint::waited()));
+        // Ticks are on time beside work that yields, although no core is free.
+        if waited > LATE {
+            self.note_delay();
+        }
+        result
     }
 
     /// What to tell data nodes, in operations and Raft's frames.
@@ -273,13 +271,12 @@ impl Scheduler {
 
     async fn tick(self) {
         let (shared, mut due) = (&*self.0, Instant::now());
-        let late = Duration::from_micros(knob("late", LATE.as_micros() as u64)); // KNOB
         loop {
             let now = Instant::now();
             let observed = Observed {
                 of_routers: Demand(shared.of_routers.swap(0, Relaxed)),
                 of_nodes: Demand(shared.of_nodes.swap(0, Relaxed)),
-                is_full: (now > due + late)
+                is_full: (now > due + LATE)
                     | shared.was_delayed.swap(false, Relaxed)
                     | (shared.full_answers.swap(0, Relaxed) > 0),
             };
@@ -318,12 +315,6 @@ impl Turn {
     /// Says what the request has really cost.
     pub fn charge(&mut self, cost: u64) {
         self.ticket.charged = cost;
-    }
-
-    /// Whether the request should let other tasks run first. Reads from memory end without ever
-    /// waiting. A flood of them would queue in the runtime, which is not fair, and never here.
-    pub fn should_yield(&self) -> bool {
-        self.ticket.should_yield
     }
 }
 

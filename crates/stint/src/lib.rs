@@ -19,6 +19,8 @@ thread_local! {
 #[derive(Debug, Clone, Copy)]
 pub struct Stint {
     end: Instant,
+    /// The sum of the waits before all stints so far.
+    waited: Duration,
 }
 
 impl Stint {
@@ -28,7 +30,7 @@ impl Stint {
 
     fn after(waited: Duration, now: Instant) -> Self {
         let end = now + SHORTEST.max(waited / WAIT_PER_WORK);
-        Self { end }
+        Self { end, waited }
     }
 
     /// If the stint is over, yields and begins the next one.
@@ -37,7 +39,9 @@ impl Stint {
         if paused >= self.end {
             std::thread::yield_now();
             let now = Instant::now();
+            let earlier = self.waited;
             *self = Self::after(now - paused, now);
+            self.waited += earlier;
         }
     }
 }
@@ -61,6 +65,11 @@ pub fn give_way() {
         stint.give_way();
         CURRENT.set(Some(stint));
     }
+}
+
+/// How long the current [`long_work`] has waited for other threads.
+pub fn waited() -> Duration {
+    CURRENT.get().map_or(Duration::ZERO, |stint| stint.waited)
 }
 
 #[cfg(test)]

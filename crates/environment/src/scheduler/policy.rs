@@ -20,7 +20,9 @@ use super::slices::{Slices, WHOLE};
 use super::{Demand, Waiter};
 
 /// The time between two ticks while there are floods or background work.
-const TICK: Duration = Duration::from_millis(10);
+const TICK: Duration = Duration::from_millis(5);
+/// On a crowded machine, a flood may spend one window in this time.
+const ROUND: Duration = Duration::from_millis(7);
 /// How often the flows are judged.
 const PERIOD: Duration = Duration::from_millis(100);
 /// What others have told counts for this many periods.
@@ -48,11 +50,11 @@ pub struct Limits {
 
 impl Limits {
     pub fn for_cores(cores: usize) -> Self {
-        let wave = 1000 * cores.max(2) as u64;
+        let wave = 750 * cores.max(2) as u64;
         Self {
             cores,
             wave,
-            window: 200 * wave,
+            window: 256 * wave,
             patience: Duration::from_secs(5),
         }
     }
@@ -108,7 +110,7 @@ pub(super) struct Policy<R, B> {
     all: Demand,
     period_began: Option<Instant>,
     last_full: Option<Instant>,
-    k: [u64; 4], // KNOB
+    last_tick: Option<Instant>,
 }
 
 impl<R: Waiter, B: Waiter> Policy<R, B> {
@@ -123,7 +125,7 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             all: Demand::NONE,
             period_began: None,
             last_full: None,
-            k: [32, SMALL_STEP as u64, 0, 0], // KNOB
+            last_tick: None,
         }
     }
 
@@ -132,16 +134,6 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         if is_new_period {
             self.period_began = Some(now);
             self.own = self.queues.end_period();
-            if !cfg!(feature = "mutants") {
-                self.limits.wave = super::knob("wave", self.limits.wave);
-                self.queues.wave = self.limits.wave;
-                self.k = [
-                    super::knob("grow", 32),
-                    super::knob("step", SMALL_STEP as u64),
-                    super::knob("share", 0),
-                    0,
-                ];
-            } // KNOB
         }
         let near = self.own | self.of_routers.add(observed.of_routers, is_new_period);
         self.all = near | self.of_nodes.add(observed.of_nodes, is_new_period);
@@ -151,11 +143,9 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             for_routers = for_routers | Demand::FULL;
         }
         let is_calm = self.last_full.is_none_or(|at| now >= at + CALM);
-        self.adapt_window(observed.is_full, is_calm);
+        let passed = self.last_tick.replace(now).map_or(TICK, |at| now - at);
+        self.adapt_window(observed.is_full, is_calm, passed.clamp(TICK, 2 * TICK));
         self.adapt_share(observed.is_full);
-        if self.k[2] > 0 {
-            self.slices.share = self.slices.share.map(|_| self.k[2] as u32);
-        } // KNOB
         let is_busy = self.all.floods() > 0 || self.queues.has_waiters() || self.slices.is_active();
         Told {
             for_nodes: near,
@@ -164,7 +154,7 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         }
     }
 
-    fn adapt_window(&mut self, is_full: bool, is_calm: bool) {
+    fn adapt_window(&mut self, is_full: bool, is_calm: bool, passed: Duration) {
         let Limits {
             wave,
             window: widest,
@@ -179,17 +169,20 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         };
         let (window, peak) = (self.queues.window, self.queues.take_peak());
         let window = if is_full {
-            window.min(peak) / 2
+            window.min(peak.max(usual)) / 2
         } else if !self.queues.has_waiters() {
             // Room that is not used would let the next flood in all at once.
             window.min(usual.max(2 * peak))
         } else if is_calm {
             window + window / 4
         } else {
-            window + window / self.k[0]
+            window + window / 32
         };
         self.queues.window = window.max(least).min(widest);
-        self.queues.is_crowded = least < widest && !is_calm;
+        let rounds = passed.div_duration_f64(ROUND);
+        let allowance = (self.queues.window as f64 * rounds) as u64;
+        self.queues
+            .allow((least < widest && !is_calm).then_some(allowance));
     }
 
     fn adapt_share(&mut self, is_full: bool) {
@@ -209,7 +202,7 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
 
     pub(super) fn slice_bytes(&self) -> usize {
         match self.all {
-            all if all.has_light_clients() => self.k[1] as usize,
+            all if all.has_light_clients() => SMALL_STEP,
             all if all.has_clients() => LARGE_STEP,
             _ => usize::MAX,
         }

@@ -6,6 +6,9 @@
 //! efficient in a narrow window.
 //!
 //! A flow with little under way does not queue. It uses a *reserve* beside the window.
+//!
+//! A window does not hold back requests that end at once, such as reads from memory. So on a crowded
+//! machine, each flood also has an *allowance* for each tick, and rests when it has spent that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,7 +17,7 @@ use super::{Demand, Waiter};
 /// The size of the reserve, in waves. Floods may use half of it.
 const RESERVE: u64 = 4;
 /// A flow is a flood if it asks for more waves than this in a period.
-const FLOOD: u64 = 5;
+const FLOOD: u64 = 7;
 /// A flood still counts for this many periods after its end.
 const FLOOD_PERIODS: u64 = 3;
 /// A flow is forgotten after this many periods without a request.
@@ -60,7 +63,6 @@ pub(super) struct Ticket {
     way: Way,
     period: u64,
     pub(super) charged: u64,
-    pub(super) should_yield: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +84,15 @@ impl UnderWay {
     }
 }
 
+/// What each flood may have spent.
+#[derive(Default, Clone, Copy)]
+struct Allowance {
+    /// The sum for all ticks so far.
+    total: u64,
+    /// The part of the last tick. `None`: no limit.
+    last: Option<u64>,
+}
+
 struct Queue<W> {
     /// By place. The places take turns.
     waiting: BTreeMap<u64, VecDeque<(Cost, W)>>,
@@ -93,6 +104,8 @@ struct Queue<W> {
     served_until: u64,
     /// What its waves have cost beyond the estimate.
     debt: u64,
+    /// To compare with the total allowance.
+    spent: u64,
     /// The cost of this period's requests.
     asked: u64,
     /// These three are periods.
@@ -111,6 +124,7 @@ impl<W> Queue<W> {
             usual: None,
             served_until: 0,
             debt: 0,
+            spent: 0,
             asked: 0,
             born: period,
             used: period,
@@ -127,6 +141,20 @@ impl<W> Queue<W> {
 
     fn has_flooded(&self, periods: u64, period: u64) -> bool {
         self.flooded.is_some_and(|at| period - at <= periods)
+    }
+
+    fn rests(&self, allowance: Allowance) -> bool {
+        allowance.last.is_some() && self.spent >= allowance.total
+    }
+
+    fn begin(&mut self, cost: u64, allowance: Allowance, period: u64) {
+        self.under_way += cost;
+        if let Some(last) = allowance.last
+            && self.has_flooded(FLOOD_PERIODS, period)
+        {
+            // It can save up for two ticks.
+            self.spent = self.spent.max(allowance.total.saturating_sub(2 * last)) + cost;
+        }
     }
 
     /// Takes the requests of the next place, and of further ones while the wave is small.
@@ -162,12 +190,13 @@ impl<W> Queue<W> {
 /// See the [module](self).
 pub(super) struct Queues<W> {
     pub(super) window: u64,
-    /// Whether floods hold up others at the moment.
-    pub(super) is_crowded: bool,
+    allowance: Allowance,
     pub(super) wave: u64,
     flows: BTreeMap<Flow, Queue<W>>,
     /// The flows that wait, by the virtual time of their next wave.
     order: BTreeSet<(u64, Flow)>,
+    /// Those that wait for the next tick instead.
+    resting: Vec<(u64, Flow)>,
     /// The virtual time of the last wave.
     clock: u64,
     period: u64,
@@ -181,7 +210,8 @@ impl<W: Waiter> Queues<W> {
     pub(super) fn new(wave: u64, window: u64) -> Self {
         Self {
             window,
-            is_crowded: false,
+            allowance: Allowance::default(),
+            resting: Vec::new(),
             wave: wave.max(1),
             flows: BTreeMap::new(),
             order: BTreeSet::new(),
@@ -200,9 +230,12 @@ impl<W: Waiter> Queues<W> {
         let cost = queue.estimate(cost);
         queue.asked += cost;
         queue.used = period;
+        if queue.length > 0 || queue.rests(self.allowance) {
+            return None;
+        }
         let is_flood = queue.has_flooded(FLOOD_PERIODS, period);
         let part = if is_flood { self.wave / 2 } else { self.wave };
-        let is_modest = queue.length == 0 && queue.under_way + cost <= part;
+        let is_modest = queue.under_way + cost <= part;
         let way = if is_modest && self.in_reserve.total() < RESERVE * part {
             Way::Reserve
         } else if self.order.is_empty() && self.in_window.total() < self.window {
@@ -210,10 +243,8 @@ impl<W: Waiter> Queues<W> {
         } else {
             return None;
         };
-        queue.under_way += cost;
-        let mut ticket = self.begin(flow, cost, way);
-        ticket.should_yield = is_flood && self.is_crowded;
-        Some(ticket)
+        queue.begin(cost, self.allowance, period);
+        Some(self.begin(flow, cost, way))
     }
 
     /// Queues a request that did not pass.
@@ -245,10 +276,14 @@ impl<W: Waiter> Queues<W> {
             && let Some((start, flow)) = self.order.pop_first()
             && let Some(queue) = self.flows.get_mut(&flow)
         {
+            if queue.rests(self.allowance) {
+                self.resting.push((start, flow));
+                continue;
+            }
             self.clock = start;
             let wave = queue.take_wave(self.wave);
             let cost: u64 = wave.iter().map(|(cost, _)| cost).sum();
-            queue.under_way += cost;
+            queue.begin(cost, self.allowance, self.period);
             queue.served_until = start + cost + std::mem::take(&mut queue.debt);
             if queue.length > 0 {
                 self.order.insert((queue.served_until, flow));
@@ -269,7 +304,6 @@ impl<W: Waiter> Queues<W> {
             way,
             period: self.period,
             charged: cost,
-            should_yield: false,
         }
     }
 
@@ -322,12 +356,21 @@ impl<W: Waiter> Queues<W> {
         demand
     }
 
+    /// Begins a tick, in which each flood may spend this much.
+    pub(super) fn allow(&mut self, cost: Option<u64>) {
+        self.allowance.total += cost.unwrap_or(0);
+        self.allowance.last = cost;
+        let resting = self.resting.drain(..);
+        self.order
+            .extend(resting.map(|(start, flow)| (start.max(self.clock), flow)));
+    }
+
     pub(super) fn take_peak(&mut self) -> u64 {
         std::mem::replace(&mut self.peak, self.in_window.total())
     }
 
     pub(super) fn has_waiters(&self) -> bool {
-        !self.order.is_empty()
+        !self.order.is_empty() || !self.resting.is_empty()
     }
 
     pub(super) fn waiting(&self) -> usize {

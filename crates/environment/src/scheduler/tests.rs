@@ -7,7 +7,7 @@ use super::*;
 
 const MILLI: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
-const WAVE: u64 = 2000;
+const WAVE: u64 = 1500;
 
 /// Runs its tasks until it is dropped.
 struct Rig {
@@ -48,7 +48,7 @@ impl Rig {
         let mut rig = Self::new();
         rig.repeat(1, |scheduler| async move {
             scheduler.note_delay();
-            sleep(5 * MILLI).await;
+            sleep(2 * MILLI).await;
         });
         rig
     }
@@ -107,7 +107,7 @@ async fn a_flood_is_held_back_only_beside_others_on_a_full_machine() {
     let light = rig.clients(1, 20, (100, 100));
     let [flood, light] = rates([&flood, &light]).await;
     assert_eq!(light, 100, "the light client never waits");
-    assert!((400..=500).contains(&flood), "{flood}");
+    assert!((300..=400).contains(&flood), "{flood}");
 
     let mut rig = Rig::new();
     let light = rig.clients(1, 20, (100, 100));
@@ -149,11 +149,23 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
     assert_eq!(here.scheduler.counts().window, WAVE);
     drop(there);
     sleep(4 * SECOND).await;
-    assert_eq!(here.scheduler.counts().window, 200 * WAVE);
+    assert_eq!(here.scheduler.counts().window, 256 * WAVE);
     let router = here.scheduler.clone();
     drop(here);
     sleep(5 * SECOND).await;
     assert!(!router.0.is_ticking.load(Relaxed) && !node.0.is_ticking.load(Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_end_at_once_are_held_back_too() {
+    let mut rig = Rig::full();
+    rig.clients(1, 20, (100, 100));
+    let flood = rig.repeat(50, |scheduler| async move {
+        drop(turn(&scheduler, 10, 100, 0).await.unwrap());
+        sleep(MILLI).await;
+    });
+    let [flood] = rates([&flood]).await;
+    assert!((2000..=4000).contains(&flood), "{flood}");
 }
 
 fn narrow() -> Scheduler {

@@ -35,17 +35,21 @@ pub(crate) fn read_units(bytes: usize, consistency: Consistency) -> f64 {
 /// The units of a write. The router knows the size of an updated or deleted item only if the
 /// response has it.
 pub(crate) fn write_units(write: &Write, response: Option<&Response>) -> f64 {
-    let sent = match &write.action {
-        Action::Put(item) => item.len(),
-        Action::Update(update) => model::codec::encode_to(update, Vec::new()).len(),
-        Action::Delete | Action::Keep => 0,
-    };
     let stored = match response {
         Some(Response::Written(written)) => written.bytes as usize,
         Some(Response::FailedFor(item)) => item.len(),
         _ => 0,
     };
-    write_units_of(sent.max(stored))
+    write_units_of(sent_bytes(write).max(stored))
+}
+
+/// The size of a write's item or update.
+pub(crate) fn sent_bytes(write: &Write) -> usize {
+    match &write.action {
+        Action::Put(item) => item.len(),
+        Action::Update(update) => model::codec::encode_to(update, Vec::new()).len(),
+        Action::Delete | Action::Keep => 0,
+    }
 }
 
 /// The units of a write of an item of this size.

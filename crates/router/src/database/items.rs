@@ -14,9 +14,9 @@ use tokio::time::Instant;
 use super::call::Call;
 use super::gate::TableRef;
 use super::measure::Subject;
-use super::turn::{Work, put_bytes};
+use super::turn::Work;
 use super::{Database, before};
-use crate::access::limits::{Use, read_units, write_units, write_units_of};
+use crate::access::limits::{Use, read_units, sent_bytes, write_units, write_units_of};
 use crate::access::visit::Visit;
 use crate::data_nodes::unexpected_response;
 use crate::metrics::{Kind, failure, write_failure};
@@ -184,15 +184,28 @@ impl Database {
             .map(|(_, write)| 2.0 * write_units(write, None));
         call.caller.charge(Use::Write, || units.sum());
         let client = call.caller.visit().and_then(Visit::key_id);
+        // The wait for a turn must leave the time that a transaction needs.
+        let deadline = call
+            .deadline
+            .checked_sub(self.options.timing.transactions.least);
+        let queueing = Call {
+            deadline: deadline.unwrap_or(call.deadline),
+            ..call
+        };
         let work = Work::Transaction {
             items: writes.len(),
-            bytes: writes.iter().map(|(_, write)| put_bytes(write)).sum(),
+            bytes: writes.iter().map(|(_, write)| sent_bytes(write)).sum(),
         };
         let attempt = || async {
             let request = self.requests.begin(Kind::TransactWrite);
             let versions = async {
-                let _turn = self.turn(call, first_table(writes), work).await?;
                 let token = (client.unwrap_or_default(), token);
+                let turn = self.turn(queueing, first_table(writes), work).await;
+                // A refusal would deny a transaction that an earlier attempt has committed.
+                let _turn = match turn {
+                    Err(_) if self.transactions.knows_token(token.0, token.1) => None,
+                    turn => Some(turn?),
+                };
                 transaction::write::write(&self.transactions, writes.to_vec(), token, call.deadline)
                     .await
             };
@@ -236,10 +249,7 @@ impl Database {
         let attempt = || async {
             let request = self.requests.begin(Kind::TransactGet);
             let items = async {
-                let work = Work::Transaction {
-                    items: keys.len(),
-                    bytes: 0,
-                };
+                let work = Work::TransactGet;
                 let turn = self.turn(call, first_table(keys), work).await?;
                 let items = transaction::read::read(&self.transactions, keys, call.deadline).await;
                 items.inspect(|all| turn.has_read(all.iter().map(|it| size(it.as_ref())).sum()))

@@ -6,8 +6,8 @@ use tokio::time::Instant;
 use super::Database;
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
-use super::turn::put_bytes;
 use crate::access::limits::Use;
+use crate::access::limits::sent_bytes;
 use crate::access::visit::Visit;
 use crate::activity::load::Load;
 use crate::activity::{Activity, Part, Target};
@@ -67,7 +67,7 @@ impl Drop for Measure<'_> {
             self.activity.count(target, visit.key_id(), load, now);
         };
         let count_write = |table: &str, write: &Write| {
-            let bytes = read.map(|_| put_bytes(write));
+            let bytes = read.map(|_| sent_bytes(write));
             count(item(table, &write.key), Use::Write, bytes);
         };
         let table = self.subject.table();

@@ -9,18 +9,20 @@ use std::time::Duration;
 use api::{Error, Reason};
 use environment::{Cost, Flow, Lane, Scheduler, Turn};
 use futures::FutureExt as _;
-use model::{Action, Key, Response, Scan, Write};
+use model::{Key, Response, Scan, Write};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Database;
 use super::call::Call;
-use crate::access::visit::Visit;
+use crate::access::limits::sent_bytes;
+use crate::access::visit::{Operation, Visit};
 
 /// A request or an answer of more bytes is not translated on the runtime's threads.
 const LARGE_BYTES: usize = 32 << 10;
 
-const GET: u64 = 30;
+const GET: u64 = 70;
+const GET_IN_BATCH: u64 = 20;
 const PAGE: u64 = 100;
 const WRITE: u64 = 150;
 const WRITE_IN_BATCH: u64 = 60;
@@ -39,16 +41,18 @@ pub(super) enum Work<'a> {
     Write(&'a Write),
     Page(&'a Scan),
     Changes,
+    TransactGet,
     Transaction { items: usize, bytes: usize },
 }
 
 impl Work<'_> {
     fn lane_and_cost(self, in_batch: bool) -> (Lane, Cost) {
         match self {
-            Self::Get(_) if in_batch => (Lane::BatchGet, Cost::Usual(GET)),
+            Self::Get(_) if in_batch => (Lane::BatchGet, Cost::Usual(GET_IN_BATCH)),
             Self::Get(_) => (Lane::Get, Cost::Usual(GET)),
+            Self::TransactGet => (Lane::BatchGet, Cost::Usual(PAGE)),
             Self::Write(write) => {
-                let bytes = put_bytes(write);
+                let bytes = sent_bytes(write);
                 let base = if in_batch { WRITE_IN_BATCH } else { WRITE };
                 let is_bulk = in_batch || bytes > LARGE_BYTES;
                 let lane = if is_bulk {
@@ -72,13 +76,6 @@ impl Work<'_> {
     }
 }
 
-pub(super) fn put_bytes(write: &Write) -> usize {
-    match &write.action {
-        Action::Put(item) => item.len(),
-        Action::Update(_) | Action::Delete | Action::Keep => 0,
-    }
-}
-
 /// A request that has its turn. The router's own requests need none.
 pub(super) struct Admitted<'a>(Option<(&'a Visit, Lane, Turn)>);
 
@@ -88,8 +85,12 @@ impl Admitted<'_> {
         let Some((visit, lane, mut turn)) = self.0 else {
             return;
         };
-        let is_get = matches!(lane, Lane::Get | Lane::BatchGet);
-        turn.charge(if is_get { GET } else { PAGE } + bytes as u64 / READ_BYTES_PER_UNIT);
+        let base = match lane {
+            Lane::Get if !matches!(visit.operation, Operation::Streamed(_)) => GET,
+            Lane::Get | Lane::BatchGet => GET_IN_BATCH,
+            _ => PAGE,
+        };
+        turn.charge(base + bytes as u64 / READ_BYTES_PER_UNIT);
         let mut reads = visit.reads.lock();
         reads.bytes += bytes;
         // The other reads of a batch would wait for it.
@@ -98,7 +99,7 @@ impl Admitted<'_> {
         }
     }
 
-    /// Ends a write. Only the response tells the size of an updated item.
+    /// Ends a write. Only some responses tell the size of an updated item.
     pub(super) fn has_written(self, response: &Response) {
         if let (Some((_, _, mut turn)), Response::Written(written)) = (self.0, response) {
             turn.charge(WRITE + u64::from(written.bytes) / WRITTEN_BYTES_PER_UNIT);
@@ -160,9 +161,6 @@ impl Database {
         };
         if let (Lane::Transaction, Cost::Known(cost)) = (lane, cost) {
             turn.charge(TRANSACTION_FACTOR * cost);
-        }
-        if lane == Lane::Get && turn.should_yield() {
-            tokio::task::yield_now().await;
         }
         Ok(Admitted(Some((visit, lane, turn))))
     }

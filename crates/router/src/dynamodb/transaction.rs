@@ -100,13 +100,16 @@ impl Service {
         let writes = writes.iter();
         let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
         let writes: Vec<_> = writes.collect();
-        let conflicts_until = call.deadline.min(Instant::now() + CONFLICT_PATIENCE);
+        let mut first_failure = None;
         loop {
             let failure = match self.database.transact_write(call, &writes, token).await {
                 Ok(versions) => return Ok(versions.is_empty()),
                 Err(failure) => failure,
             };
             let rejected = failure.rejected.unwrap_or_default();
+            // The first attempt may have waited long for its turn.
+            let since = *first_failure.get_or_insert_with(Instant::now);
+            let conflicts_until = call.deadline.min(since + CONFLICT_PATIENCE);
             if only_conflicts(&rejected) && Instant::now() + PAUSE < conflicts_until {
                 sleep(PAUSE.mul_f64(rand::random_range(0.2..=1.0))).await;
                 continue;

@@ -42,8 +42,8 @@ pub(super) fn recent_tokens() -> RecentTokens {
 }
 
 /// Clients with different access keys may choose the same token for different tables.
-fn of_client(client: &str, token: Token) -> u128 {
-    token.hash ^ xxh3_128(client.as_bytes())
+fn of_client(client: &str, hash: u128) -> u128 {
+    hash ^ xxh3_128(client.as_bytes())
 }
 
 /// Checks a request's token and hashes it. `None` if the request has no token.
@@ -69,10 +69,17 @@ pub(super) fn contents(writes: &[Write], participants: &[Participant]) -> u128 {
 }
 
 impl Transactions {
+    /// Whether this router can answer a request with this token from its memory.
+    pub(crate) fn knows_token(&self, client: &str, token: &str) -> bool {
+        let hash = hash(token).ok().flatten();
+        let known = hash.and_then(|hash| self.tokens.lock().get(&of_client(client, hash)));
+        known.is_some_and(|(_, millis)| self.now_millis().saturating_sub(millis) <= TOKEN_MILLIS)
+    }
+
     /// Whether this router has committed a transaction with this token. Refuses a token that came
     /// with other contents.
     pub(super) fn was_committed(&self, client: &str, token: Token) -> Result<bool, Error> {
-        let known = self.tokens.lock().get(&of_client(client, token));
+        let known = self.tokens.lock().get(&of_client(client, token.hash));
         match known {
             Some((_, millis)) if self.now_millis().saturating_sub(millis) > TOKEN_MILLIS => {
                 Ok(false)
@@ -114,7 +121,7 @@ impl Transactions {
         let now = self.now_millis();
         self.tokens
             .lock()
-            .insert(of_client(client, token), (token.contents, now));
+            .insert(of_client(client, token.hash), (token.contents, now));
     }
 }
 

@@ -5,6 +5,7 @@ mod compactor;
 mod error;
 mod journal;
 mod maintenance;
+mod new_tables;
 mod recent;
 mod release;
 mod scan;

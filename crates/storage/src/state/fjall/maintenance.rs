@@ -15,7 +15,7 @@
 //! would write their tables at the same time, and no majority would have idle disks (decision 37).
 //!
 //! It also drops old versions of the tree at once. fjall would keep a memtable that it has written,
-//! and replaced tables, until the next memtable ends.
+//! and replaced tables, until the next memtable ends. And it syncs [new tables](super::new_tables).
 //!
 //! `examples/store_speed.rs` measures the pauses that remain.
 //!
@@ -36,13 +36,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use fjall::{AbstractTree, Database, Keyspace};
 use parking_lot::{Condvar, Mutex};
 
 use super::error::{self, Failure};
 use super::journal::journals;
+use super::new_tables::NewTables;
 use super::release;
 use crate::state::StoreError;
 
@@ -53,6 +54,9 @@ const SYNC_EVERY: u64 = 1 << 20;
 
 /// How often the thread checks whether fjall has released memtables and files.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// How often it checks the tables that fjall is writing.
+const FOLLOW_EVERY: Duration = Duration::from_millis(2);
 
 /// The maximum number of files held open. Removing a file beyond this number causes a pause.
 const MAX_HELD_FILES: usize = 256;
@@ -148,7 +152,27 @@ impl Shared {
         let mut limit = self.memtable_bytes;
         let mut enough = draw(limit);
         let mut quiet = 0;
-        while let Some(sync) = self.wait(quiet < QUIET_LOOKS) {
+        let mut new_tables = NewTables::new(tables.clone(), keyspace.tree.next_table_id());
+        let mut looked = Instant::now();
+        loop {
+            let writes_tables = self.failure.check().is_ok()
+                && (keyspace.tree.sealed_memtable_count() > 0 || database.active_compactions() > 0);
+            let pause = writes_tables.then_some(FOLLOW_EVERY);
+            let Some(sync) = self.wait(pause.or((quiet < QUIET_LOOKS).then_some(LOOK_EVERY)))
+            else {
+                return;
+            };
+            if writes_tables {
+                if let Err(error) = new_tables.sync(keyspace.tree.next_table_id()) {
+                    self.failure
+                        .note(StoreError::io("syncing a new table", error));
+                }
+                if !sync && looked.elapsed() < LOOK_EVERY {
+                    continue;
+                }
+                quiet = 0;
+            }
+            looked = Instant::now();
             quiet += 1;
             if sync {
                 quiet = 0;
@@ -195,13 +219,13 @@ impl Shared {
 
     /// Waits for work: `Some(true)` for a sync, `Some(false)` for a check of the memtables, `None`
     /// to stop.
-    fn wait(&self, looking: bool) -> Option<bool> {
+    fn wait(&self, pause: Option<Duration>) -> Option<bool> {
         let mut wanted = self.wanted.lock();
         while !wanted.sync && !wanted.stop {
-            if !looking {
-                self.changed.wait(&mut wanted);
-            } else if self.changed.wait_for(&mut wanted, LOOK_EVERY).timed_out() {
-                break;
+            match pause {
+                None => self.changed.wait(&mut wanted),
+                Some(pause) if self.changed.wait_for(&mut wanted, pause).timed_out() => break,
+                Some(_) => {}
             }
         }
         if wanted.stop {
