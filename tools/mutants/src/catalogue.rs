@@ -1147,7 +1147,7 @@ catalogue! {
         mistake: "A backfill moves the cursors of an index past changes that it lacks.",
         violates: "an index equals its table once writes have stopped",
         needs: "an index that is created on a table with items",
-        caught_by: Soak("indexes"),
+        caught_by: Ci("indexes", "index-has-old-items"),
     }
     BackfillOutlivesSplit "backfill-outlives-split" {
         mistake: "An index accepts a late page of a backfill after the changes of an upper child.",
@@ -1287,7 +1287,7 @@ catalogue! {
         mistake: "A part of a restore skips the file that it shares with the part before it.",
         violates: "a restore has exactly the writes up to its time",
         needs: "a copy of several files",
-        caught_by: Soak("backups"),
+        caught_by: Test("backup"),
     }
     LoadIgnoresCursor "load-ignores-cursor" {
         mistake: "A shard applies the writes of a restore again.",
@@ -1401,7 +1401,7 @@ catalogue! {
         mistake: "Routers go on counting a router whose session has ended when they divide the work.",
         violates: "every archive reaches the present, and every backup and restore ends",
         needs: "a router that ends while another one lives on",
-        caught_by: Ci("hand-overs", "offered-is-restorable"),
+        caught_by: Ci("hand-overs", "comes-to-rest"),
     }
     ShareIgnoresAbilities "share-ignores-abilities" {
         mistake: "A router gets work although it lacks the backup store or the bucket, or has another one.",
@@ -1718,13 +1718,13 @@ catalogue! {
         mistake: "All requests wait in one queue.",
         violates: "a light client stays quick beside a flood",
         needs: "a flood that fills the window",
-        caught_by: Soak("neighbours"),
+        caught_by: Ci("neighbours", "light-stays-quick"),
     }
     BackgroundStarves "background-starves" {
         mistake: "Background work runs only while there are no clients.",
         violates: "background work advances under load",
         needs: "a backfill or a repair beside clients",
-        caught_by: Soak("neighbours"),
+        caught_by: Ci("neighbours", "background-advances"),
     }
 
     // The client.

@@ -102,6 +102,15 @@ async fn routers_with_different_parts_continue_each_other_and_load_each_item_onc
     }
 }
 
+#[cfg(feature = "mutants")]
+#[test]
+fn a_part_that_skips_the_file_it_shares_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::PartSkipsSharedFile,
+        routers_with_different_parts_continue_each_other_and_load_each_item_once
+    ));
+}
+
 #[tokio::test]
 async fn parts_refuse_a_copy_that_is_out_of_order() {
     let (folder, _) = backup(false, 7).await;
