@@ -507,6 +507,10 @@ fn mistakes_with_keys_are_noticed() {
     assert!(is_noticed(Mutant::KeysNotReloaded, revoked_keys_stay_out));
     assert!(is_noticed(Mutant::DebtIgnored, limits_hold));
     assert!(is_noticed(Mutant::DecisionThrottled, limits_hold));
+    assert!(is_noticed(
+        Mutant::TopUnchecked,
+        top_and_status_cover_all_routers_within_the_callers_rights
+    ));
 }
 
 #[tokio::test]
