@@ -28,18 +28,21 @@ pub(crate) async fn describe_table(
         let report = admin
             .describe_table(table, request.verify, call.deadline)
             .await;
-        let shards = admin
+        let has_changed = admin
             .directory
             .snapshot()
             .by_id(table.id)
-            .map(|it| it.value.shards.len());
+            .is_some_and(|it| {
+                let shards = &it.value.shards;
+                shards.len() > table.shards.len() || request.verify && *shards != table.shards
+            });
         // A verification is repeated only if it is incomplete, and there is time for it.
         let mut verified = report
             .shards
             .iter()
             .filter_map(|it| it.verification.as_ref());
         may_repeat |= verified.any(|it| !it.equal) && begin + begin.elapsed() * 3 < call.deadline;
-        if shards <= Some(table.shards.len()) || !std::mem::take(&mut may_repeat) {
+        if !has_changed || !std::mem::take(&mut may_repeat) {
             return Ok(description(table, report, outdated));
         }
     }

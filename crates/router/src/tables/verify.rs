@@ -10,7 +10,7 @@ use std::time::Duration;
 use api::internal::{VerifyRequest, VerifyResponse};
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
-use model::{Command, NodeId, Response, Shard, ShardId, Table};
+use model::{Command, NodeId, Response, Shard, ShardId, Table, TableId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::describe::{ReplicaReport, TableReport, Verification, describe};
@@ -24,6 +24,8 @@ const CONCURRENT_SHARDS: usize = 16;
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between polls of a replica that has not reached the checkpoint yet.
 const ASK_EVERY: Duration = Duration::from_millis(50);
+/// After so many polls, the router checks that the replica can still reach the checkpoint.
+const POLLS_PER_CHECK: u32 = 10;
 /// Number of failed calls after which a replica counts as unreachable.
 const MAX_FAILURES: u32 = 3;
 
@@ -92,7 +94,7 @@ async fn verify_shard(
     let questions = shard
         .nodes
         .iter()
-        .map(|&node| hash_of(admin, node, request, deadline));
+        .map(|&node| hash_of(admin, node, request, index, deadline));
     let answers = join_all(questions).await;
     let first = answers.first().and_then(|answer| answer.as_ref().ok());
     let equal = first.is_some_and(|first| {
@@ -147,21 +149,31 @@ async fn wait_for_children(admin: &Admin, parent: ShardId, deadline: Instant) ->
     "the shard has just split: verify the table again".to_owned()
 }
 
-/// Polls a replica until it has reached the checkpoint.
+/// Polls a replica until it has reached the checkpoint at `index`, or never will.
 async fn hash_of(
     admin: &Admin,
     node: NodeId,
     request: VerifyRequest,
+    index: u64,
     deadline: Instant,
 ) -> Result<VerifyResponse, String> {
-    let mut failures = 0;
+    let (mut failures, mut polls, mut missed) = (0, 0, None);
     let mut last = "it did not reach the checkpoint in time".to_owned();
     while Instant::now() < deadline {
         let left = deadline.saturating_duration_since(Instant::now());
         let ask = async |mut client: rpc::Client| client.verify(request).await;
         match admin.data_nodes.pool.call(node, left, ask).await {
             Ok(answer) if answer.index > 0 => return Ok(answer),
-            Ok(_) => {}
+            Ok(_) => {
+                // It may have applied the checkpoint just before the check, so one more poll follows.
+                if let Some(reason) = missed {
+                    return Err(format!("{reason}: verify the table again"));
+                }
+                polls += 1;
+                if polls % POLLS_PER_CHECK == 0 {
+                    missed = why_missed(admin, node, request, index).await;
+                }
+            }
             Err(status) => {
                 status.message().clone_into(&mut last);
                 failures += 1;
@@ -173,4 +185,22 @@ async fn hash_of(
         sleep(ASK_EVERY).await;
     }
     Err(last)
+}
+
+/// Why a replica that has not applied the checkpoint at `index` won't do so any more.
+async fn why_missed(
+    admin: &Admin,
+    node: NodeId,
+    request: VerifyRequest,
+    index: u64,
+) -> Option<&'static str> {
+    let table = Some(TableId(request.table));
+    let answer = admin.data_nodes.describe(node, table, false).await.ok()?;
+    match answer.replicas.iter().find(|it| it.shard == request.shard) {
+        None => Some("its node does not have the replica"),
+        Some(it) if it.applied_index >= index => {
+            Some("a snapshot or a restart skipped the checkpoint")
+        }
+        Some(_) => None,
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Reason;
-use api::v1::{ReplicaState, TableState};
+use api::v1::{MoveReplicaRequest, ReplicaState, TableDescription, TableState};
 use coordination::registry;
 use environment::{Clock, Now};
 use model::{Command, Operation, ShardId};
@@ -248,6 +248,46 @@ async fn verify_compares_the_hashes_of_all_replicas_and_a_dead_one_shows_as_unre
         assert!(!replica.detail.is_empty());
         assert!(!shard.verification.unwrap().equal);
     }
+}
+
+#[tokio::test]
+async fn verify_does_not_wait_for_a_replica_that_has_moved_away() {
+    let cluster = Cluster::start(4).await;
+    let client = cluster.router().await;
+    let created = client.create("people", 1).await.unwrap();
+    let nodes = |table: &TableDescription| -> Vec<String> {
+        table.shards[0]
+            .replicas
+            .iter()
+            .map(|it| it.node.clone())
+            .collect()
+    };
+    let mut all = cluster.nodes.iter().map(|it| it.id.to_string());
+    let to = all.find(|it| !nodes(&created).contains(it)).unwrap();
+    let from = nodes(&created)[2].clone();
+    let held = cluster
+        .relay
+        .record(|it| matches!(it, Command::Checkpoint { .. }), Fate::Hold);
+    let moves = async {
+        eventually("the checkpoint is sent", async || !held.lock().is_empty()).await;
+        let request = MoveReplicaRequest {
+            table: "people".into(),
+            shard: 0,
+            from_node: from.clone(),
+            to_node: to.clone(),
+        };
+        client.operator().move_replica(request).await.unwrap();
+        eventually("the replica has moved", async || {
+            !nodes(&client.describe("people", false).await.unwrap()).contains(&from)
+        })
+        .await;
+        cluster.relay.pass_all();
+    };
+    let (verified, ()) = tokio::join!(client.describe("people", true), moves);
+    let shard = &verified.unwrap().shards[0];
+    // It is repeated with the new replica if the router knows that one in time.
+    let mut details = shard.replicas.iter().map(|it| &it.detail);
+    assert!(!details.any(|it| it.contains("did not reach")), "{shard:?}");
 }
 
 #[tokio::test]
