@@ -286,7 +286,7 @@ impl Scheduler {
                 shared.for_nodes.store(told.for_nodes.0, Relaxed);
                 shared.for_routers.store(told.for_routers.0, Relaxed);
                 let is_idle = state.is_idle();
-                // Under the lock, so that whoever comes next starts a new task.
+                // Under the lock, so that the next caller starts a new task.
                 shared.is_ticking.store(!is_idle, Relaxed);
                 self.wake(state);
                 if is_idle {

@@ -26,6 +26,11 @@ pub fn encode_to(value: &impl Serialize, buffer: Vec<u8>) -> Vec<u8> {
     postcard::to_extend(value, buffer).unwrap_or_default()
 }
 
+/// The number of bytes that [`encode_to`] would add.
+pub fn encoded_len(value: &impl Serialize) -> usize {
+    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default()).unwrap_or(0)
+}
+
 /// The inverse of [`encode_to`]. The bytes must be the encoding of exactly one value.
 pub fn decode<'de, T: Deserialize<'de>>(source: &'de Bytes) -> Result<T, Malformed> {
     let _source = Source::set(source);

@@ -24,6 +24,7 @@ mod lost_answers;
 mod many;
 mod metrics;
 mod migrate;
+mod neighbours;
 mod operators;
 mod processes;
 mod programs;

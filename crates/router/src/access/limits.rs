@@ -47,7 +47,7 @@ pub(crate) fn write_units(write: &Write, response: Option<&Response>) -> f64 {
 pub(crate) fn sent_bytes(write: &Write) -> usize {
     match &write.action {
         Action::Put(item) => item.len(),
-        Action::Update(update) => model::codec::encode_to(update, Vec::new()).len(),
+        Action::Update(update) => model::codec::encoded_len(update),
         Action::Delete | Action::Keep => 0,
     }
 }

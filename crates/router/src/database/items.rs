@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use super::gate::TableRef;
-use super::measure::Subject;
+use super::measure::{Subject, first_table};
 use super::turn::Work;
 use super::{Database, before};
 use crate::access::limits::{Use, read_units, sent_bytes, write_units, write_units_of};
@@ -263,11 +263,6 @@ impl Database {
             .await
             .inspect(|all| measure.read(all.iter().map(|it| size(it.as_ref())).sum()))
     }
-}
-
-/// A transaction queues with the requests of this table.
-fn first_table<'a, T>(parts: &[(TableRef<'a>, T)]) -> &'a str {
-    parts.first().map_or("", |(table, _)| table.name())
 }
 
 fn size(item: Option<&VersionedValue>) -> usize {

@@ -6,8 +6,7 @@ use tokio::time::Instant;
 use super::Database;
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
-use crate::access::limits::Use;
-use crate::access::limits::sent_bytes;
+use crate::access::limits::{Use, sent_bytes};
 use crate::access::visit::Visit;
 use crate::activity::load::Load;
 use crate::activity::{Activity, Part, Target};
@@ -105,15 +104,19 @@ impl Drop for Measure<'_> {
 }
 
 impl<'a> Subject<'a> {
-    /// Of a transaction: its first table.
     fn table(self) -> &'a str {
         match self {
             Self::Get(table, _) | Self::Write(table, _) | Self::Page(table, _) => table,
             Self::IndexPage(table, ..) | Self::Changes((table, _)) => table.value.name.as_str(),
-            Self::TransactGet(keys) => keys.first().map_or("", |(table, _)| table.name()),
-            Self::TransactWrite(writes) => writes.first().map_or("", |(table, _)| table.name()),
+            Self::TransactGet(keys) => first_table(keys),
+            Self::TransactWrite(writes) => first_table(writes),
         }
     }
+}
+
+/// A transaction queues with the requests of this table, and is logged with it.
+pub(super) fn first_table<'a, T>(parts: &[(TableRef<'a>, T)]) -> &'a str {
+    parts.first().map_or("", |(table, _)| table.name())
 }
 
 fn item<'a>(table: &'a str, key: &'a Key) -> Target<'a> {
