@@ -122,7 +122,8 @@ pub struct StreamName {
 }
 
 impl StreamName {
-    pub(crate) fn parse(arn: &str) -> Option<Self> {
+    /// `None`: this is not the ARN of a stream.
+    pub fn parse(arn: &str) -> Option<Self> {
         let (table, label) = split_arn(arn)?;
         let (table, label) = (table.parse().ok()?, label.to_owned());
         let region = Region::of_arn(arn).name().to_owned();
@@ -164,7 +165,8 @@ impl StreamName {
         }
     }
 
-    fn arn(&self) -> String {
+    /// The stream's ARN.
+    pub fn arn(&self) -> String {
         let table = table::arn_in(&self.table, Region::new(&self.region));
         format!("{table}/stream/{}", self.label)
     }
@@ -202,7 +204,8 @@ fn label(stream: &Stream) -> String {
     time::format(stream.id / 1000, ["-", ":"], &millis)
 }
 
-fn shard_id(stream: &Stream, number: u32) -> String {
+/// The id that the shard with this number has in the stream.
+pub fn shard_id(stream: &Stream, number: u32) -> String {
     format!("shardId-{:020}-{number:08x}", stream.id)
 }
 
@@ -213,7 +216,7 @@ fn shard_number(stream: &Stream, id: &str) -> Option<u32> {
 }
 
 /// It ends with the shard's number, so that it is unique in its stream.
-fn sequence_number(shard: u32, position: u64) -> String {
+pub fn sequence_number(shard: u32, position: u64) -> String {
     format!("{position:020}{shard:010}")
 }
 

@@ -1713,6 +1713,20 @@ catalogue! {
         caught_by: Soak("splits"),
     }
 
+    // Triggers.
+    TriggerSkipsRecord "trigger-skips-record" {
+        mistake: "A trigger repeats a failed batch without its first record.",
+        violates: "each change reaches its function at least once",
+        needs: "a function that fails on a batch of several records",
+        caught_by: Soak("triggers"),
+    }
+    TriggerReordersRecords "trigger-reorders-records" {
+        mistake: "A trigger repeats a failed batch in reverse order.",
+        violates: "a function gets the changes of a key in order",
+        needs: "a function that fails on a batch with two changes of one key",
+        caught_by: Soak("triggers"),
+    }
+
     // The scheduler.
     FirstComeFirstServed "first-come-first-served" {
         mistake: "All requests wait in one queue.",

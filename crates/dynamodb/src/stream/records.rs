@@ -198,13 +198,15 @@ pub struct GetRecords {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Record {
-    aws_region: String,
+struct Record<'a> {
+    aws_region: &'a str,
     dynamodb: StreamRecord,
     #[serde(rename = "eventID")]
     event_id: String,
     event_name: &'static str,
     event_source: &'static str,
+    #[serde(rename = "eventSourceARN", skip_serializing_if = "Option::is_none")]
+    event_source_arn: Option<&'a str>,
     event_version: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     user_identity: Option<Value>,
@@ -274,24 +276,52 @@ impl GetRecords {
     ) -> Result<Vec<u8>, Error> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
-        struct Response {
+        struct Response<'a> {
             #[serde(skip_serializing_if = "Option::is_none")]
             next_shard_iterator: Option<String>,
-            records: Vec<Record>,
+            records: Vec<Record<'a>>,
         }
 
         if page.is_trimmed {
             return Err(trimmed());
         }
         let next = iterator(&self.name, self.shard, page.after, now_millis);
-        let record = |(position, change)| self.record(table, stream, position, change);
+        let record = |(at, change)| self.name.record(table, stream, self.shard, at, change);
         Ok(to_json(&Response {
             next_shard_iterator: (!page.is_last).then_some(next),
             records: page.changes.into_iter().map(record).collect(),
         }))
     }
+}
 
-    fn record(&self, table: &Table, stream: &Stream, position: u64, change: Change) -> Record {
+impl StreamName {
+    /// A record's JSON in a Lambda event. It repeats `arn`, the trigger's name for the stream.
+    pub fn event_record(
+        &self,
+        arn: &str,
+        table: &Table,
+        stream: &Stream,
+        shard: u32,
+        position: u64,
+        change: Change,
+    ) -> Vec<u8> {
+        let mut record = self.record(table, stream, shard, position, change);
+        record.event_source_arn = Some(arn);
+        if let Some(identity) = &mut record.user_identity {
+            // Unlike `GetRecords`, Lambda begins these names in lower case.
+            *identity = json!({"principalId": "dynamodb.amazonaws.com", "type": "Service"});
+        }
+        to_json(&record)
+    }
+
+    fn record(
+        &self,
+        table: &Table,
+        stream: &Stream,
+        shard: u32,
+        position: u64,
+        change: Change,
+    ) -> Record<'_> {
         let Change { key, old, new, .. } = change;
         let event_name = match (&old, &new) {
             (None, _) => "INSERT",
@@ -317,19 +347,20 @@ impl GetRecords {
             .sum();
         let service = || json!({"PrincipalId": "dynamodb.amazonaws.com", "Type": "Service"});
         Record {
-            aws_region: self.name.region.clone(),
+            aws_region: &self.region,
             dynamodb: StreamRecord {
                 approximate_creation_date_time: change.millis / 1000,
                 keys: ItemJson(keys),
                 new_image: new.map(ItemJson),
                 old_image: old.map(ItemJson),
-                sequence_number: sequence_number(self.shard, position),
+                sequence_number: sequence_number(shard, position),
                 size_bytes,
                 stream_view_type: view(stream),
             },
-            event_id: format!("{:08x}{:08x}{position:016x}", table.id.0 >> 32, self.shard),
+            event_id: format!("{:08x}{shard:08x}{position:016x}", table.id.0 >> 32),
             event_name,
             event_source: "aws:dynamodb",
+            event_source_arn: None,
             event_version: "1.1",
             user_identity: (change.cause == Cause::Expiry).then(service),
         }

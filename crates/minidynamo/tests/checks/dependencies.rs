@@ -35,6 +35,11 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("objects", &["backup", "environment"], &["tonic", "fjall"]),
     ("transfer", &["items"], &["tokio", "tonic"]),
     (
+        "triggers",
+        &["dynamodb", "model", "mutants"],
+        &["tokio", "tonic", "futures", "rand", "hyper"],
+    ),
+    (
         "legacy",
         &["model", "storage"],
         &["tokio", "tonic", "fjall"],
@@ -112,6 +117,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "mutants",
             "rpc",
             "transfer",
+            "triggers",
             "txn",
         ],
         &["fjall", "object_store", "zookeeper-client"],
