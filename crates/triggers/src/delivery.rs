@@ -82,6 +82,11 @@ impl Delivery {
         self.read_to = self.read_to.max(read_to);
     }
 
+    /// Ends the windows of the records that it holds.
+    pub fn flush(&mut self) {
+        self.rules.flushed_to = self.read_to;
+    }
+
     /// The shard has no further records.
     pub fn close(&mut self) {
         self.is_closed = true;

@@ -261,6 +261,12 @@ fn filters(criteria: Member<'_>) -> Result<Filters, Error> {
     patterns.try_into()
 }
 
+/// Reads all tags of a trigger, and checks their limits.
+pub fn parse_tags(value: &Value) -> Result<BTreeMap<String, String>, Error> {
+    let name = "Tags";
+    tags(Member { name, value })
+}
+
 fn tags(member: Member<'_>) -> Result<BTreeMap<String, String>, Error> {
     let mut tags = BTreeMap::new();
     for tag in member.members()? {

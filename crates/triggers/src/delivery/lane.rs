@@ -20,6 +20,8 @@ pub(super) struct Rules {
     shard: u32,
     pub(super) batch_size: usize,
     window_millis: u64,
+    /// Records up to this position wait for no window.
+    pub(super) flushed_to: u64,
     max_age_millis: u64,
     max_retries: u32,
     bisect: bool,
@@ -32,6 +34,7 @@ impl Rules {
             shard,
             batch_size: settings.batch_size.max(1) as usize,
             window_millis: millis(settings.window_seconds),
+            flushed_to: 0,
             max_age_millis: settings.max_age_seconds.map_or(u64::MAX, millis),
             max_retries: settings.max_retries.unwrap_or(u32::MAX),
             bisect: settings.bisect,
@@ -88,7 +91,8 @@ impl Lane {
     pub(super) fn due(&self, rules: &Rules, can_grow: bool) -> Option<u64> {
         let (first, read_at) = self.queue.front()?;
         let is_full = self.len() >= rules.batch_size || self.bytes >= MAX_BATCH_BYTES;
-        let waits = rules.window_millis > 0 && self.batch == 0 && can_grow && !is_full;
+        let has_window = rules.window_millis > 0 && first.position > rules.flushed_to;
+        let waits = has_window && self.batch == 0 && can_grow && !is_full;
         match self.state {
             State::Calling | State::Reporting(_) => None,
             State::PausedUntil(at) => Some(at),

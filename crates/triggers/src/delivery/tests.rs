@@ -76,6 +76,16 @@ fn a_batch_leaves_when_it_is_full_or_its_window_or_shard_ends() {
 }
 
 #[test]
+fn a_flush_ends_only_the_present_windows() {
+    let it = &mut delivery(|it| it.window_seconds = 5);
+    push(it, 1..=2, 0);
+    it.flush();
+    assert_eq!(call(it, Outcome::Success, 0), [1, 2]);
+    push(it, 3..=3, 0);
+    assert_eq!(it.wake_at(), Some(5000));
+}
+
+#[test]
 fn events_and_memory_are_bounded() {
     // With five lanes, memory is full before any batch is.
     for (lanes, batch) in [(1, 5), (5, 1)] {
