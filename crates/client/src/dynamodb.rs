@@ -10,6 +10,9 @@ use crate::{Client, Error};
 impl Client {
     /// Executes an operation of DynamoDB's protocol, such as `PutItem`. Request and response are
     /// JSON.
+    ///
+    /// Lambda's calls for triggers work too, such as `GetEventSourceMapping`. The parameters of their
+    /// path and query are members of the JSON.
     pub async fn dynamodb(&self, operation: &str, request: &str) -> Result<Bytes, Error> {
         let kind = match operation {
             "BatchGetItem"
@@ -17,8 +20,10 @@ impl Client {
             | "DescribeContinuousBackups"
             | "DescribeTable"
             | "DescribeTimeToLive"
+            | "GetEventSourceMapping"
             | "GetItem"
             | "ListBackups"
+            | "ListEventSourceMappings"
             | "ListTables"
             | "ListTagsOfResource"
             | "Query"

@@ -174,7 +174,7 @@ pub fn is_same_secret(one: &str, other: &str) -> bool {
 
 /// Whether a pattern fits a name. Takes linear time: the first occurrence of each part between two
 /// `*` is as good as any later one.
-fn matches(pattern: &str, name: &str) -> bool {
+pub fn matches(pattern: &str, name: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else {
         return pattern == name;
     };

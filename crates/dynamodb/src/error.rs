@@ -256,6 +256,11 @@ impl CancellationReason {
 }
 
 impl Exception {
+    /// The type's name, such as `ValidationException`.
+    pub fn name(&self) -> &'static str {
+        self.type_name().1
+    }
+
     /// The type's namespace and name.
     fn type_name(&self) -> (&'static str, &'static str) {
         const DYNAMODB: &str = "com.amazonaws.dynamodb.v20120810";

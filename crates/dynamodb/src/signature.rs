@@ -45,7 +45,7 @@ pub struct SignedRequest<'a> {
 /// Checks signatures against the access keys.
 pub struct Verifier {
     keys: Arc<AccessKeys>,
-    /// By credential, which names the access key, the day and the region.
+    /// By credential, which names the access key, the day, the region and the service.
     signing_keys: Cache<String, hmac::Key>,
 }
 
@@ -61,6 +61,16 @@ impl Verifier {
     /// `now_seconds` counts from the Unix epoch. The checks come in AWS's order.
     pub fn verify(
         &self,
+        request: &SignedRequest<'_>,
+        now_seconds: u64,
+    ) -> Result<&AccessKey, Error> {
+        self.verify_for("dynamodb", request, now_seconds)
+    }
+
+    /// The same for a request to this service, such as `lambda`.
+    pub fn verify_for(
+        &self,
+        service: &str,
         request: &SignedRequest<'_>,
         now_seconds: u64,
     ) -> Result<&AccessKey, Error> {
@@ -119,7 +129,7 @@ impl Verifier {
         check_signed_headers(&signed_headers, request.headers)?;
         let (id, scope) = credential.split_once('/').unwrap_or_default();
         let region = scope.split('/').nth(1).unwrap_or_default();
-        let expected = [&date[..8], "/", region, "/dynamodb/aws4_request"].concat();
+        let expected = [&date[..8], "/", region, "/", service, "/aws4_request"].concat();
         if scope != expected {
             let message = format!("Credential should be scoped to '{expected}', not '{scope}'.");
             return Err(invalid(message));

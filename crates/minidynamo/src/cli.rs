@@ -119,7 +119,7 @@ pub enum Command {
     DeleteTable(commands::delete_table::Args),
     /// List all tables
     ListTables,
-    /// Show a table's shards: state, leader, replicas, size
+    /// Show a table's keys, indexes, settings and shards
     DescribeTable(commands::describe_table::Args),
     /// Write an item
     Put(commands::put::Args),
@@ -141,6 +141,8 @@ pub enum Command {
     Export(commands::export::Args),
     /// Write the items of files and folders to tables
     Import(commands::import::Args),
+    /// Send the changes of tables to functions
+    Trigger(commands::trigger::Args),
     /// Create, list, check and delete backups
     Backup(commands::backup::Args),
     /// Bring tables back from a backup, or to an earlier time

@@ -35,6 +35,7 @@ pub mod transact_get;
 pub mod transact_put;
 pub mod transact_write;
 pub mod transaction;
+pub mod trigger;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -74,7 +75,8 @@ impl Context {
             .enable_all()
             .build()
             .map_err(|error| Failure::new(format!("can't start: {error}")))?;
-        runtime.block_on(command(context))
+        let result = runtime.block_on(command(context));
+        result.map_err(|failure| args.explain(failure))
     }
 
     pub fn json(&self) -> bool {

@@ -28,6 +28,7 @@ pub mod router;
 pub mod security;
 pub mod server;
 pub mod timing;
+pub mod triggers;
 pub mod zookeeper;
 
 use std::net::SocketAddr;
@@ -76,9 +77,11 @@ pub(crate) fn section(name: &str, settings: &impl Serialize) -> Result<String, F
     Ok(format!("[{name}]\n{text}"))
 }
 
-/// Leaves out an empty `[security]`, so that older versions can read the output.
+/// Leaves out an empty `[security]` or `[triggers]`, so that older versions can read the output.
 pub(crate) fn print_sections(sections: &[String]) -> Result<(), Failure> {
-    let sections = sections.iter().filter(|text| *text != "[security]\n");
+    let sections = sections
+        .iter()
+        .filter(|text| !["[security]\n", "[triggers]\n"].contains(&text.as_str()));
     output::print(&sections.cloned().collect::<Vec<_>>().join("\n"))
 }
 

@@ -22,6 +22,7 @@ mod console;
 pub mod duration;
 pub mod failure;
 mod folder;
+mod functions;
 mod moment;
 pub mod number;
 pub mod output;
@@ -116,6 +117,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::Import(args) => Context::run(&cli.client, async |context| {
             commands::import::run(args, &context).await
         }),
+        Command::Trigger(args) => commands::trigger::run(&args, &cli.client),
         Command::Backup(args) => Context::run(&cli.client, async |context| {
             commands::backup::run(&args, &context).await
         }),

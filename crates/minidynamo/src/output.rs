@@ -4,7 +4,9 @@
 //! Each function here returns the complete text, so that it can be tested and written at once.
 
 pub(crate) mod backups;
+pub(crate) mod definition;
 pub mod describe;
+pub(crate) mod fit;
 pub(crate) mod items;
 pub mod json;
 pub mod line;
@@ -15,6 +17,7 @@ pub mod status;
 mod table;
 pub(crate) mod terminal;
 pub mod top;
+pub(crate) mod triggers;
 pub(crate) mod units;
 
 use std::collections::BTreeMap;

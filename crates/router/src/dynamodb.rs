@@ -14,8 +14,10 @@ mod batch;
 mod compression;
 mod cost;
 pub(crate) mod error;
+pub(crate) mod grpc_port;
 mod item;
 mod job;
+mod lambda;
 mod page;
 mod partiql;
 mod retries;
@@ -47,8 +49,9 @@ use retries::Retries;
 
 /// See the [module](self).
 pub(crate) struct Service {
-    database: Arc<Database>,
+    pub(crate) database: Arc<Database>,
     retries: Retries,
+    pub(crate) grpc_port: grpc_port::GrpcPort,
 }
 
 /// What is known of a request besides its JSON.
@@ -84,6 +87,7 @@ impl Service {
         Self {
             database,
             retries: Retries::default(),
+            grpc_port: grpc_port::GrpcPort::default(),
         }
     }
 
@@ -238,12 +242,16 @@ impl Service {
             headers: &head.headers,
             body,
         };
-        let grant = keyring.signer(&signed, self.database.now_millis() / 1000);
+        let is_lambda = lambda::is_addressed(&head.uri, &head.headers);
+        let service = if is_lambda { "lambda" } else { "dynamodb" };
+        let grant = keyring.signer(service, &signed, self.database.now_millis() / 1000);
         grant.map(Some).inspect_err(|_| self.turn_away(peer, head))
     }
 
     fn turn_away(&self, peer: &Connection, head: &http::request::Parts) {
-        let operation = operation_of(head).map_or("", OperationName::name);
+        let operation = operation_of(head).map(OperationName::name).ok();
+        let operation = operation.or_else(|| Some(lambda::route(head)?.0.name()));
+        let operation = operation.unwrap_or_default();
         let id = signature::named_key(&head.headers);
         self.database.turn_away(peer.peer(), operation, id);
     }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::activity::series::TableMetrics;
 use crate::background::report::TableBackups;
+use crate::triggers::TriggerHealth;
 
 /// What a router reports for monitoring.
 #[derive(Debug, Clone)]
@@ -43,6 +44,8 @@ pub struct Metrics {
     pub has_backup_store_trouble: bool,
     /// The tables that have an archive or are loading.
     pub backups: Vec<TableBackups>,
+    /// All triggers of the cluster.
+    pub triggers: Vec<TriggerHealth>,
 }
 
 /// The requests for one operation.

@@ -1546,6 +1546,12 @@ catalogue! {
         needs: "a key for other tables",
         caught_by: Test("router"),
     }
+    TriggerUpdateUnchecked "trigger-update-unchecked" {
+        mistake: "An update of a trigger does not check the right for its function and destination.",
+        violates: "rights hold",
+        needs: "a table's admin, and a function for other tables",
+        caught_by: Test("router"),
+    }
     DebtIgnored "debt-ignored" {
         mistake: "A key's debt is forgotten when its units are refilled.",
         violates: "limits hold",
@@ -1714,6 +1720,24 @@ catalogue! {
     }
 
     // Triggers.
+    TriggerSavesAhead "trigger-saves-ahead" {
+        mistake: "A trigger saves the position that it has read, before the function has the records.",
+        violates: "each change reaches its function at least once",
+        needs: "a router that ends while its function fails",
+        caught_by: Test("router"),
+    }
+    TriggerChildBeforeParent "trigger-child-before-parent" {
+        mistake: "A new trigger reads a shard beside its unfinished parent.",
+        violates: "a function gets the changes of a key in order",
+        needs: "a trigger that is created with TRIM_HORIZON after a split",
+        caught_by: Test("router"),
+    }
+    TriggerTakesOverAtOnce "trigger-takes-over-at-once" {
+        mistake: "A router takes over a trigger without waiting for the calls of its lost owner.",
+        violates: "a function gets the changes of a key in order",
+        needs: "a call that outlasts the session of its router",
+        caught_by: Test("router"),
+    }
     TriggerSkipsRecord "trigger-skips-record" {
         mistake: "A trigger repeats a failed batch without its first record.",
         violates: "each change reaches its function at least once",

@@ -625,6 +625,38 @@ pub struct StatusResponse {
     /// The access keys of this router, by id.
     #[prost(message, repeated, tag = "22")]
     pub access_keys: ::prost::alloc::vec::Vec<AccessKeyUse>,
+    /// All triggers, by table and function.
+    #[prost(message, repeated, tag = "23")]
+    pub triggers: ::prost::alloc::vec::Vec<TriggerStatus>,
+}
+/// The state of a trigger. It is up to a few seconds old.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TriggerStatus {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub function: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub enabled: bool,
+    /// The address of the router that runs it. Empty if none does.
+    #[prost(string, tag = "5")]
+    pub router: ::prost::alloc::string::String,
+    /// The age of the oldest record that waits for the function.
+    #[prost(uint64, tag = "6")]
+    pub lag_millis: u64,
+    /// Stays after the trigger has recovered. It may quote the function's answer.
+    #[prost(string, tag = "7")]
+    pub last_error: ::prost::alloc::string::String,
+    /// Whether that error still holds the trigger up.
+    #[prost(bool, tag = "8")]
+    pub failing: bool,
+    #[prost(uint64, tag = "9")]
+    pub dropped_batches: u64,
+    /// How often the stream had removed records before the trigger read them.
+    #[prost(uint64, tag = "10")]
+    pub gaps: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessKeyUse {

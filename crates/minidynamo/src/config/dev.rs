@@ -19,6 +19,9 @@ pub struct Args {
     /// Section `[backup]` of the file.
     #[command(flatten)]
     pub backup: backup::Settings,
+    /// Section `[triggers]` of the file.
+    #[command(flatten)]
+    pub triggers: super::triggers::Settings,
     /// Section `[raft]` of the file.
     #[command(flatten)]
     pub raft: timing::Raft,
@@ -63,6 +66,9 @@ settings! {
         /// File or folder to import at the start, unless the database has tables. May be repeated
         #[arg(value_name = "PATH", env = "MINIDYNAMO_SEED")]
         seed: Vec<PathBuf>,
+        /// Value of a parameter or variable in a template of --seed. May be repeated
+        #[arg(value_name = "NAME=VALUE", env = "MINIDYNAMO_PARAMETER")]
+        parameter: Vec<String>,
         /// [default: an embedded store instead]
         zookeeper,
         /// [default: 127.0.0.1:7400]
@@ -85,6 +91,7 @@ impl Settings {
             slow_requests: None,
             data_dir: None,
             seed: None,
+            parameter: None,
             zookeeper: None,
             listen: Some(super::defaults::ROUTER_LISTEN),
             admin_listen: Some(super::defaults::ROUTER_ADMIN_LISTEN),

@@ -5,7 +5,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    backup, datanode, dev, dynamodb, log, over, router, security, server, timing, zookeeper,
+    backup, datanode, dev, dynamodb, log, over, router, security, server, timing, triggers,
+    zookeeper,
 };
 use crate::failure::Failure;
 
@@ -28,6 +29,10 @@ pub struct File {
     pub dynamodb: dynamodb::Settings,
     /// For `server`, `router` and `dev`.
     pub backup: backup::Settings,
+    /// For `server`, `router` and `dev`.
+    pub triggers: triggers::Settings,
+    /// For `server`, `router` and `dev`.
+    pub functions: triggers::Sections,
     /// For all roles that use ZooKeeper.
     pub zookeeper: zookeeper::Settings,
     /// For `server`, `datanode` and `dev`.
@@ -47,6 +52,8 @@ impl File {
             dev: dev::Settings::defaults(),
             dynamodb: dynamodb::Settings::default(),
             backup: backup::Settings::default(),
+            triggers: triggers::Settings::default(),
+            functions: triggers::Sections::new(),
             zookeeper: zookeeper::Settings::defaults(),
             raft: timing::Raft::defaults(),
             log: log::Settings::defaults(),
@@ -88,6 +95,8 @@ impl File {
             dev: over(&file.dev, &defaults.dev)?,
             dynamodb: over(&file.dynamodb, &defaults.dynamodb)?,
             backup: over(&file.backup, &defaults.backup)?,
+            triggers: file.triggers,
+            functions: file.functions,
             zookeeper: over(&file.zookeeper, &defaults.zookeeper)?,
             raft: over(&file.raft, &defaults.raft)?,
             log: over(&file.log, &defaults.log)?,
@@ -118,9 +127,12 @@ mod tests {
         assert_eq!(sample, File::defaults());
     }
 
-    #[test]
-    fn the_sample_file_names_every_setting() {
-        let every = File {
+    fn every_setting() -> File {
+        File {
+            triggers: triggers::Settings {
+                function: Some(Vec::new()),
+                lambda_endpoint: Some(String::new()),
+            },
             server: server::Settings {
                 zookeeper: Some(String::new()),
                 data_dir: Some("x".into()),
@@ -159,6 +171,7 @@ mod tests {
                 cache_memory: Some(Size(1)),
                 workers: Some(1),
                 seed: Some(Vec::new()),
+                parameter: Some(Vec::new()),
                 data_dir: Some("x".into()),
                 zookeeper: Some(String::new()),
                 slow_requests: Some(std::time::Duration::from_secs(1)),
@@ -184,7 +197,24 @@ mod tests {
                 plaintext: Some(true),
             },
             ..File::defaults()
+        }
+    }
+
+    #[test]
+    fn the_sample_file_names_every_setting() {
+        let function = triggers::Function {
+            url: Some(String::new()),
+            tables: Vec::new(),
+            timeout: Some(Duration::from_secs(1)),
+            max_calls: Some(std::num::NonZeroU16::MIN),
+            header_file: Some("x".into()),
+            ca_file: Some("x".into()),
         };
+        let mut every = toml::Table::try_from(every_setting()).unwrap();
+        every.insert(
+            "functions.ship".to_owned(),
+            toml::Value::try_from(function).unwrap(),
+        );
         let mut section = "";
         let mut named = std::collections::BTreeSet::new();
         for line in SAMPLE.lines() {
@@ -195,7 +225,7 @@ mod tests {
                 named.insert(format!("{section}.{key}"));
             }
         }
-        for (section, settings) in toml::Table::try_from(every).unwrap() {
+        for (section, settings) in every {
             for key in settings.as_table().unwrap().keys() {
                 assert!(named.remove(&format!("{section}.{key}")), "{section}.{key}");
             }

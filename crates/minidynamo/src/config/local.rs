@@ -45,6 +45,9 @@ pub struct Args {
     /// File or folder to import at the start, unless the database has tables. May be repeated
     #[arg(long, value_name = "PATH")]
     pub seed: Vec<PathBuf>,
+    /// Value of a parameter or variable in a template of --seed. May be repeated
+    #[arg(long, value_name = "NAME=VALUE", requires = "seed")]
+    pub parameter: Vec<String>,
     /// Web pages that are let in besides those of this machine: origins with commas, or `*`
     #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
     pub cors: Vec<WebPage>,
@@ -64,6 +67,9 @@ pub struct Args {
     /// The places for backups and exports.
     #[command(flatten)]
     pub backup: backup::Settings,
+    /// The functions that triggers may call.
+    #[command(flatten)]
+    pub triggers: super::triggers::Settings,
     /// Flags that are only accepted.
     #[command(flatten)]
     pub ignored: Ignored,

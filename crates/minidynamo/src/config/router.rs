@@ -23,6 +23,9 @@ pub struct Args {
     /// Section `[backup]` of the file.
     #[command(flatten)]
     pub backup: backup::Settings,
+    /// Section `[triggers]` of the file.
+    #[command(flatten)]
+    pub triggers: super::triggers::Settings,
     /// Section `[security]` of the file.
     #[command(flatten)]
     pub security: security::Settings,

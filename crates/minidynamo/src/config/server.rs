@@ -25,6 +25,9 @@ pub struct Args {
     /// Section `[backup]` of the file.
     #[command(flatten)]
     pub backup: backup::Settings,
+    /// Section `[triggers]` of the file.
+    #[command(flatten)]
+    pub triggers: super::triggers::Settings,
     /// Section `[raft]` of the file.
     #[command(flatten)]
     pub raft: timing::Raft,

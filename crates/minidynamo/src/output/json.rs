@@ -124,6 +124,11 @@ pub fn tables(list: &v1::ListTablesResponse) -> String {
 
 /// One table with its shards.
 pub fn table(table: &v1::TableDescription) -> String {
+    defined_table(table, None)
+}
+
+/// The same with its keys, indexes and settings, if they are known.
+pub(crate) fn defined_table(table: &v1::TableDescription, definition: Option<&Value>) -> String {
     #[derive(Serialize)]
     struct Document<'a> {
         name: &'a str,
@@ -137,6 +142,8 @@ pub fn table(table: &v1::TableDescription) -> String {
         progress: Option<Progress<'a>>,
         #[serde(skip_serializing_if = "str::is_empty")]
         outdated: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        definition: Option<&'a Value>,
     }
     #[derive(Serialize)]
     struct Progress<'a> {
@@ -161,6 +168,7 @@ pub fn table(table: &v1::TableDescription) -> String {
             waits_for: &progress.waits_for,
         }),
         outdated: &table.outdated,
+        definition,
     })
 }
 
@@ -195,6 +203,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         down_zookeeper_servers: Vec<&'a str>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         access_keys: Vec<AccessKey<'a>>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        triggers: Vec<super::triggers::Json<'a>>,
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -244,6 +254,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
     render(&Document {
         cluster_id: &status.cluster_id,
         access_keys: access_keys.collect(),
+        triggers: status.triggers.iter().map(Into::into).collect(),
         down_zookeeper_servers: status
             .zookeeper_servers
             .iter()

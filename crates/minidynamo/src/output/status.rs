@@ -1,4 +1,4 @@
-//! The output of `status`: routers, data nodes, backups, and shards that can't serve.
+//! The output of `status`: routers, data nodes, backups, triggers, and shards that can't serve.
 
 mod backups;
 
@@ -40,6 +40,7 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
     }
     parts.push(nodes(status, wide));
     parts.extend(backups::table(&status.backups));
+    parts.extend(super::triggers::table(&status.triggers, wide));
     if !status.access_keys.is_empty() {
         parts.push(access_keys(status));
     }
@@ -47,6 +48,7 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
     let reasons = problems(status)
         + &super::nodes::remarks(&status.nodes)
         + &backups::troubles(&status.backups)
+        + &super::triggers::errors(&status.triggers)
         + &notices.collect::<String>();
     if !reasons.is_empty() {
         parts.push(reasons);
@@ -75,6 +77,7 @@ fn troubles(status: &StatusResponse) -> String {
         .iter()
         .filter(|it| !it.backup_store_trouble.is_empty())
         .count() as u32;
+    let failing = status.triggers.iter().filter(|it| it.failing).count() as u32;
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
         (
@@ -98,6 +101,7 @@ fn troubles(status: &StatusResponse) -> String {
             status.quarantined_replicas,
             count(status.quarantined_replicas, "replica") + " QUARANTINED",
         ),
+        (failing, count(failing, "trigger") + " FAILING"),
         (held_up, count(held_up, "table") + " with BACKUP TROUBLE"),
         (
             storeless,

@@ -60,6 +60,15 @@ pub(crate) fn time(millis: u64) -> String {
     time.unwrap_or(DateTime::<Utc>::MAX_UTC).to_string()
 }
 
+/// Seconds in their two largest units, up to hours.
+pub(super) fn age(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds}s"),
+        60..3600 => format!("{}m {}s", seconds / 60, seconds % 60),
+        _ => format!("{}h {}m", seconds / 3600, seconds / 60 % 60),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -69,6 +69,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let settings = config::over(&args.settings, &file.dev)?;
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let backup = config::over(&args.backup, &file.backup)?;
+    let triggers = config::over(&args.triggers, &file.triggers)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
@@ -79,6 +80,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             config::section("security", &security)?,
             config::section("dynamodb", &dynamodb)?,
             config::section("backup", &backup)?,
+            triggers.print(&file.functions)?,
             config::section("zookeeper", &zookeeper)?,
             config::section("raft", &raft)?,
             config::section("log", &log)?,
@@ -87,6 +89,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let security = Security::new(&security, &dynamodb)?;
     let plan = Plan {
         stores: backup.open()?,
+        functions: triggers.open(file.functions)?,
         ..Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?
     };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
@@ -145,6 +148,7 @@ pub(super) struct Plan {
     pub(super) data: Data,
     /// What to import if the database has no tables.
     pub(super) seed: Vec<PathBuf>,
+    pub(super) parameters: Vec<String>,
     /// Whether it was started with the command line of DynamoDB Local's jar.
     pub(super) replaces_jar: bool,
     pub(super) zookeeper: Option<Arc<Sessions>>,
@@ -153,6 +157,7 @@ pub(super) struct Plan {
     pub(super) security: Arc<Security>,
     /// Without a backup store, the backups are kept with the data.
     pub(super) stores: backup::Stores,
+    pub(super) functions: Option<Arc<dyn router::Functions>>,
     pub(super) fresh_index_reads: bool,
     /// See [`router::Options::recent_writes`]. `None`: the default.
     pub(super) recent_writes: Option<usize>,
@@ -218,6 +223,7 @@ impl Plan {
             routers: count(settings.routers, defaults.routers),
             data: settings.data_dir.clone().map_or(Data::Temporary, directory),
             seed: settings.seed.clone().unwrap_or_default(),
+            parameters: settings.parameter.clone().unwrap_or_default(),
             replaces_jar: false,
             zookeeper: hosts.map(sessions).transpose()?,
             listen,
@@ -225,6 +231,7 @@ impl Plan {
             security: Arc::new(security),
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             stores: backup::Stores::default(),
+            functions: None,
             recent_writes: None,
             split_bytes: config::router::split_bytes(settings.split_size)?,
             slow_requests: settings.slow_requests,
@@ -265,6 +272,7 @@ struct Dev {
     sessions: Option<Arc<Sessions>>,
     security: Arc<Security>,
     seed: Vec<PathBuf>,
+    parameters: Vec<String>,
     replaces_jar: bool,
     /// The logs are applied, and the seed is imported.
     has_data: Arc<AtomicBool>,
@@ -313,6 +321,7 @@ impl Dev {
                 dynamodb.listen.set_port(0);
             }
             stores.clone().give_to(&mut options);
+            options.functions.clone_from(&plan.functions);
             plan.security.give_to(&mut options);
             options.local_nodes = local_nodes.clone();
             options.allow_single_replica = plan.nodes == 1;
@@ -351,6 +360,7 @@ impl Dev {
             security: plan.security,
             sessions: plan.zookeeper,
             seed: plan.seed,
+            parameters: plan.parameters,
             replaces_jar: plan.replaces_jar,
             has_data: Arc::default(),
             directory,
@@ -397,7 +407,7 @@ impl Dev {
                 ..defaults
             };
             let client = self.client(router, &options)?;
-            import::seed(&client, &self.seed).await?;
+            import::seed(&client, &self.seed, &self.parameters).await?;
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ use super::{directory, ports};
 use crate::config::defaults::FREE_PORT;
 use crate::config::dynamodb;
 use crate::config::local::Args;
+use crate::config::triggers::Sections;
 use crate::failure::Failure;
 
 const MIB: u64 = 1 << 20;
@@ -35,6 +36,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         routers: 1,
         data,
         seed: args.seed.clone(),
+        parameters: args.parameter.clone(),
         replaces_jar: args.jar.is_some(),
         zookeeper: None,
         listen: FREE_PORT,
@@ -53,6 +55,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             &dynamodb::Settings::default(),
         )?),
         stores: args.backup.open()?,
+        functions: args.triggers.open(Sections::new())?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
         split_bytes: 0,

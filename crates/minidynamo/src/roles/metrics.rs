@@ -185,6 +185,7 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     add_tables(text, &metrics.tables);
     add_scheduler(text, &metrics.scheduler);
     add_backups(text, &metrics.backups);
+    add_triggers(text, &metrics.triggers);
 }
 
 fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
@@ -250,6 +251,44 @@ fn add_backups(text: &mut Exposition, tables: &[router::TableBackups]) {
         "minidynamo_backup_troubled_tables",
         "Tables whose backups or restore are held up or have failed. Each router reports the same.",
         tables.iter().filter(|it| !it.trouble.is_empty()).count(),
+    );
+}
+
+fn add_triggers(text: &mut Exposition, triggers: &[router::TriggerHealth]) {
+    let mut add = |name, kind, help, value: fn(&router::TriggerHealth) -> f64| {
+        text.declare(name, kind, help);
+        for trigger in triggers.iter().filter(|it| it.enabled) {
+            let labels = [
+                ("table", trigger.table.as_str()),
+                ("function", trigger.function.as_str()),
+                ("uuid", trigger.uuid.as_str()),
+            ];
+            text.add(name, kind, help, &labels, value(trigger));
+        }
+    };
+    add(
+        "minidynamo_trigger_lag_seconds",
+        "gauge",
+        "The age of the oldest record that waits for a function. Each router reports the same.",
+        |it| it.lag.as_secs_f64(),
+    );
+    add(
+        "minidynamo_trigger_failing",
+        "gauge",
+        "1 while an error holds a trigger up. `status` has its text.",
+        |it| f64::from(it.is_failing),
+    );
+    add(
+        "minidynamo_trigger_dropped_batches_total",
+        "counter",
+        "Batches that were dropped because they failed too often or became too old.",
+        |it| it.dropped_batches as f64,
+    );
+    add(
+        "minidynamo_trigger_gaps_total",
+        "counter",
+        "How often a stream had removed records before the trigger read them.",
+        |it| it.gaps as f64,
     );
 }
 

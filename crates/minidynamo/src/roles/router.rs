@@ -23,6 +23,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let settings = config::over(&args.settings, &file.router)?;
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let backup = config::over(&args.backup, &file.backup)?;
+    let triggers = config::over(&args.triggers, &file.triggers)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let security = config::over(&args.security, &file.security)?;
     let log = config::over(&args.log, &file.log)?;
@@ -32,6 +33,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             config::section("security", &security)?,
             config::section("dynamodb", &dynamodb)?,
             config::section("backup", &backup)?,
+            triggers.print(&file.functions)?,
             config::section("zookeeper", &zookeeper)?,
             config::section("log", &log)?,
         ]);
@@ -40,7 +42,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let security = Arc::new(Security::new(&security, &dynamodb)?);
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    let options = options(settings, &dynamodb, &backup, &sessions, &security)?;
+    let mut options = options(settings, &dynamodb, &backup, &sessions, &security)?;
+    options.functions = triggers.open(file.functions)?;
     process::run(&log, admin_listen, &security, async {
         let advertised = options.advertise.clone();
         let service = start(options, "--listen").await?;

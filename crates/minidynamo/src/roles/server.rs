@@ -29,6 +29,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let security = config::over(&args.security, &file.security)?;
     let mut dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let backup = config::over(&args.backup, &file.backup)?;
+    let triggers = config::over(&args.triggers, &file.triggers)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
@@ -38,6 +39,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             config::section("security", &security)?,
             config::section("dynamodb", &dynamodb)?,
             config::section("backup", &backup)?,
+            triggers.print(&file.functions)?,
             config::section("zookeeper", &zookeeper)?,
             config::section("raft", &raft)?,
             config::section("log", &log)?,
@@ -52,6 +54,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;
     node.moved = args.once.moved_data_dir;
     let mut router = router_role::options(router, &dynamodb, &backup, &sessions, &security)?;
+    router.functions = triggers.open(file.functions)?;
     router.local_nodes = node.local_nodes.clone();
     router.also_listen = for_own_commands(router.listen);
     process::run(&log, admin_listen, &security, async {

@@ -33,7 +33,8 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     // It compiles slowly, so only the binary depends on this crate.
     ("objects", &["backup", "environment"], &["tonic", "fjall"]),
-    ("transfer", &["items"], &["tokio", "tonic"]),
+    ("templates", &[], &["tokio", "tonic"]),
+    ("transfer", &["items", "templates"], &["tokio", "tonic"]),
     (
         "triggers",
         &["dynamodb", "model", "mutants"],
@@ -151,6 +152,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "router",
             "tls",
             "transfer",
+            "triggers",
             "zookeeper",
         ],
         &["fjall", "zookeeper-client"],
@@ -181,6 +183,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "storage",
             "tls",
             "txn",
+            "triggers",
         ],
         &["fjall", "zookeeper-client"],
     ),

@@ -146,11 +146,12 @@ impl Keyring {
     /// The key that has signed a request.
     pub(crate) fn signer(
         &self,
+        service: &str,
         request: &SignedRequest<'_>,
         now_seconds: u64,
     ) -> Result<Arc<Grant>, ::dynamodb::Error> {
         let keys = self.keys.load();
-        let key = keys.verifier.verify(request, now_seconds)?;
+        let key = keys.verifier.verify_for(service, request, now_seconds)?;
         // The verifier has the same keys.
         Ok(self.hand_out(&keys.grants[key.id()]))
     }

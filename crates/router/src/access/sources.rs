@@ -7,12 +7,13 @@
 //! | `Origin`, if present | a page of this machine, or one that was let in | foreign pages |
 //! | `Host` | an address or `localhost`, unless any is allowed | pages whose own name points to this machine |
 //!
-//! Browsers send `Origin` with every POST, so the first rule holds even without the second.
+//! Browsers send `Origin` with every POST, so the first rule holds even without the second. They
+//! send none with a GET for the page's own name, so a browser that reads triggers needs the second.
 
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use http::header::{HOST, ORIGIN};
+use http::header::{ACCEPT_LANGUAGE, HOST, ORIGIN};
 use http::uri::Authority;
 use http::{HeaderMap, Uri};
 
@@ -84,6 +85,16 @@ impl Sources {
         } else {
             Err(Refusal::HostName)
         }
+    }
+
+    /// The same where a GET returns data. Browsers send `Accept-Language`, and SDKs don't.
+    pub(crate) fn check_rest(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
+        self.check(headers, uri)?;
+        let hides_its_page = headers.contains_key(ACCEPT_LANGUAGE) && !headers.contains_key(ORIGIN);
+        if hides_its_page && !Self::default().admits(headers, uri) {
+            return Err(Refusal::ForeignPage);
+        }
+        Ok(())
     }
 
     fn lets_in(&self, origin: &Uri) -> bool {

@@ -21,6 +21,8 @@ use crate::options::Options;
 /// What a client has asked for.
 pub(crate) enum Operation {
     Dynamodb(OperationName),
+    /// One of Lambda's calls for triggers.
+    Lambda(&'static str),
     /// A call of gRPC, by its path.
     Call(http::Uri),
     /// An operation on gRPC's stream.
@@ -32,7 +34,7 @@ impl Operation {
         match self {
             Self::Dynamodb(operation) => operation.name(),
             Self::Call(uri) => uri.path().rsplit('/').next().unwrap_or_default(),
-            Self::Streamed(name) => name,
+            Self::Lambda(name) | Self::Streamed(name) => name,
         }
     }
 }

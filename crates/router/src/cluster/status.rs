@@ -25,6 +25,7 @@ use crate::placement::{Cluster, too_many_away};
 use crate::session::Session;
 use crate::tables::quarantined::{by_table, table_of};
 use crate::transaction::counters::{Counters, Counts};
+use crate::triggers::TriggerHealth;
 
 /// After this time, the status shows what the router last read about background work.
 const BACKUPS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -44,6 +45,7 @@ pub(crate) struct Status {
     /// The ages of all routers' pending transactions.
     pub(crate) in_doubt_millis: Vec<u64>,
     pub(crate) backups: Vec<TableBackups>,
+    pub(crate) triggers: Vec<TriggerHealth>,
     /// Each with the time of its last use.
     pub(crate) access_keys: Vec<(String, Option<u64>)>,
     /// What operators should know, apart from problems.
@@ -132,6 +134,7 @@ pub(crate) async fn status(
         transactions: counters.show(),
         in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
         backups: report::tables(admin),
+        triggers: admin.trigger_health(),
         access_keys,
         notices,
         outdated,

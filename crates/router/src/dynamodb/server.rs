@@ -5,6 +5,7 @@
 //! | `POST /` with `X-Amz-Target` | the result of the operation |
 //! | `GET /`, `HEAD /` | `healthy: …`, or status 503 while the router is not ready. In place of DynamoDB Local: status 400 |
 //! | `OPTIONS /` | the headers that let a web page call this server |
+//! | paths below `/2015-03-31/` and `/2017-03-31/` | [Lambda's calls](super::lambda) for triggers |
 //!
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
 //! depend on readiness.
@@ -39,7 +40,10 @@ use tonic::transport::server::Connected as _;
 
 use super::Service;
 use super::compression::Compression;
+use super::grpc_port::GRPC_PORT_HEADER;
+use super::lambda::{self, Refusal};
 use crate::access::USE_TLS;
+use crate::access::sources::Sources;
 use crate::metrics::Kind;
 use crate::options::DynamoDb;
 
@@ -126,8 +130,14 @@ async fn respond(
     peer: &Arc<Connection>,
     request: Request<Body>,
 ) -> HttpResponse {
+    let is_lambda = lambda::is_addressed(request.uri(), request.headers());
+    let check = if is_lambda {
+        Sources::check_rest
+    } else {
+        Sources::check
+    };
     if !service.has_keys()
-        && let Err(refusal) = options.sources.check(request.headers(), request.uri())
+        && let Err(refusal) = check(&options.sources, request.headers(), request.uri())
     {
         let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
         count_refusal(service, Reason::PermissionDenied);
@@ -137,6 +147,8 @@ async fn respond(
     let origin = request.headers().get(ORIGIN).cloned();
     let is_probe = matches!(request.uri().path(), "/health/ready" | "/health/live");
     let mut response = match *request.method() {
+        Method::OPTIONS => preflight(is_lambda),
+        _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
         Method::POST => post(service, peer, request).await,
         // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
         // read it, so an open connection would keep their process alive.
@@ -144,8 +156,14 @@ async fn respond(
             let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
             closing(refused(StatusCode::BAD_REQUEST, &error))
         }
-        Method::GET | Method::HEAD => health(service, &request),
-        Method::OPTIONS => preflight(),
+        Method::GET | Method::HEAD => {
+            let mut response = health(service, &request);
+            let port = &service.grpc_port;
+            if let Some(answer) = port.answer(request.headers(), peer.peer(), options.is_local) {
+                response.headers_mut().insert(GRPC_PORT_HEADER, answer);
+            }
+            response
+        }
         _ => {
             let error = Error::new(Exception::UnknownOperation, SEND_POST);
             refused(StatusCode::METHOD_NOT_ALLOWED, &error)
@@ -159,7 +177,11 @@ async fn respond(
         };
         let headers = response.headers_mut();
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, allowed);
-        let exposed = "x-amzn-requestid,x-amz-crc32";
+        let exposed = if is_lambda {
+            "x-amzn-requestid,x-amzn-errortype"
+        } else {
+            "x-amzn-requestid,x-amz-crc32"
+        };
         headers.insert(
             ACCESS_CONTROL_EXPOSE_HEADERS,
             HeaderValue::from_static(exposed),
@@ -219,7 +241,12 @@ fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
     plain(StatusCode::OK, format!("healthy: {host} "))
 }
 
-fn preflight() -> HttpResponse {
+fn preflight(is_lambda: bool) -> HttpResponse {
+    let methods = if is_lambda {
+        "GET, POST, PUT, DELETE, OPTIONS"
+    } else {
+        "GET, POST, OPTIONS"
+    };
     let mut response = plain(StatusCode::OK, "");
     let headers = response.headers_mut();
     headers.insert(
@@ -228,7 +255,7 @@ fn preflight() -> HttpResponse {
     );
     headers.insert(
         ACCESS_CONTROL_ALLOW_METHODS,
-        HeaderValue::from_static("GET, POST, OPTIONS"),
+        HeaderValue::from_static(methods),
     );
     headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("172800"));
     response
@@ -291,6 +318,46 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         }
     };
     json(status, crc32fast::hash(&body), held.answer(body.into()))
+}
+
+/// Executes one of Lambda's calls.
+async fn call_lambda(
+    service: &Service,
+    peer: &Arc<Connection>,
+    request: Request<Body>,
+) -> HttpResponse {
+    let (parts, body) = request.into_parts();
+    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+    let result = if service.database.admits(peer) {
+        match read(body, &held).await {
+            Ok(body) => {
+                service
+                    .lambda(peer, &parts, &body, Instant::now() + TIMEOUT)
+                    .await
+            }
+            Err(Unread::TooLong) => {
+                count_refusal(service, Reason::InvalidRequest);
+                Err(crate::triggers::calls::too_long().into())
+            }
+            Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY).into()),
+            Err(_) => Err(overloaded(service, INCOMPLETE).into()),
+        }
+    } else {
+        service.turn_away(peer, &parts);
+        Err(Error::new(Exception::AccessDenied, USE_TLS).into())
+    };
+    let (status, body, exception) = match result {
+        Ok((status, body)) => (status, body, None),
+        Err(Refusal { name, error }) => (error.exception.status(), error.body(), Some(name)),
+    };
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut response = plain(status, held.answer(body.into()));
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    if let Some(name) = exception {
+        headers.insert("x-amzn-errortype", HeaderValue::from_static(name));
+    }
+    with_request_id(response)
 }
 
 /// Refuses a request with an error that all SDKs repeat.

@@ -13,12 +13,26 @@ use crate::access::visit::Operation;
 use crate::backups::deletion::HELD_BY_BACKUP;
 use crate::dynamodb::error::Failure;
 use crate::dynamodb::{Context, Service};
+use crate::triggers::calls::{self, Action};
 
 pub(super) async fn dynamodb(
     service: &Arc<Service>,
     request: DynamodbRequest,
     accepted: &mut Accepted,
 ) -> Result<DynamodbResponse, Error> {
+    if let Some(operation) = ::triggers::Operation::from_name(&request.operation) {
+        accepted.visit.operation = Operation::Lambda(operation.name());
+        let (action, parameters) = (Action::Mapping(operation), serde_json::Map::new());
+        let body = calls::execute(
+            &service.database,
+            accepted.call(),
+            action,
+            parameters,
+            &request.body,
+        );
+        let body = body.await.map_err(|error| of_lambda(&error, operation))?;
+        return Ok(DynamodbResponse { body: body.into() });
+    }
     let operation = OperationName::from_name(&request.operation);
     let operation = operation.map_err(|error| named(error, Right::Read))?;
     let json = Json::parse(&request.body).map_err(|error| named(error, operation.right()))?;
@@ -75,6 +89,22 @@ fn named(error: ::dynamodb::Error, right: Right) -> Error {
         _ => return Error::invalid("body", error),
     };
     Error::new(reason, error.message)
+}
+
+/// An error of Lambda's calls as one of ours. The detail `exception` has its name.
+fn of_lambda(error: &::triggers::Error, operation: ::triggers::Operation) -> Error {
+    use ::triggers::Exception::{AccessDenied, ResourceConflict, Service, TooManyRequests};
+    use ::triggers::Operation::{Get, List};
+    let reason = match error.exception {
+        AccessDenied => Reason::PermissionDenied,
+        ResourceConflict => Reason::ConditionFailed,
+        TooManyRequests => Reason::Overloaded,
+        Service if matches!(operation, Get | List) => Reason::CoordinationUnavailable,
+        Service => Reason::OutcomeUnknown,
+        _ => Reason::InvalidRequest,
+    };
+    let name = error.exception.name();
+    Error::new(reason, format!("{name}: {error}")).with("exception", name)
 }
 
 #[cfg(test)]

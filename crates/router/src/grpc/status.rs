@@ -3,7 +3,7 @@
 use api::Error;
 use api::v1::{
     AccessKeyUse, RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups,
-    TransactionCounters, ZookeeperServer,
+    TransactionCounters, TriggerStatus, ZookeeperServer,
 };
 use model::TableState;
 
@@ -11,6 +11,7 @@ use super::nodes::node_status;
 use crate::cluster::list_nodes::NodeReport;
 use crate::database::Database;
 use crate::database::call::Call;
+use crate::triggers::TriggerHealth;
 
 pub(crate) async fn status(
     database: &Database,
@@ -102,5 +103,23 @@ pub(crate) async fn status(
         backups: backups.collect(),
         zookeeper_servers: zookeeper.collect(),
         access_keys: access_keys.collect(),
+        triggers: triggers(status.triggers),
     })
+}
+
+fn triggers(mut all: Vec<TriggerHealth>) -> Vec<TriggerStatus> {
+    all.sort_by(|a, b| (&a.table, &a.function).cmp(&(&b.table, &b.function)));
+    let status = |it: TriggerHealth| TriggerStatus {
+        uuid: it.uuid,
+        table: it.table,
+        function: it.function,
+        enabled: it.enabled,
+        router: it.router.unwrap_or_default(),
+        lag_millis: it.lag.as_millis() as u64,
+        last_error: it.last_error.unwrap_or_default(),
+        failing: it.is_failing,
+        dropped_batches: it.dropped_batches,
+        gaps: it.gaps,
+    };
+    all.into_iter().map(status).collect()
 }

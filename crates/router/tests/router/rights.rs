@@ -1,5 +1,7 @@
 //! The rights of access keys: every operation that names a table refuses a key without them.
 
+mod triggers;
+
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -314,40 +316,62 @@ pub async fn send(router: &RouterService, key: &str, operation: &str, request: &
     let targets = ["DynamoDB", "DynamoDBStreams"].map(|it| format!("{it}_20120810.{operation}"));
     let is_known = |target: &&String| OperationName::from_target(target).is_ok();
     let (target, body) = (targets.iter().find(is_known).unwrap(), request.to_string());
-    let date = dynamodb::time::utc(now_millis()).replace(['-', ':'], "");
-    let date = format!("{}Z", &date[..15]);
-    let request = format!(
-        "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
-         X-Amz-Target: {target}\r\nX-Amz-Date: {date}\r\nAuthorization: {}\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        authorization(key, &date, target, &body),
-        body.len()
-    );
+    let signed = ("x-amz-target", target.as_str());
+    exchange(
+        router,
+        &signed_request(key, "dynamodb", "POST /", signed, &body),
+    )
+    .await
+    .1
+}
+
+/// Returns the head and the body of the response.
+async fn exchange(router: &RouterService, request: &str) -> (String, Value) {
     let address = router.dynamodb_address().unwrap();
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
     stream.shutdown().await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
-    serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    let body = if body.is_empty() { "null" } else { body };
+    (head.to_owned(), serde_json::from_str(body).unwrap())
 }
 
-/// The header with a signature of version 4.
-fn authorization(key: &str, date: &str, target: &str, body: &str) -> String {
+/// A request with a signature of version 4. `line` has the method, the path and a canonical query.
+fn signed_request(
+    key: &str,
+    service: &str,
+    line: &str,
+    (name, value): (&str, &str),
+    body: &str,
+) -> String {
+    let date = dynamodb::time::utc(now_millis()).replace(['-', ':'], "");
+    let date = format!("{}Z", &date[..15]);
+    let (method, uri) = line.split_once(' ').unwrap();
+    let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
+    let path = path.replace('%', "%25");
     let hash = |text: &str| hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref());
     let sign = |secret: Vec<u8>, text: &str| {
         let secret = hmac::Key::new(hmac::HMAC_SHA256, &secret);
         hmac::sign(&secret, text.as_bytes()).as_ref().to_vec()
     };
-    let scope = format!("{}/local/dynamodb/aws4_request", &date[..8]);
-    let names = "host;x-amz-target";
-    let headers = format!("host:localhost\nx-amz-target:{target}\n");
-    let canonical = format!("POST\n/\n\n{headers}\n{names}\n{}", hash(body));
+    let scope = format!("{}/local/{service}/aws4_request", &date[..8]);
+    let names = format!("host;{name}");
+    let headers = format!("host:localhost\n{name}:{value}\n");
+    let canonical = format!(
+        "{method}\n{path}\n{query}\n{headers}\n{names}\n{}",
+        hash(body)
+    );
     let signed = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hash(&canonical));
     let secret = scope.split('/').fold(b"AWS4secret".to_vec(), sign);
     let signature = hex(&sign(secret, &signed));
     format!(
-        "AWS4-HMAC-SHA256 Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}"
+        "{line} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+         {name}: {value}\r\nX-Amz-Date: {date}\r\nAuthorization: AWS4-HMAC-SHA256 \
+         Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
     )
 }
 

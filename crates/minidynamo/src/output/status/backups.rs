@@ -22,20 +22,12 @@ pub(super) fn table(tables: &[TableBackups]) -> Option<String> {
         let (period, until) = match (backups.recovery_days, backups.restorable_millis) {
             (0, _) => ("off".to_owned(), String::new()),
             (_, 0) => (period, "not yet".to_owned()),
-            _ => (period, ago(backups.lag_millis / 1000)),
+            _ => (period, units::age(backups.lag_millis / 1000) + " ago"),
         };
         let work = running(backups);
         shown.add_row([&backups.table, &period, &until, &work, &backups.router].map(cell));
     }
     (!tables.is_empty()).then(|| table::render(&shown))
-}
-
-fn ago(seconds: u64) -> String {
-    match seconds {
-        0..60 => format!("{seconds}s ago"),
-        60..3600 => format!("{}m {}s ago", seconds / 60, seconds % 60),
-        _ => format!("{}h {}m ago", seconds / 3600, seconds / 60 % 60),
-    }
 }
 
 fn running(backups: &TableBackups) -> String {

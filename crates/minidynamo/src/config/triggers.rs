@@ -1,0 +1,192 @@
+//! The functions that triggers may call.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::triggers::is_function_name;
+use router::Functions;
+use serde::{Deserialize, Serialize};
+
+use crate::failure::Failure;
+use crate::functions::{HttpFunctions, Target, read_header};
+
+/// Lambda's limit. A trigger waits for the time-out after its router has died.
+const MAX_TIMEOUT: Duration = Duration::from_mins(15);
+const NAME_RULE: &str = "NAME has 1 to 64 letters, digits, `-` and `_`";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
+#[group(id = "trigger_settings")]
+#[serde(deny_unknown_fields, default)]
+pub struct Settings {
+    /// A function for triggers, which gets events by POST. May be repeated
+    #[arg(
+        long,
+        value_name = "NAME=URL",
+        value_delimiter = ',',
+        env = "MINIDYNAMO_FUNCTION",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub function: Option<Vec<String>>,
+    /// A server with Lambda's Invoke for all other functions, such as `sam local start-lambda`
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "MINIDYNAMO_LAMBDA_ENDPOINT",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lambda_endpoint: Option<String>,
+}
+
+/// The sections `[functions.NAME]` of the file, by name.
+pub type Sections = BTreeMap<String, Function>;
+
+/// The settings of one function. config/minidynamo.sample.toml explains them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Function {
+    pub url: Option<String>,
+    pub tables: Vec<String>,
+    #[serde(
+        with = "crate::duration::text",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub timeout: Option<Duration>,
+    pub max_calls: Option<NonZeroU16>,
+    pub header_file: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
+}
+
+impl Settings {
+    /// Checks the settings. `None`: no function has an address.
+    pub(crate) fn open(
+        &self,
+        mut sections: Sections,
+    ) -> Result<Option<Arc<dyn Functions>>, Failure> {
+        let mut urls = BTreeMap::new();
+        for entry in self.function.iter().flatten() {
+            let pair = entry.split_once('=').filter(|it| is_function_name(it.0));
+            let (name, url) = pair.ok_or_else(|| {
+                Failure::usage(format!("--function: expected NAME=URL, where {NAME_RULE}"))
+            })?;
+            if urls.insert(name, url).is_some() {
+                return Err(Failure::usage(format!("--function: {name} is given twice")));
+            }
+            sections.entry(name.to_owned()).or_default().url = Some(url.to_owned());
+        }
+        let endpoint = self
+            .lambda_endpoint
+            .as_deref()
+            .map(|url| Target::new(url, None, None));
+        let endpoint = endpoint
+            .transpose()
+            .map_err(|why| Failure::usage(format!("--lambda-endpoint: {why}")))?;
+        let mut named = BTreeMap::new();
+        for (name, function) in sections {
+            let target = function.open(&name, endpoint.as_ref());
+            let target = target.map_err(|why| Failure::usage(format!("function {name}: {why}")))?;
+            named.insert(name, target);
+        }
+        if named.is_empty() && endpoint.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(Arc::new(HttpFunctions { named, endpoint })))
+    }
+
+    /// These settings and the sections, in the format of the file.
+    pub(crate) fn print(&self, sections: &Sections) -> Result<String, Failure> {
+        let mut all = vec![super::section("triggers", self)?];
+        for (name, function) in sections {
+            all.push(super::section(&format!("functions.{name}"), function)?);
+        }
+        Ok(all.join("\n"))
+    }
+}
+
+impl Function {
+    fn open(self, name: &str, endpoint: Option<&Target>) -> Result<Target, String> {
+        if !is_function_name(name) {
+            return Err(format!("expected [functions.NAME], where {NAME_RULE}"));
+        }
+        if self.timeout > Some(MAX_TIMEOUT) {
+            return Err("`timeout` must be at most 15m".to_owned());
+        }
+        self.header_file.as_deref().map(read_header).transpose()?;
+        let url = self.url.or_else(|| Some(endpoint?.url_of(name).into()));
+        let url = url.ok_or("it has no address: give `url`, --function or --lambda-endpoint")?;
+        let mut target = Target::new(&url, self.timeout, self.ca_file.as_deref())?;
+        target.max_calls = self.max_calls.map(|it| it.get().into());
+        (target.header_file, target.tables) = (self.header_file, self.tables);
+        Ok(target)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::file::File;
+
+    fn open(text: &str) -> Result<Option<Arc<dyn Functions>>, Failure> {
+        let file: File = toml::from_str(text).unwrap();
+        file.triggers.open(file.functions)
+    }
+
+    #[test]
+    fn a_function_gets_its_address_from_a_flag_its_section_or_the_endpoint() {
+        let text = r#"
+            triggers.function = ["a=http://localhost/flag"]
+            triggers.lambda_endpoint = "http://localhost/base/"
+            functions.a = { url = "http://localhost/file", max_calls = 3 }
+            functions.b = { timeout = "2s", tables = ["shop-*"] }
+        "#;
+        let file: File = toml::from_str(text).unwrap();
+        let printed = file.triggers.print(&file.functions).unwrap();
+        assert_eq!(toml::from_str::<File>(&printed).unwrap(), file);
+        let functions = open(text).unwrap().unwrap();
+        for (name, path, limits) in [
+            ("a", "flag", (3, 30, 0)),
+            ("b", "base/2015-03-31/functions/b/invocations", (16, 2, 1)),
+            (
+                "function",
+                "base/2015-03-31/functions/function/invocations",
+                (1, 30, 0),
+            ),
+        ] {
+            let it = functions.find(name).unwrap();
+            assert_eq!(it.target, format!("http://localhost/{path}"));
+            assert_eq!(
+                (it.max_calls, it.timeout.as_secs(), it.tables.len()),
+                limits
+            );
+        }
+        assert_eq!(functions.find("../other"), None);
+    }
+
+    #[test]
+    fn mistakes_are_named_without_the_url() {
+        for (text, said) in [
+            ("triggers.function = ['http://h/?code=hush']", "NAME=URL"),
+            ("triggers.function = ['a=hush:80']", "http://"),
+            ("triggers.function = ['a=http://h', 'a=http://h']", "twice"),
+            ("triggers.lambda_endpoint = 'http://me:hush@h'", "password"),
+            ("functions.'a/b'.url = 'http://h'", "1 to 64"),
+            ("functions.a.timeout = '1s'", "no address"),
+            ("functions.a.timeout = '16m'", "at most"),
+            ("functions.a.header_file = '/dev/null'", "one line"),
+            (
+                "functions.a = {url = 'https://h', ca_file = '/dev/null'}",
+                "PEM",
+            ),
+        ] {
+            let message = open(text).err().unwrap().message;
+            assert!(
+                message.contains(said) && !message.contains("hush"),
+                "{message}"
+            );
+        }
+    }
+}

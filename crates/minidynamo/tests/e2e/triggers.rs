@@ -1,0 +1,192 @@
+//! Each change reaches its function in order, and operators see what holds a trigger up.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response};
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use crate::splits::split;
+use crate::support::{ClusterOptions, Http, Process, eventually, metrics_of};
+
+const WITHIN: Duration = Duration::from_secs(60);
+const KEYS: usize = 8;
+
+#[derive(Default)]
+struct Function {
+    is_failing: bool,
+    /// For each key, the rounds in the order of their first delivery.
+    rounds: BTreeMap<String, Vec<usize>>,
+}
+
+impl Function {
+    fn handle(&mut self, event: &Value) -> Value {
+        if self.is_failing {
+            return json!({"errorType": "Error", "errorMessage": "out of stock"});
+        }
+        for record in event["Records"].as_array().unwrap() {
+            let item = &record["dynamodb"]["NewImage"];
+            let round = item["round"]["N"].as_str().unwrap().parse().unwrap();
+            let rounds = self.rounds.entry(item["id"].to_string()).or_default();
+            if !rounds.contains(&round) {
+                rounds.push(round);
+            }
+        }
+        Value::Null
+    }
+}
+
+async fn serve(listener: TcpListener, function: Arc<Mutex<Function>>) {
+    let respond = service_fn(move |request: Request<Incoming>| {
+        let function = Arc::clone(&function);
+        async move {
+            let event = request.into_body().collect().await?.to_bytes();
+            let answer = function
+                .lock()
+                .handle(&serde_json::from_slice(&event).unwrap());
+            Ok::<_, hyper::Error>(Response::new(answer.to_string()))
+        }
+    });
+    while let Ok((stream, _)) = listener.accept().await {
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), respond.clone()));
+    }
+}
+
+/// One of Lambda's calls for a trigger. Returns the status and the answer.
+async fn rest(router: &Process, method: Method, uuid: &str, body: &str) -> (u16, Value) {
+    tls::install_provider();
+    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+    let url = format!(
+        "http://{}/2015-03-31/event-source-mappings/{uuid}",
+        Http::of(router).0
+    );
+    let request = client.build().unwrap().request(method, url);
+    let response = request.body(body.to_owned()).send().await.unwrap();
+    let status = response.status().as_u16();
+    (status, response.text().await.unwrap().parse().unwrap())
+}
+
+async fn create_table(http: &Http) {
+    let table = json!({
+        "TableName": "orders",
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+        "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+        "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_IMAGE"},
+        "Tags": [{"Key": "minidynamo:shards", "Value": "1"}],
+    });
+    let created = http.call("CreateTable", table, "").await;
+    assert_eq!(created.get("__type"), None, "{created}");
+}
+
+async fn write_round(http: &Http, round: usize) {
+    for key in 0..KEYS {
+        let item = json!({"id": {"S": key.to_string()}, "round": {"N": round.to_string()}});
+        eventually("the item is written", WITHIN, || async {
+            let answer = http
+                .call("PutItem", json!({"TableName": "orders", "Item": item}), "")
+                .await;
+            (answer == json!({})).then_some(()).ok_or(answer)
+        })
+        .await;
+    }
+}
+
+async fn assert_delivered(function: &Mutex<Function>, expected: &[usize]) {
+    eventually("each key's rounds arrive in order", WITHIN, || async {
+        let rounds = &function.lock().rounds;
+        let is_complete = rounds.values().filter(|it| *it == expected).count() == KEYS;
+        is_complete.then_some(()).ok_or(format!("{rounds:?}"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_outlasts_a_failing_function_a_split_and_its_router() {
+    let mut cluster = ClusterOptions::new(3, 0)
+        .session_timeout("2s")
+        .prepare()
+        .await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("--function=ship=http://{}", listener.local_addr().unwrap());
+    let function = Arc::<Mutex<Function>>::default();
+    tokio::spawn(serve(listener, Arc::clone(&function)));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "[functions.ship]\ntimeout = '1s'").unwrap();
+    for _ in 0..2 {
+        cluster.add_router(&[&address, "--config", file.path().to_str().unwrap()]);
+    }
+    cluster.start_all().await;
+    let (cli, http) = (cluster.cli(), Http::of(&cluster.routers[0]));
+    create_table(&http).await;
+    write_round(&http, 0).await;
+
+    let create = |name| ["trigger", "create", "orders", name];
+    cli.run(&create("other"))
+        .await
+        .assert_failed(2, "--function");
+    let uuid = cli.ok(&create("ship")).await;
+    let uuid = uuid.trim();
+    cli.run(&create("ship")).await.assert_failed(4, uuid);
+    let (status, updated) =
+        rest(&cluster.routers[1], Method::PUT, uuid, r#"{"BatchSize":3}"#).await;
+    assert_eq!((status, &updated["BatchSize"]), (202, &json!(3)));
+    write_round(&http, 1).await;
+    assert_delivered(&function, &[1]).await;
+
+    function.lock().is_failing = true;
+    write_round(&http, 2).await;
+    split(&cli, &["orders", "0"]).await;
+    write_round(&http, 3).await;
+    let labels = format!(r#"{{part="router",table="orders",function="ship",uuid="{uuid}"}}"#);
+    let owner = eventually("all reports show the failure", WITHIN, || async {
+        for command in [&["status"][..], &["trigger", "list"]] {
+            let text = cli.ok(command).await;
+            (text.contains("FAILING") && text.contains("out of stock"))
+                .then_some(())
+                .ok_or(text)?;
+        }
+        for router in &cluster.routers {
+            let text = metrics_of(router).await;
+            let has =
+                |name, value| text.contains(&format!("minidynamo_trigger_{name}{labels} {value}"));
+            let is_shown =
+                has("failing", "1") && has("lag_seconds", "") && !has("lag_seconds", "0\n");
+            is_shown.then_some(()).ok_or(text)?;
+        }
+        let text = cli.ok(&["status", "--output=json"]).await;
+        let status: Value = text.parse().unwrap();
+        status["triggers"][0]["router"]
+            .as_str()
+            .map(str::to_owned)
+            .ok_or(text)
+    })
+    .await;
+
+    let owner = cluster
+        .routers
+        .iter()
+        .position(|it| it.address().ends_with(&owner))
+        .unwrap();
+    cluster.routers[owner].kill();
+    function.lock().is_failing = false;
+    let survivor = &cluster.routers[1 - owner];
+    write_round(&Http::of(survivor), 4).await;
+    assert_delivered(&function, &[1, 2, 3, 4]).await;
+
+    cluster.cli().ok(&["trigger", "delete", uuid]).await;
+    assert_eq!(rest(survivor, Method::GET, uuid, "").await.0, 404);
+    let listed = cluster
+        .cli()
+        .ok(&["trigger", "list", "--output=json"])
+        .await;
+    assert_eq!(listed.trim(), r#"{"EventSourceMappings":[]}"#);
+}
