@@ -7,6 +7,7 @@
 //! 2. The router opens the statement's table. The planner compares the `WHERE` clause with the
 //!    table's key, and returns the keys to read or the item to write.
 
+pub mod advice;
 mod batch;
 mod columns;
 mod condition;

@@ -1,22 +1,28 @@
 //! The options of all client commands.
 
+mod grpc_port;
 mod security;
 
+use std::io::{self, IsTerminal as _};
+use std::net::TcpStream;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::duration;
-use crate::failure::Failure;
+use crate::config::defaults::{DYNAMODB_LISTEN, ROUTER_LISTEN};
+use crate::failure::{Failure, ROUTER_UNAVAILABLE};
+use crate::{duration, output};
 
 const DEFAULT_ROUTER: &str = "http://127.0.0.1:7400";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Options for commands that talk to a cluster")]
 pub struct ClientArgs {
-    /// Router address. With several, separated by commas, the next one is used if one fails
-    /// [default: this machine's server, or http://127.0.0.1:7400]
+    /// A router's address for gRPC or for DynamoDB's protocol. With several, separated by commas,
+    /// the next one is used if one fails [default: this machine's server, or http://127.0.0.1:7400,
+    /// or on a terminal `minidynamo local` at port 8000]
     #[allow(rustdoc::bare_urls, reason = "it is the text of --help")]
     #[arg(
         long,
@@ -83,13 +89,49 @@ impl ClientArgs {
         connections: usize,
         streams: bool,
     ) -> Result<client::Client, Failure> {
-        let options = client::Options {
+        let mut options = client::Options {
             connections,
             streams,
             ..self.options()
         };
-        let (routers, security) = self.secured(routers)?;
+        let (mut routers, security) = self.secured(routers)?;
+        let only_local = self.falls_back_to_local();
+        if only_local {
+            output::remark(&format!("using `minidynamo local` at {DYNAMODB_LISTEN}"));
+            routers = vec![format!("http://{DYNAMODB_LISTEN}")];
+        }
+        if only_local || !self.router.is_empty() {
+            options.environment.network = Arc::new(grpc_port::ToGrpcPort {
+                inner: Arc::clone(&options.environment.network),
+                has_several_routers: routers.len() > 1,
+                only_local,
+            });
+        }
         Ok(client::Client::with_security(routers, &options, &security)?)
+    }
+
+    /// Only a person who sees the remark gets `local` in place of the default router. A script whose
+    /// cluster is down must fail, and not go on with another one.
+    fn falls_back_to_local(&self) -> bool {
+        let is_unused = |address| {
+            let connected = TcpStream::connect_timeout(&address, Duration::from_secs(1));
+            connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+        };
+        io::stderr().is_terminal()
+            && !self.names_a_cluster()
+            && is_unused(ROUTER_LISTEN)
+            && grpc_port::is_local(DYNAMODB_LISTEN)
+    }
+
+    /// Adds how to reach `local`, if the default router was not reached.
+    pub(crate) fn explain(&self, failure: Failure) -> Failure {
+        let is_default = self.router.is_empty() && failure.message.contains(DEFAULT_ROUTER);
+        if is_default && failure.reason == ROUTER_UNAVAILABLE {
+            return failure.with_advice(&format!(
+                "for `minidynamo local`, give its address, like --router {DYNAMODB_LISTEN}"
+            ));
+        }
+        failure
     }
 
     /// The client's default options with `--timeout`.

@@ -19,7 +19,7 @@ pub struct Failure {
 const FAILED: &str = "FAILED";
 const KEY_NOT_FOUND: &str = "KEY_NOT_FOUND";
 /// No router could be reached, or none answered a read.
-const ROUTER_UNAVAILABLE: &str = "ROUTER_UNAVAILABLE";
+pub(crate) const ROUTER_UNAVAILABLE: &str = "ROUTER_UNAVAILABLE";
 /// A different program listens at the address, or a router of another version.
 const NOT_A_ROUTER: &str = "NOT_A_ROUTER";
 

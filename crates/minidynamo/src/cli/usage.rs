@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 
 use super::Cli;
 use crate::config::local;
@@ -10,7 +10,7 @@ use crate::failure::Failure;
 
 /// Like [`report`], but recognises the flags of DynamoDB Local among the arguments.
 pub(crate) fn report_for(error: &clap::Error, arguments: &[OsString]) -> Result<(), Failure> {
-    match meant_for_local(error, arguments) {
+    match meant_for_local(error, arguments).or_else(|| other_name(error)) {
         Some(advice) => Err(Failure::usage(advice)),
         None => report(error),
     }
@@ -39,6 +39,20 @@ pub fn report(error: &clap::Error) -> Result<(), Failure> {
             Err(Failure::usage(line(text, usage)))
         }
     }
+}
+
+/// The advice for a command of other tools. The parser would only suggest similar spellings.
+fn other_name(error: &clap::Error) -> Option<String> {
+    let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let ours = match typed.to_ascii_lowercase().as_str() {
+        "query" | "select" | "partiql" | "shell" | "execute-statement" | "update-item" => "sql",
+        "batch-write-item" => "import",
+        "dump" => "export",
+        _ => return None,
+    };
+    Some(format!(
+        "unrecognized subcommand '{typed}'. Use `minidynamo {ours}`. See --help"
+    ))
 }
 
 /// The advice for a flag of DynamoDB Local that was given to `dev`, or without a command.
@@ -158,6 +172,7 @@ mod tests {
                 "minidynamo -Xmx1g -jar DynamoDBLocal.jar",
                 "use `minidynamo local`",
             ),
+            ("minidynamo query people", "'query'. Use `minidynamo sql`"),
             ("minidynamo local -DbPath=data", "unexpected argument"),
             ("minidynamo local -port 80000", "65535"),
             (

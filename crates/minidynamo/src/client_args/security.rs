@@ -17,6 +17,19 @@ use crate::folder::{self, CONFIG, INSTALLED, KEYS};
 const KEY_VARIABLE: &str = "MINIDYNAMO_KEY";
 
 impl ClientArgs {
+    /// Whether an address, a key, a CA or an installed server shows which cluster the user means.
+    pub(super) fn names_a_cluster(&self) -> bool {
+        let is_installed = || {
+            let (address, folder) = own_server();
+            address != ROUTER_LISTEN || folder.join(Files::CA).exists()
+        };
+        !self.router.is_empty()
+            || self.certs.is_some()
+            || self.ca_file.is_some()
+            || std::env::var_os(KEY_VARIABLE).is_some_and(|key| !key.is_empty())
+            || is_installed()
+    }
+
     /// The addresses to use for these routers, and how to secure the connections.
     pub(super) fn secured(&self, routers: &[String]) -> Result<(Vec<String>, Security), Failure> {
         let (mut routers, mut certs) = (routers.to_vec(), self.certs.clone());

@@ -53,6 +53,10 @@ impl ItemTable {
         }
     }
 
+    pub(super) fn into_key_names(self) -> Vec<String> {
+        self.keys.into_iter().map(|(name, _)| name).collect()
+    }
+
     fn has_plain_values(&self) -> bool {
         matches!(&self.keys[..], [(name, kind)] if name == "key" && kind == "B")
     }

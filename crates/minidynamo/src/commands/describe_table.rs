@@ -1,10 +1,18 @@
 //! `describe-table NAME [--verify]`
 
-use api::v1::TableDescription;
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
 
+use api::v1::TableDescription;
+use serde_json::{Value, json};
+
+use super::attributes::run as execute;
 use super::{Columns, Context};
 use crate::failure::Failure;
 use crate::output;
+
+/// An operator who looks at a broken table must not wait long for its definition.
+const DEFINITION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -13,6 +21,9 @@ pub struct Args {
     /// Also read all data of all replicas and compare their content hashes
     #[arg(long)]
     pub verify: bool,
+    /// Print the keys, indexes and settings also into a pipe, and fail without them
+    #[arg(long)]
+    pub definition: bool,
     /// The columns to print.
     #[command(flatten)]
     pub columns: Columns,
@@ -21,20 +32,61 @@ pub struct Args {
 /// Prints the table and its shards. With `--verify` it fails if replicas differ or can't be
 /// reached.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let table = if args.verify {
-        context.client.verify_table(&args.name).await?
-    } else {
-        context.client.describe_table(&args.name).await?
+    let table = async {
+        if args.verify {
+            context.client.verify_table(&args.name).await
+        } else {
+            context.client.describe_table(&args.name).await
+        }
     };
-    output::print(&if context.json() {
-        output::json::table(&table)
+    let (table, definition) =
+        tokio::try_join!(table, async { Ok(definition(args, context).await) })?;
+    let known = definition.as_ref().ok().and_then(Option::as_ref);
+    if context.json() {
+        output::print(&output::json::defined_table(&table, known))?;
     } else {
-        output::describe::table(&table, args.columns.wide)
-    })?;
+        output::print(&output::describe::table(&table, args.columns.wide))?;
+        if let Some(known) = known {
+            output::print(&format!("\n{}", output::definition::text(known)))?;
+        }
+    }
+    let is_hidden = table.summary.as_ref().is_some_and(output::list::is_hidden);
+    match definition {
+        Err(failure) if args.definition => return Err(failure),
+        Err(failure) if !is_hidden && io::stderr().is_terminal() => {
+            output::remark(&format!(
+                "warning: can't read the definition: {}",
+                failure.message
+            ));
+        }
+        _ => {}
+    }
     if args.verify {
         verified(&table)?;
     }
     Ok(())
+}
+
+/// The responses to `DescribeTable` and `DescribeTimeToLive` in one. `None` for text in a pipe,
+/// because scripts take its last lines for shards.
+async fn definition(args: &Args, context: &Context) -> Result<Option<Value>, Failure> {
+    let timeout = if args.definition {
+        context.data_timeout
+    } else if context.json() || io::stdout().is_terminal() {
+        context.data_timeout.min(DEFINITION_TIMEOUT)
+    } else {
+        return Ok(None);
+    };
+    let client = context.client.with_timeout(timeout);
+    let request = json!({ "TableName": args.name });
+    let (table, expiry) = tokio::try_join!(
+        execute(&client, "DescribeTable", &request),
+        execute(&client, "DescribeTimeToLive", &request),
+    )?;
+    let expiry = &expiry["TimeToLiveDescription"];
+    Ok(Some(
+        json!({ "Table": table["Table"], "TimeToLiveDescription": expiry }),
+    ))
 }
 
 fn verified(table: &TableDescription) -> Result<(), Failure> {

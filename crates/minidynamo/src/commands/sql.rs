@@ -1,19 +1,25 @@
 //! `sql [STATEMENT] [--file PATH]`
 
+mod mistake;
 mod prompt;
 mod split;
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal as _, Read as _};
 use std::path::PathBuf;
+use std::time::Duration;
 
+use dynamodb::partiql::advice;
 use serde_json::{Value, json};
 
+use self::mistake::Mistake;
 use self::split::{Splitter, Statement};
 use super::Context;
+use super::attributes::ItemTable;
 use super::pages::Page;
 use crate::failure::Failure;
 use crate::output;
+use crate::output::items::{Rows, Screen};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,8 +36,10 @@ With --output json, each line has one item in DynamoDB's JSON.";
 const MAX_BYTES: usize = 1 << 20;
 /// A printed table ends after this many bytes of items, and a new one begins.
 const TABLE_BYTES: usize = 1 << 20;
+/// How long a result waits for the names of the keys, which only order its columns.
+const KEYS_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
     /// A statement in PartiQL, or several
@@ -45,6 +53,9 @@ pub struct Args {
     /// Include every write that was confirmed before. Otherwise the items may be slightly old
     #[arg(long)]
     pub consistent: bool,
+    /// Show whole values, even if lines are wider than the terminal
+    #[arg(long)]
+    pub wide: bool,
 }
 
 fn parameter(text: &str) -> Result<Value, &'static str> {
@@ -103,8 +114,10 @@ async fn run_script(
             splitter.add(&line)
         };
         for statement in statements {
-            let executed = execute(&statement, args, context).await;
-            executed.map_err(|failure| located(failure, statement.line, done))?;
+            if let Err(mut mistake) = execute(&statement, args, context).await {
+                mistake.failure = located(mistake.failure, statement.line, done);
+                return Err(mistake.explain(&statement.text, context.json()));
+            }
             done += 1;
         }
         if line.is_empty() {
@@ -127,7 +140,7 @@ fn read_line(source: &mut impl BufRead, pending: usize) -> Result<String, Failur
 }
 
 /// Follows all pages. The items before a failed page are printed.
-async fn execute(statement: &Statement, args: &Args, context: &Context) -> Result<(), Failure> {
+async fn execute(statement: &Statement, args: &Args, context: &Context) -> Result<(), Mistake> {
     let mut request = json!({ "Statement": statement.text });
     if !args.parameters.is_empty() {
         request["Parameters"] = args.parameters.clone().into();
@@ -136,7 +149,12 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
     if args.consistent && is_select {
         request["ConsistentRead"] = true.into();
     }
-    let (mut rows, mut bytes, mut items) = (output::items::Rows::default(), 0, 0);
+    let (mut rows, mut bytes, mut items) = (Rows::default(), 0, 0);
+    let mut screen = screen(statement, args, context).await;
+    let mut print = |rows: &mut Rows| match &mut screen {
+        Some(screen) => output::print(&rows.take_fitted(screen)),
+        None => output::print(&rows.take_table()),
+    };
     let ended = loop {
         let (client, body) = (&context.client, request.to_string());
         let response = if is_select {
@@ -146,7 +164,7 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
         };
         let response = match response {
             Ok(response) => response,
-            Err(error) => break Err(error.into()),
+            Err(error) => break Err(Mistake::new(error, &statement.text)),
         };
         let page = Page::parse(&response)?;
         items += page.items.len();
@@ -160,7 +178,7 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
             bytes += response.len();
             if bytes >= TABLE_BYTES {
                 bytes = 0;
-                output::print(&rows.take_table())?;
+                print(&mut rows)?;
             }
         }
         match page.next_token {
@@ -168,13 +186,42 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
             None => break Ok(()),
         }
     };
-    output::print(&rows.take_table())?;
+    print(&mut rows)?;
     if ended.is_ok() && !context.json() && io::stderr().is_terminal() {
         output::remark(&match (is_select, items) {
             (false, _) => "done".to_owned(),
             (true, 1) => "1 item".to_owned(),
             (true, items) => format!("{items} items"),
         });
+        if screen.is_some_and(|screen| screen.has_cut) {
+            output::remark(
+                "hint: values are cut at `…`: --wide, or `wide` at the prompt, shows them whole",
+            );
+        }
+        if is_select
+            && items == 0
+            && let Some(advice) = advice::for_quotes(&statement.text)
+        {
+            output::remark(&format!("hint: {advice}"));
+        }
     }
     ended
+}
+
+/// `None` unless the items go to a terminal as text.
+async fn screen(statement: &Statement, args: &Args, context: &Context) -> Option<Screen> {
+    let width = output::fit::width_of(io::stdout()).filter(|_| !context.json())?;
+    let mut screen = Screen {
+        width,
+        is_wide: args.wide,
+        ..Screen::default()
+    };
+    let client = context.client.with_timeout(KEYS_TIMEOUT);
+    if statement.is_select()
+        && let Some(table) = advice::table(&statement.text)
+        && let Ok(table) = ItemTable::describe(&client, table).await
+    {
+        screen.keys = table.into_key_names();
+    }
+    Some(screen)
 }

@@ -1,8 +1,14 @@
-use api::v1::{ListTablesResponse, TableState};
+use api::v1::{ListTablesResponse, TableState, TableSummary};
 use dynamodb::access::AccessKeys;
 
 use super::table::{self, Column, cell};
 use super::units;
+
+/// Whether the table serves an index or an export, as in [`model::Table::is_hidden`].
+pub(crate) fn is_hidden(table: &TableSummary) -> bool {
+    let start = table.name.strip_suffix(&table.id);
+    start.is_some_and(|start| start.ends_with(".index-") || start.ends_with(".export-"))
+}
 
 /// One line per table.
 pub fn tables(list: &ListTablesResponse) -> String {
@@ -64,7 +70,22 @@ pub(super) fn state(state: TableState) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::v1::TableSummary;
+
+    #[test]
+    fn only_a_table_with_its_own_id_in_its_name_is_hidden() {
+        for (name, expected) in [
+            ("a.b.index-0f", true),
+            ("1.export-0f", true),
+            ("a.b.index-0e", false),
+        ] {
+            let table = TableSummary {
+                name: name.to_owned(),
+                id: "0f".to_owned(),
+                ..TableSummary::default()
+            };
+            assert_eq!(is_hidden(&table), expected, "{name}");
+        }
+    }
 
     #[test]
     fn tables_stand_in_columns() {

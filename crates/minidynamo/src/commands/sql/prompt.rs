@@ -13,12 +13,25 @@ use rustyline::{CompletionType, Config, Editor, Helper};
 
 use super::split::Splitter;
 use super::{Args, run_text};
-use crate::commands::{Context, pages};
+use crate::commands::{Context, list_tables, pages};
 use crate::failure::Failure;
 use crate::output;
 
 /// How many inputs the history keeps.
 const HISTORY: usize = 1000;
+
+const HELP: &str = r#"Statements end with `;`:
+  SELECT * FROM orders WHERE customer = 'ada' AND day > 5;
+  SELECT total FROM orders."by-day" WHERE day = 5;
+  INSERT INTO orders VALUE {'customer': 'ada', 'day': 6};
+  UPDATE orders SET paid = true WHERE customer = 'ada' AND day = 6;
+  DELETE FROM orders WHERE customer = 'ada' AND day = 6;
+A 'string' has single quotes, and a "name" may have double quotes.
+There is no LIMIT, COUNT or JOIN. Ctrl-C stops a long result.
+Commands:
+  show tables  lists the tables
+  wide         switches between whole values and values that fit the terminal
+  exit         leaves, like Ctrl-D"#;
 
 /// Asks for statements until the user leaves. Their errors are printed, and end nothing.
 pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
@@ -30,14 +43,17 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         // The first session has none.
         let _ = editor.load_history(path);
     }
-    output::remark("End a statement with `;`. Tab completes the names of tables. Ctrl-D leaves.");
+    output::remark(
+        "End a statement with `;`. Tab completes the names of tables. Ctrl-D leaves. Try `help`.",
+    );
+    let mut args = args.clone();
     loop {
         // On another thread, so that the client notices a connection that closes meanwhile.
         let asked = tokio::task::spawn_blocking(move || (editor.readline("sql> "), editor));
         let input;
         (input, editor) = asked.await.map_err(|error| no_terminal(&error))?;
         let input = match input {
-            Ok(input) if is_exit(&input) => return Ok(()),
+            Ok(input) if Command::of(&input) == Some(Command::Exit) => return Ok(()),
             Ok(input) => input,
             Err(ReadlineError::Eof) => return Ok(()),
             Err(ReadlineError::Interrupted) => continue,
@@ -48,7 +64,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             let _ = editor.append_history(path);
         }
         let result = tokio::select! {
-            result = run_text(&input, args, context) => result,
+            result = answer(&input, &mut args, context) => result,
             _ = tokio::signal::ctrl_c() => Err(Failure::new("interrupted: a write may still be applied")),
         };
         if let Err(failure) = result {
@@ -57,6 +73,24 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             editor.set_helper(Some(Tables(tables)));
         }
     }
+}
+
+async fn answer(input: &str, args: &mut Args, context: &Context) -> Result<(), Failure> {
+    match Command::of(input) {
+        None => run_text(input, args, context).await?,
+        Some(Command::Tables) => list_tables::run(context).await?,
+        Some(Command::Help) => output::remark(HELP),
+        Some(Command::Wide) => {
+            args.wide = !args.wide;
+            output::remark(if args.wide {
+                "values stay whole"
+            } else {
+                "values are cut to fit"
+            });
+        }
+        Some(Command::Exit) => {}
+    }
+    Ok(())
 }
 
 fn editor() -> rustyline::Result<Editor<Tables, DefaultHistory>> {
@@ -81,9 +115,26 @@ fn history_file() -> Option<PathBuf> {
     Some(folder.join("sql-history"))
 }
 
-fn is_exit(input: &str) -> bool {
-    let word = input.trim().trim_end_matches(';').to_lowercase();
-    ["exit", "quit", r"\q"].contains(&word.as_str())
+/// An input that is no statement, and needs no semicolon.
+#[derive(Debug, PartialEq, Eq)]
+enum Command {
+    Exit,
+    Help,
+    Tables,
+    Wide,
+}
+
+impl Command {
+    fn of(input: &str) -> Option<Self> {
+        let input = input.trim().trim_end_matches(';').to_lowercase();
+        match input.split_whitespace().collect::<Vec<_>>()[..] {
+            ["exit" | "quit" | r"\q"] => Some(Self::Exit),
+            ["help" | "?" | r"\?" | r"\h" | ".help"] | ["help", _] => Some(Self::Help),
+            ["show", "tables"] | [r"\dt" | ".tables"] => Some(Self::Tables),
+            ["wide"] => Some(Self::Wide),
+            _ => None,
+        }
+    }
 }
 
 /// The names of the tables.
@@ -120,11 +171,13 @@ impl Validator for Tables {
     fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
         let mut splitter = Splitter::default();
         splitter.add(context.input());
-        Ok(if splitter.is_open() && !is_exit(context.input()) {
-            ValidationResult::Incomplete
-        } else {
-            ValidationResult::Valid(None)
-        })
+        Ok(
+            if splitter.is_open() && Command::of(context.input()).is_none() {
+                ValidationResult::Incomplete
+            } else {
+                ValidationResult::Valid(None)
+            },
+        )
     }
 }
 
@@ -139,6 +192,19 @@ impl Helper for Tables {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_whole_input_is_a_command() {
+        for (input, command) in [
+            ("help", Some(Command::Help)),
+            (" SHOW  tables ; ", Some(Command::Tables)),
+            ("quit;", Some(Command::Exit)),
+            ("SELECT\nwide", None),
+            ("show tables; DELETE", None),
+        ] {
+            assert_eq!(Command::of(input), command, "{input}");
+        }
+    }
 
     #[test]
     fn the_last_word_becomes_the_quoted_name_of_a_table() {

@@ -1,0 +1,141 @@
+//! Explanations for people who know SQL. Errors don't contain them, because their texts are DynamoDB's.
+
+use super::token::{self, Token};
+
+/// What to do in place of SQL that PartiQL lacks. `start` is the character that the error blames.
+pub fn for_error(statement: &str, start: usize) -> Option<&'static str> {
+    let tokens = token::split(statement).ok()?;
+    let (byte, _) = statement.char_indices().nth(start)?;
+    let places = token::places(statement).ok()?;
+    let blamed = places.iter().position(|place| place.start == byte)?;
+    // The parser takes the name of a function for an attribute, and stops at the parenthesis.
+    let (word, is_call) = match tokens.get(..=blamed)? {
+        [.., Token::Word(word), Token::Symbol("(")] => (word, true),
+        [.., Token::Word(word)] => (word, false),
+        _ => return None,
+    };
+    Some(match word.to_ascii_uppercase().as_str() {
+        "LIMIT" => "there is no LIMIT: narrow the WHERE, or use `minidynamo scan TABLE --limit N`",
+        "COUNT" if is_call => {
+            "there is no COUNT: select one attribute, and a terminal shows the number of items"
+        }
+        "SUM" | "AVG" | "MIN" | "MAX" if is_call => NO_AGGREGATES,
+        "GROUP" | "DISTINCT" => NO_AGGREGATES,
+        "JOIN" | "INNER" | "UNION" => "a statement reads only one table",
+        "LIKE" => "there is no LIKE: use begins_with(name, 'text') or contains(name, 'text')",
+        _ if blamed > 0 => return None,
+        "SHOW" => "there is no SHOW: `minidynamo list-tables` lists the tables",
+        "DESCRIBE" | "DESC" => "there is no DESCRIBE: use `minidynamo describe-table TABLE`",
+        "CREATE" | "DROP" => "statements change only items: see `create-table` and `delete-table`",
+        _ => {
+            "a statement begins with SELECT, INSERT, UPDATE or DELETE: see `minidynamo sql --help`"
+        }
+    })
+}
+
+const NO_AGGREGATES: &str =
+    "a statement can't group or add up items: select them with --output json";
+
+/// Explains the first name in double quotes that stands where a string is usual.
+pub fn for_quotes(statement: &str) -> Option<String> {
+    use Token::{Name, Symbol, Word};
+    let mut tokens = token::split(statement).ok()?;
+    tokens.push(Token::End);
+    let name = tokens.windows(3).find_map(|three| match three {
+        [_, _, Symbol("." | "[" | "+" | "-")] => None,
+        [
+            Symbol("=" | "<>" | "!=" | "<" | "<=" | ">" | ">=" | "[" | "{" | ":" | "<<"),
+            Name(name),
+            _,
+        ]
+        | [Symbol(","), Name(name), Symbol(")" | "]" | ":")] => Some(name),
+        [Word(word), Name(name), _] if word.eq_ignore_ascii_case("BETWEEN") => Some(name),
+        [Word(word), Symbol("("), Name(name)] if word.eq_ignore_ascii_case("IN") => Some(name),
+        _ => None,
+    })?;
+    let text = name.replace("\"\"", "\"").replace('\'', "''");
+    Some(format!(
+        "\"{name}\" in double quotes names an attribute: write '{text}' for a string"
+    ))
+}
+
+/// The name of the table in a statement that the grammar allows.
+pub fn table(statement: &str) -> Option<&str> {
+    let precedes = |word: &str| {
+        ["FROM", "INTO", "UPDATE"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(word))
+    };
+    let tokens = token::split(statement).ok()?;
+    tokens.windows(2).find_map(|pair| match *pair {
+        [Token::Word(word), Token::Word(name) | Token::Name(name)] if precedes(word) => Some(name),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::json::Json;
+    use crate::partiql::error_place;
+
+    #[test]
+    fn sql_that_partiql_lacks_is_explained_only_where_it_causes_the_error() {
+        for (statement, expected) in [
+            ("select * from shop limit 5", Some("there is no LIMIT")),
+            (
+                "select * from shop where a = '\u{e4}' LIMIT 5",
+                Some("there is no LIMIT"),
+            ),
+            ("select count(*) from shop", Some("there is no COUNT")),
+            (
+                "select * from shop where a like 'b%'",
+                Some("there is no LIKE"),
+            ),
+            ("show tables", Some("there is no SHOW")),
+            (
+                "help",
+                Some("a statement begins with SELECT, INSERT, UPDATE or DELETE"),
+            ),
+            ("select count, show from shop where a = = 'limit'", None),
+            ("select * from", None),
+        ] {
+            let request = format!(r#"{{"Statement":"{statement}"}}"#);
+            let place = error_place(&Json::parse(request.as_bytes()).unwrap()).unwrap();
+            let advice = for_error(statement, place.start);
+            assert_eq!(
+                advice.and_then(|it| it.split(':').next()),
+                expected,
+                "{statement}"
+            );
+        }
+    }
+
+    #[test]
+    fn double_quotes_are_explained_only_in_the_place_of_a_value() {
+        for (condition, is_explained) in [
+            (r#""PK" = "it's""#, true),
+            (r#"begins_with("PK", "it's")"#, true),
+            (r#"PK IN ["it's", "b"]"#, true),
+            (r#"PK IN ("it's")"#, true),
+            (r#"("PK" = '= "a"')"#, false),
+            (r#"a = "b".c"#, false),
+        ] {
+            let advice = for_quotes(&format!(r#"SELECT "a", "b" FROM "shop" WHERE {condition}"#));
+            let is_right = advice.map(|it| it.contains("write 'it''s' for"));
+            assert_eq!(is_right, is_explained.then_some(true), "{condition}");
+        }
+    }
+
+    #[test]
+    fn each_kind_of_statement_names_its_table() {
+        for statement in [
+            r#"select "from", a from "shop".by_day"#,
+            "INSERT INTO shop VALUE {'a': 1}",
+            "update shop set a = 'from b' where c = ?",
+            "DELETE FROM shop WHERE a = 1",
+        ] {
+            assert_eq!(table(statement), Some("shop"), "{statement}");
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! A table's keys, indexes and settings.
+
+use serde_json::Value;
+
+/// One line for each part. `definition` has the members of the responses to `DescribeTable` and
+/// `DescribeTimeToLive`.
+pub(crate) fn text(definition: &Value) -> String {
+    let (table, expiry) = (&definition["Table"], &definition["TimeToLiveDescription"]);
+    let mut lines = vec![line("key", &key(table, table))];
+    for (label, member) in [
+        ("global index", "GlobalSecondaryIndexes"),
+        ("local index", "LocalSecondaryIndexes"),
+    ] {
+        lines.extend(list(&table[member]).map(|it| line(label, &index(it, table))));
+    }
+    let stream = &table["StreamSpecification"];
+    let view = stream["StreamViewType"]
+        .as_str()
+        .filter(|_| stream["StreamEnabled"] == true);
+    lines.push(line("stream", view.unwrap_or("off")));
+    let attribute = expiry["AttributeName"]
+        .as_str()
+        .filter(|_| expiry["TimeToLiveStatus"] == "ENABLED");
+    let attribute = attribute.map(|name| format!("by attribute {name}"));
+    lines.push(line("expiry", attribute.as_deref().unwrap_or("off")));
+    let is_protected = table["DeletionProtectionEnabled"] == true;
+    lines.push(line(
+        "protection",
+        if is_protected {
+            "against deletion"
+        } else {
+            "off"
+        },
+    ));
+    lines.concat()
+}
+
+fn line(label: &str, text: &str) -> String {
+    format!("{label:14}{}\n", super::fit::printable(text))
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn word(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The key of a table or of an index.
+fn key(owner: &Value, table: &Value) -> String {
+    let typed = |part: &Value| {
+        let name = &part["AttributeName"];
+        let defined = list(&table["AttributeDefinitions"]).find(|it| it["AttributeName"] == *name);
+        format!(
+            "{}:{}",
+            word(name),
+            defined.map_or("", |it| word(&it["AttributeType"]))
+        )
+    };
+    let [partition, sort] = ["HASH", "RANGE"].map(|kind| {
+        let parts = list(&owner["KeySchema"]).filter(|part| part["KeyType"] == kind);
+        parts.map(typed).collect::<Vec<_>>().join(" + ")
+    });
+    if sort.is_empty() {
+        partition
+    } else {
+        format!("{partition}, sort key {sort}")
+    }
+}
+
+fn index(index: &Value, table: &Value) -> String {
+    let projection = &index["Projection"];
+    let content = if projection["ProjectionType"] == "ALL" {
+        "all attributes".to_owned()
+    } else {
+        let others = list(&projection["NonKeyAttributes"]).map(word);
+        std::iter::once("the keys")
+            .chain(others)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    let state = match word(&index["IndexStatus"]) {
+        "" | "ACTIVE" => String::new(),
+        state => format!(" ({})", state.to_lowercase()),
+    };
+    format!(
+        "{}{state}: key {}; has {content}",
+        word(&index["IndexName"]),
+        key(index, table)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_part_of_a_definition_has_a_line() {
+        let part = |name, kind| json!({ "AttributeName": name, "KeyType": kind });
+        let typed = |name, kind| json!({ "AttributeName": name, "AttributeType": kind });
+        let definition = json!({
+            "Table": {
+                "AttributeDefinitions": [typed("at", "N"), typed("id", "S")],
+                "KeySchema": [part("id", "HASH"), part("at", "RANGE")],
+                "GlobalSecondaryIndexes": [{
+                    "IndexName": "by-time",
+                    "IndexStatus": "CREATING",
+                    "KeySchema": [part("at", "HASH"), part("id", "HASH")],
+                    "Projection": { "ProjectionType": "INCLUDE", "NonKeyAttributes": ["a\nb"] },
+                }],
+                "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_IMAGE" },
+            },
+            "TimeToLiveDescription": { "TimeToLiveStatus": "ENABLED", "AttributeName": "until" },
+        });
+        assert_eq!(
+            text(&definition),
+            "\
+key           id:S, sort key at:N
+global index  by-time (creating): key at:N + id:S; has the keys, a\\nb
+stream        NEW_IMAGE
+expiry        by attribute until
+protection    off
+"
+        );
+    }
+}
