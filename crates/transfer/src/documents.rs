@@ -11,37 +11,34 @@ use crate::item::Item;
 use crate::json;
 use crate::scanner::{self, Scanner};
 use crate::shape::{self, Shape};
+use crate::template;
 use crate::text::Bytes;
 
 /// How deep arrays may be nested around items.
 const MAX_ARRAYS: usize = 4;
-/// How much of a file that is no JSON is searched for the resources of a template in YAML.
-const YAML_BYTES: usize = 64 << 10;
 
 /// Returns the number of lines.
 pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Problem> {
     let mut scanner = Scanner::new(text);
+    if let Some(text) = template::yaml(&mut scanner)? {
+        to.template(1, text)?;
+        scanner.advance(scanner.unread().len());
+    }
     while let Some(first) = scanner.peek()? {
         if to.skips(scanner.line) && skip_line(&mut scanner, to)? {
             to.count += 1;
         } else if matches!(first, b'{' | b'[') {
             document(&mut scanner, to, 0)?;
         } else {
-            return Err(no_json(&mut scanner));
+            return Err(no_json(&scanner));
         }
     }
     Ok(scanner.lines())
 }
 
-fn no_json(scanner: &mut Scanner<'_>) -> Problem {
-    let is_type = |line: &str| line.trim_start().starts_with("Type:") && line.contains("AWS::");
-    let is_template = scanner.line == 1
-        && scanner
-            .look_ahead(YAML_BYTES)
-            .is_ok_and(|start| start.lines().any(is_type));
+fn no_json(scanner: &Scanner<'_>) -> Problem {
     let text = match shape::foreign(scanner.unread()) {
         Some(reason) => reason,
-        None if is_template => shape::TEMPLATE,
         None if scanner.line == 1 => "this is no JSON object or array. For CSV, add --format csv",
         None => "this is no JSON object or array",
     };
@@ -90,6 +87,7 @@ fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> R
             return Err(Problem::at(line, "the model is larger than 16 MiB"));
         }
         Shape::Model => model(line, scanner.value(length)?, to)?,
+        Shape::Template => to.template(line, scanner.value(length)?.to_owned())?,
         Shape::Page => return page(scanner, to),
         Shape::Batch(tables) => return batch(scanner, to, tables),
         Shape::Request(tables) => return request(scanner, to, &tables),

@@ -5,6 +5,7 @@
 //! | `export.json` and `tables`, or `table.json` | an export of ours, or one table of it |
 //! | `manifest-summary.json` | DynamoDB's export to S3 |
 //! | `schema.json` and `data` | a table of dynamodump |
+//! | `cdk.out` and `manifest.json` | what CDK synthesises: only its templates count |
 //! | none of these | its files and folders, in the order of their names |
 
 use std::fs::{self, File};
@@ -61,12 +62,20 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
     } else {
         // A definition comes before the items beside it.
         let mut entries = entries(path)?;
+        if is_from_cdk(path) {
+            entries
+                .retain(|it| it.to_string_lossy().ends_with(".template.json") || is_from_cdk(it));
+        }
         entries.sort_by_key(|entry| !entry.ends_with("schema.json"));
         for entry in entries {
             sources(&entry, depth + 1, found)?;
         }
     }
     Ok(())
+}
+
+fn is_from_cdk(path: &Path) -> bool {
+    path.join("cdk.out").is_file() && path.join("manifest.json").is_file()
 }
 
 fn unreadable(path: &Path, error: impl std::fmt::Display) -> Error {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use items::Kind;
+use templates::Parameters;
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem};
@@ -14,6 +15,7 @@ use crate::find::{self, Source};
 use crate::item::Item;
 use crate::schema::Schema;
 use crate::selection::Selection;
+use crate::template::{self, Application};
 use crate::text::{self, Bytes};
 use crate::{documents, rows};
 
@@ -23,7 +25,7 @@ const STDIN: &str = "-";
 /// What kind of text the files have.
 #[derive(Debug, Clone, Default)]
 pub enum Format {
-    /// Any of the forms of JSON.
+    /// Any of the forms of JSON, or a template in YAML.
     #[default]
     Json,
     /// CSV, with the types of the columns that are no strings.
@@ -41,6 +43,8 @@ pub struct Options {
     pub format: Format,
     /// Items that begin in this many first lines are left out. The lines of all files count.
     pub skip: u64,
+    /// The values for templates.
+    pub parameters: Parameters,
 }
 
 /// Where an item or a definition begins.
@@ -64,6 +68,8 @@ impl std::fmt::Display for Place {
 pub trait Sink {
     /// Takes a table's definition, also one in a skipped line.
     fn define(&mut self, table: &str, definition: Definition, at: Place) -> Result<(), String>;
+    /// Takes the tables and triggers of templates.
+    fn application(&mut self, application: Application) -> Result<(), String>;
     /// Takes an item.
     fn item(&mut self, table: &str, item: Item, at: Place) -> Result<(), String>;
     /// Returns a table's keys, which give columns of CSV their types.
@@ -124,6 +130,7 @@ impl Input {
         let mut to = Receiver {
             sink,
             selection: Selection::new(options.table.clone()),
+            parameters: &options.parameters,
             skip: options.skip,
             file: "".into(),
             offset: 0,
@@ -134,7 +141,7 @@ impl Input {
         };
         let names = self.sources.iter().filter_map(|it| it.name.clone());
         to.selection.announce(names);
-        for source in &self.sources {
+        for source in self.read_templates(options, &mut to)? {
             self.read_source(source, options, &mut to)?;
         }
         if to.has_next_page {
@@ -144,6 +151,31 @@ impl Input {
             ));
         }
         Ok(())
+    }
+
+    /// Reads the files that are templates. Returns the other sources.
+    fn read_templates(
+        &self,
+        options: &Options,
+        to: &mut Receiver<'_>,
+    ) -> Result<Vec<&Source>, Error> {
+        let (mut templates, mut others) = (Vec::new(), Vec::new());
+        for source in &self.sources {
+            if let (Format::Json, None, [(path, _)]) =
+                (&options.format, &source.name, &source.files[..])
+                && path != Path::new(STDIN)
+                && let Some(template) = template::in_file(path)?
+            {
+                templates.push(template);
+            } else {
+                others.push(source);
+            }
+        }
+        to.templates(&templates, 0).map_err(|error| Error {
+            message: error.to_string(),
+            restart: None,
+        })?;
+        Ok(others)
     }
 
     fn read_source(
@@ -240,7 +272,8 @@ impl Read for Counted<'_> {
 
 /// Takes what the reader of a file finds, and passes on what is selected and not skipped.
 pub(crate) struct Receiver<'a> {
-    sink: &'a mut dyn Sink,
+    pub(crate) sink: &'a mut dyn Sink,
+    pub(crate) parameters: &'a Parameters,
     pub(crate) selection: Selection,
     skip: u64,
     file: Arc<str>,
@@ -256,7 +289,7 @@ pub(crate) struct Receiver<'a> {
 }
 
 impl Receiver<'_> {
-    fn place(&self, line: u64) -> Place {
+    pub(crate) fn place(&self, line: u64) -> Place {
         Place {
             file: Arc::clone(&self.file),
             line,

@@ -2,7 +2,7 @@
 //!
 //! [`Input::find`] lists the files behind some paths, and checks the manifests of exports.
 //! [`Input::read`] then passes their definitions and items to a [`Sink`], in their order. It holds
-//! one item at a time, whatever the size of a file.
+//! one item at a time, whatever the size of a file. Files that are templates come first, all together.
 //!
 //! The routers use the same parts for `ExportTableToPointInTime` and `ImportTable`: [`PartWriter`],
 //! the manifests in [`s3`], and [`Lines`] for files that arrive in pieces.
@@ -23,6 +23,7 @@ mod scanner;
 mod schema;
 mod selection;
 mod shape;
+mod template;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -35,3 +36,5 @@ pub use items::Kind;
 pub use lines::{Lines, Pause, Piece, Record};
 pub use part::PartWriter;
 pub use schema::Schema;
+pub use template::{Application, Trigger};
+pub use templates::Parameters;

@@ -36,6 +36,12 @@ impl Selection {
         !self.has_renamed && self.wanted.as_ref().is_some_and(is_unknown)
     }
 
+    /// The same as `table` for a name that the input only refers to. It decides nothing.
+    pub(crate) fn mentioned(&self, name: &str) -> Option<String> {
+        let wanted = self.wanted.as_deref().unwrap_or(name);
+        (wanted == name || self.has_renamed && self.names.contains(name)).then(|| wanted.to_owned())
+    }
+
     /// The table for what has this name in the input. `None` if it is not selected.
     pub(crate) fn table(&mut self, name: Option<&str>) -> Result<Option<String>, String> {
         let (wanted, name) = match (self.wanted.clone(), name) {

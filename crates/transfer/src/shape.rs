@@ -49,8 +49,6 @@ const SECTIONS: [&str; 11] = [
     "Transform",
 ];
 
-pub(crate) const TEMPLATE: &str = "templates of CloudFormation and SAM are not supported: import \
-                                   the Properties of each table as JSON";
 pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
 pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
 pub(crate) const MANIFEST: &str =
@@ -69,6 +67,8 @@ pub(crate) enum Shape {
     Request(Vec<String>),
     /// A model of NoSQL Workbench.
     Model,
+    /// A template of CloudFormation, SAM or CDK.
+    Template,
     Refused(&'static str),
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn of(text: &str) -> Shape {
     } else if is_list("DataModel") && has("ModelName") && is_model {
         Shape::Model
     } else if has_only(&SECTIONS) && get("Resources").is_some_and(has_resources) {
-        Shape::Refused(TEMPLATE)
+        Shape::Template
     } else if is_change && has("Metadata") && has("Keys") {
         Shape::Refused(INCREMENTAL)
     } else if has("DeleteRequest") && members.len() == 1 {
@@ -158,6 +158,7 @@ pub(crate) fn of(text: &str) -> Shape {
 fn has_resources(section: &str) -> bool {
     let mut types = json::members(section).filter_map(|(_, it)| json::member(it, "Type"));
     types.any(|name| name.starts_with("\"AWS::"))
+        || json::members(section).any(|(name, _)| name.starts_with("\"Fn::ForEach::"))
 }
 
 /// The table that a request of `PutItem` names. `None` for all other shapes.

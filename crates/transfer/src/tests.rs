@@ -21,6 +21,16 @@ impl Sink for Log {
         Ok(())
     }
 
+    fn application(&mut self, application: Application) -> Result<(), String> {
+        for (table, definition, at) in application.tables {
+            self.define(&table, definition, at)?;
+        }
+        let triggers = application.triggers.iter();
+        self.0
+            .extend(triggers.map(|it| format!("{} watched", it.table)));
+        Ok(())
+    }
+
     fn item(&mut self, table: &str, item: Item, _: Place) -> Result<(), String> {
         self.schema(table)?.key_of(&item)?;
         self.0.push(format!("{table} {}", item.json));
@@ -152,11 +162,11 @@ fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
         ("id,n", "--format csv"),
         (
             r#"{"Resources":{"T":{"Type":"AWS::DynamoDB::Table"}}}"#,
-            "CloudFormation",
+            "t defined",
         ),
         (
             "Resources:\n  T:\n    Type: AWS::Serverless::SimpleTable",
-            "CloudFormation",
+            "t defined",
         ),
         (
             r#"{"id":"a","Resources":{"T":{"Type":"AWS::X"}}}"#,
@@ -341,4 +351,24 @@ fn properties_of_cloudformation_keep_their_stream_expiry_and_protection() {
     assert_eq!(table["StreamSpecification"]["StreamEnabled"], true);
     assert_eq!(table["DeletionProtectionEnabled"], true);
     assert_eq!(expiry.as_deref(), Some("until"));
+}
+
+#[test]
+fn templates_come_before_items_and_their_triggers_follow_a_renamed_table() {
+    let template = r#"{"Resources": {
+        "old": {"Type": "AWS::DynamoDB::Table", "Properties": {"StreamSpecification": {"StreamViewType": "KEYS_ONLY"}}},
+        "M": {"Type": "AWS::Lambda::EventSourceMapping", "Properties": {
+            "FunctionName": "f", "EventSourceArn": {"Fn::GetAtt": "old.StreamArn"}}}}}"#;
+    let files = [
+        ("a.json", BOB.into()),
+        ("out/cdk.out", "{}".into()),
+        ("out/manifest.json", "{}".into()),
+        ("out/App.template.json", template.into()),
+    ];
+    let expected = fill("t defined t watched t BOB");
+    assert_eq!(read_folder(&files, &into("t")), expected);
+    let joined = [("file", format!("{template}\n{BOB}").into())];
+    assert_eq!(read_folder(&joined, &into("t")), expected);
+    let latin = [("file", b"\n  Resources:\n# \xe4\n".to_vec())];
+    assert!(read_folder(&latin, &into("t")).contains("line 3: the text is neither"));
 }

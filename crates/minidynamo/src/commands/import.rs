@@ -6,6 +6,7 @@
 mod batches;
 mod large;
 mod left_out;
+mod mappings;
 mod pipeline;
 mod seed;
 mod tables;
@@ -18,7 +19,7 @@ use std::sync::atomic::Ordering;
 use client::Reason;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
-use transfer::{Input, Kind, Options};
+use transfer::{Input, Kind, Options, Parameters};
 
 use self::pipeline::Import;
 pub(crate) use self::seed::seed;
@@ -32,13 +33,16 @@ Examples:
   minidynamo import people scan-1.json scan-2.json.gz
   minidynamo import ./backup                  all tables of a folder, under their own names
   minidynamo import books books.csv --format csv --types price:N,lent:BOOL
+  minidynamo import ./template.yaml --parameter Stage=test
   minidynamo import people --skip 20000 < people.json
 
 It reads what `export` writes, DynamoDB's exports to S3, dynamodump's folders, the output of scans \
 and queries, batch-write files, NoSQL Workbench models, and arrays or lines of JSON with or without \
 types. Files may be gzipped. A missing table is created if the input defines it. Items with the \
 same keys are replaced, and the later one stays. If the import fails, the error has the option \
-that continues it.";
+that continues it.
+
+Templates of CloudFormation, SAM, CDK and Serverless give their tables and triggers.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -59,6 +63,9 @@ pub struct Args {
     /// Types of the CSV columns that are no keys and no strings, like price:N,lent:BOOL
     #[arg(long, value_name = "NAME:TYPE", value_delimiter = ',', value_parser = column)]
     pub types: Vec<(String, Kind)>,
+    /// Value of a parameter or variable in a template. May be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub parameter: Vec<String>,
     /// Only check the input: create and write nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -81,6 +88,17 @@ fn column(text: &str) -> Result<(String, Kind), String> {
     parsed.ok_or_else(|| "expected NAME:TYPE, with S, N, B, BOOL, NULL, L, M, SS, NS or BS".into())
 }
 
+fn parameters(pairs: &[String]) -> Result<Parameters, Failure> {
+    let parse = |pair: &String| match pair.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err(Failure::usage(format!(
+            "--parameter needs NAME=VALUE, not `{}`",
+            pair.escape_debug()
+        ))),
+    };
+    pairs.iter().map(parse).collect()
+}
+
 impl Args {
     fn into_options(mut self) -> Result<(Vec<PathBuf>, Options), Failure> {
         if self.table.contains('/') || matches!(self.table.as_str(), "." | ".." | "-") {
@@ -96,6 +114,11 @@ impl Args {
                 "`{name}` is taken for a table: write ./{name} to import the file or folder"
             )));
         }
+        if is_typed_in {
+            output::remark(
+                "reading items from the terminal until Ctrl-D; to read a file: minidynamo import TABLE FILE",
+            );
+        }
         let format = match self.format {
             Format::Csv => transfer::Format::Csv(self.types),
             Format::Json if self.types.is_empty() => transfer::Format::Json,
@@ -106,6 +129,7 @@ impl Args {
             names_from_files: false,
             format,
             skip: self.skip as u64,
+            parameters: parameters(&self.parameter)?,
         };
         Ok((self.paths, options))
     }
@@ -145,6 +169,16 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         if context.json() {
             output::print(&document)?;
         }
+    }
+    for mappings::Created {
+        uuid,
+        table,
+        function,
+    } in &import.created_triggers
+    {
+        output::remark(&format!(
+            "created the trigger {uuid} from {table} to {function}"
+        ));
     }
     if import.tables.is_empty() {
         output::remark("imported 0 items");

@@ -1,10 +1,12 @@
 //! `--seed` and `import` of files and folders.
 
 use std::fs;
+use std::path::Path;
+use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Cli, Directory, Machine, Process};
+use crate::support::{BINARY, Cli, Directory, Http, Machine, Process, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
@@ -40,4 +42,57 @@ async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
     let cli = Cli::new(local.address());
     let exported = cli.ok(&["export", "birds"]).await;
     assert!(exported.contains(r#""seen":{"N":"2"}"#), "{exported}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_example_calls_its_handler_and_a_faulty_template_creates_nothing() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/lambda");
+    let binaries = Path::new(BINARY).parent().unwrap().display();
+    let flags = ["-port", "0", "--parameter", "Stage=qa"];
+    let mut local = Process::new(&directory, "local", flags)
+        .with_variable(
+            "PATH",
+            &format!("{binaries}:{}", std::env::var("PATH").unwrap()),
+        )
+        .with_variable("PYTHONDONTWRITEBYTECODE", "1");
+    local.set_binary(&format!("{example}/start.py"));
+    local.start().await;
+    let http = Http(local.dynamodb_address().replace("http://", ""));
+    let item = json!({"id": {"S": "1"}, "dish": {"S": "soup"}});
+    http.call(
+        "PutItem",
+        json!({"TableName": "orders-qa", "Item": item}),
+        "",
+    )
+    .await;
+    eventually("the handler is called", Duration::from_secs(30), || async {
+        let log = local.stderr();
+        log.contains("order 1: cook soup").then_some(()).ok_or(log)
+    })
+    .await;
+
+    let (cli, file) = (Cli::new(local.address()), directory.path().join("t.yaml"));
+    let template = fs::read_to_string(format!("{example}/template.yaml")).unwrap();
+    let import = async |old: &str, new: &str| {
+        fs::write(&file, template.replace(old, new)).unwrap();
+        cli.run(&["import", file.to_str().unwrap()]).await
+    };
+    // A missing stream or expiry would give a warning, and a second trigger a remark.
+    let again = import("Default: dev", "Default: qa").await;
+    assert_eq!(again.stderr, "imported 0 items into orders-qa\n");
+    for (old, new) in [
+        ("${Stage}", "${Typo}"),
+        ("KEYS_ONLY", "SOME"),
+        ("BatchSize: 10", "BatchSize: 0"),
+    ] {
+        import(old, new).await.assert_failed(2, "t.yaml, line ");
+    }
+    let tables = http.call("ListTables", json!({}), "").await;
+    assert_eq!(tables["TableNames"], json!(["orders-qa"]));
+    let other = import("Kitchen", "Bakery").await;
+    assert_eq!(other.code, 0, "{}", other.stderr);
+    assert!(other.stderr.contains("--function Bakery=URL"));
+    local.terminate().await;
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use tokio::sync::{mpsc, oneshot};
-use transfer::{Definition, Input, Item, Options, Place, Schema, Sink};
+use transfer::{Application, Definition, Input, Item, Options, Place, Schema, Sink};
 
 use crate::failure::Failure;
 
@@ -18,6 +18,7 @@ const ENDED: &str = "the import has ended";
 /// What the reading thread reports, in the order of the input.
 pub(super) enum Event {
     Define(String, Definition, Place),
+    Application(Application),
     /// Asks for the keys of a table.
     Schema(String, oneshot::Sender<Schema>),
     Batch(Batch),
@@ -100,6 +101,11 @@ impl Sink for Packer {
     fn define(&mut self, table: &str, definition: Definition, at: Place) -> Result<(), String> {
         self.flush(at.offset)?;
         self.send(Event::Define(table.to_owned(), definition, at))
+    }
+
+    fn application(&mut self, application: Application) -> Result<(), String> {
+        self.flush(self.batch.end)?;
+        self.send(Event::Application(application))
     }
 
     fn item(&mut self, table: &str, item: Item, place: Place) -> Result<(), String> {

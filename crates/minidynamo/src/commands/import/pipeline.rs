@@ -6,10 +6,10 @@ use client::{Client, Reason};
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use serde_json::Value;
-use transfer::{Definition, Input, Options, Place, Schema};
+use transfer::{Application, Definition, Input, Options, Place, Schema, Trigger};
 
 use super::batches::{self, Batch, Event};
-use super::{left_out, tables, write};
+use super::{left_out, mappings, tables, write};
 use crate::failure::Failure;
 
 /// How many requests run at the same time.
@@ -24,6 +24,9 @@ pub(super) struct Import<'a> {
     pub(super) tables: BTreeMap<String, Table>,
     /// The tables that this import has created.
     pub(super) created: Vec<String>,
+    /// The triggers in templates. They are created after the items.
+    triggers: Vec<Trigger>,
+    pub(super) created_triggers: Vec<mappings::Created>,
     /// The table that was needed, but does not exist.
     pub(super) missing: Option<String>,
     pub(super) warnings: Vec<String>,
@@ -80,6 +83,8 @@ impl<'a> Import<'a> {
             is_dry,
             tables: BTreeMap::new(),
             created: Vec::new(),
+            triggers: Vec::new(),
+            created_triggers: Vec::new(),
             missing: None,
             warnings: Vec::new(),
             done: 0,
@@ -107,6 +112,11 @@ impl<'a> Import<'a> {
             for definition in &table.definitions {
                 tables::add_global_indexes(self.client, name, definition).await?;
             }
+        }
+        for trigger in self.triggers.iter().filter(|_| !self.is_dry) {
+            let created = mappings::create(self.client, trigger, &mut self.warnings).await;
+            let created = created.map_err(|failure| write::located(&trigger.at, failure))?;
+            self.created_triggers.extend(created);
         }
         Ok(())
     }
@@ -137,6 +147,7 @@ impl<'a> Import<'a> {
                 Some(Event::Define(name, definition, at)) => {
                     self.define(name, definition, &at, skip).await?;
                 }
+                Some(Event::Application(application)) => self.deploy(application, skip).await?,
                 Some(Event::Schema(name, reply)) => _ = reply.send(self.open(&name).await?),
                 Some(Event::Warning(warning)) => self.warnings.push(warning),
                 Some(Event::End(Ok(()))) => return Ok(()),
@@ -179,6 +190,31 @@ impl<'a> Import<'a> {
             definitions: Vec::new(),
             items: 0,
         })
+    }
+
+    /// Checks all that templates define, and then creates their missing tables.
+    async fn deploy(&mut self, application: Application, skip: u64) -> Result<(), Failure> {
+        for (name, definition, at) in &application.tables {
+            tables::check(name, definition).map_err(|error| {
+                let text = format!("{at}: table {name}: {}", error.message);
+                Failure::usage(text.replace(char::is_control, " "))
+            })?;
+        }
+        application.triggers.iter().try_for_each(mappings::check)?;
+        self.triggers.extend(application.triggers);
+        for (name, mut definition, at) in application.tables {
+            let recovery = tables::take_recovery(&mut definition);
+            self.define(name.clone(), definition, &at, skip).await?;
+            if let Some(recovery) = recovery.filter(|_| self.created.contains(&name))
+                && let Err(failure) = tables::enable_recovery(self.client, &name, recovery).await
+            {
+                let reason = failure.message;
+                self.warnings.push(format!(
+                    "{at}: table {name} gets no point-in-time restore: {reason}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Creates a missing table, unless its first items are skipped: it would lack them.

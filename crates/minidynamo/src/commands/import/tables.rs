@@ -3,6 +3,9 @@
 use std::time::Duration;
 
 use client::{Client, Reason};
+use dynamodb::expiry::UpdateTimeToLive;
+use dynamodb::json::Json;
+use dynamodb::table::CreateTable;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use transfer::{Definition, Schema};
@@ -14,6 +17,7 @@ const GLOBAL: &str = "GlobalSecondaryIndexes";
 const LOCAL: &str = "LocalSecondaryIndexes";
 const THROUGHPUT: &str = "ProvisionedThroughput";
 const PROTECTION: &str = "DeletionProtectionEnabled";
+const RECOVERY: &str = "PointInTimeRecoverySpecification";
 const STREAM: &str = "StreamSpecification";
 
 /// The pause between two checks whether a table is created, or its indexes are filled.
@@ -95,6 +99,32 @@ fn index_of(index: &Value) -> Value {
     members.map(|name| (name, index[name].clone())).collect()
 }
 
+fn global_index_of(index: &Value, table: &Value) -> Value {
+    let mut create = index_of(index);
+    if let Some(units) = throughput(table) {
+        create[THROUGHPUT] = throughput(index).unwrap_or(units);
+    }
+    copy_limits(index, &mut create);
+    create
+}
+
+/// Checks a table with its indexes and its expiry as a router would.
+pub(super) fn check(name: &str, definition: &Definition) -> Result<(), dynamodb::Error> {
+    let (table, mut request) = (&definition.table, creation(name, definition));
+    if elements(&table[GLOBAL]).next().is_some() {
+        request[GLOBAL] = elements(&table[GLOBAL])
+            .map(|it| global_index_of(it, table))
+            .collect();
+    }
+    request["AttributeDefinitions"] = table["AttributeDefinitions"].clone();
+    CreateTable::parse(&Json::parse(request.to_string().as_bytes())?, 1)?;
+    if let Some(attribute) = &definition.expiry {
+        let request = expiry_request(name, attribute).to_string();
+        UpdateTimeToLive::parse(&Json::parse(request.as_bytes())?)?;
+    }
+    Ok(())
+}
+
 /// The throughput of a table or an index. `None` on demand, where descriptions have zeros.
 fn throughput(of: &Value) -> Option<Value> {
     let units = |name: &str| units(&of[THROUGHPUT][name]);
@@ -141,11 +171,32 @@ pub(super) async fn enable_expiry(
 ) -> Result<(), Failure> {
     // A table of plain values may have it from the start.
     if expiry(client, &table.into()).await? != attribute {
-        let wanted = json!({ "AttributeName": attribute, "Enabled": true });
-        let request = json!({ "TableName": table, "TimeToLiveSpecification": wanted });
+        let request = expiry_request(table, attribute);
         execute(client, "UpdateTimeToLive", &request).await?;
     }
     Ok(())
+}
+
+fn expiry_request(table: &str, attribute: &str) -> Value {
+    let wanted = json!({ "AttributeName": attribute, "Enabled": true });
+    json!({ "TableName": table, "TimeToLiveSpecification": wanted })
+}
+
+/// Removes the settings of point-in-time restore from a definition. Returns them if it is on.
+pub(super) fn take_recovery(definition: &mut Definition) -> Option<Value> {
+    let settings = definition.table.as_object_mut()?.remove(RECOVERY);
+    settings.filter(|it| it["PointInTimeRecoveryEnabled"] == true)
+}
+
+pub(super) async fn enable_recovery(
+    client: &Client,
+    table: &str,
+    settings: Value,
+) -> Result<(), Failure> {
+    let request = json!({ "TableName": table, RECOVERY: settings });
+    execute(client, "UpdateContinuousBackups", &request)
+        .await
+        .map(drop)
 }
 
 /// What the definition has and an existing table lacks, and an import does not add.
@@ -197,11 +248,7 @@ pub(super) async fn add_global_indexes(
             index["IndexStatus"] == "ACTIVE" || !has_index(definition, GLOBAL, index)
         };
         if let Some(index) = wanted.clone().find(|it| !has_index(&table, GLOBAL, it)) {
-            let mut create = index_of(index);
-            if let Some(units) = throughput(&table) {
-                create[THROUGHPUT] = throughput(index).unwrap_or(units);
-            }
-            copy_limits(index, &mut create);
+            let create = global_index_of(index, &table);
             let request = json!({
                 "TableName": name,
                 "AttributeDefinitions": definition["AttributeDefinitions"],

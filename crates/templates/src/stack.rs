@@ -1,0 +1,306 @@
+//! One template with its parameters, and the ways to ask it for a value.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value};
+
+use crate::node::{Kind, Members, Node};
+use crate::resources::Resource;
+use crate::{Error, Parameters, Result, Template, quoted, yaml};
+
+/// How many values may wait for each other.
+const MAX_DEPTH: usize = 80;
+/// The work for one template: the bytes of all texts that are handled, plus `STEP` for each value.
+const BUDGET: usize = 32 << 20;
+const STEP: usize = 64;
+
+pub(crate) struct Stack<'a> {
+    pub(crate) root: Node,
+    pub(crate) is_serverless: bool,
+    /// CloudFormation's sections, such as `Conditions`.
+    pub(crate) sections: BTreeMap<&'static str, Vec<Node>>,
+    pub(crate) resources: BTreeMap<String, Resource>,
+    /// The exports of all templates that are read together.
+    pub(crate) imports: Option<&'a Parameters>,
+    /// The included files, by path.
+    pub(crate) files: RefCell<Members>,
+    /// The template's names for the functions that were resolved, by their names at AWS.
+    pub(crate) function_keys: RefCell<BTreeMap<String, String>>,
+    pub(crate) warnings: RefCell<Vec<String>>,
+    parameters: &'a Parameters,
+    used_parameters: RefCell<BTreeSet<&'a str>>,
+    depth: Cell<usize>,
+    spent: Cell<usize>,
+}
+
+impl<'a> Stack<'a> {
+    pub(crate) fn new(template: &Template, parameters: &'a Parameters) -> Result<Self> {
+        let root = yaml::parse(&template.text, &template.at)?;
+        let is_serverless = root.get("Resources").is_null();
+        if is_serverless && root.get("service").is_null() {
+            return Err(root.error("a template needs `Resources`, or Serverless's `service`"));
+        }
+        let mut stack = Self {
+            root,
+            is_serverless,
+            sections: BTreeMap::new(),
+            resources: BTreeMap::new(),
+            imports: None,
+            files: RefCell::default(),
+            function_keys: RefCell::default(),
+            warnings: RefCell::default(),
+            parameters,
+            used_parameters: RefCell::default(),
+            depth: Cell::new(0),
+            spent: Cell::new(0),
+        };
+        stack.list_resources()?;
+        Ok(stack)
+    }
+
+    /// The value that the user gives for this name.
+    pub(crate) fn given(&self, name: &str) -> Option<&'a str> {
+        let (name, value) = self.parameters.get_key_value(name)?;
+        self.used_parameters.borrow_mut().insert(name);
+        Some(value)
+    }
+
+    /// A value that only the user can give.
+    pub(crate) fn required(&self, at: &Node, name: &str, problem: &str) -> Result<Node> {
+        let given = self.given(name).map(|it| at.with_text(it));
+        given.ok_or_else(|| {
+            let flag = quoted(&format!("--parameter {name}=VALUE"));
+            at.error(format!("{} {problem}: add {flag}", quoted(name)))
+        })
+    }
+
+    pub(crate) fn knows_parameter(&self, name: &str) -> bool {
+        let is_declared = matches!(self.declared("Parameters", name), Ok(Some(_)));
+        is_declared || self.used_parameters.borrow().contains(name)
+    }
+
+    pub(crate) fn warn(&self, warning: &Error) {
+        self.warnings.borrow_mut().push(warning.to_string());
+    }
+
+    /// Turns an error in a part that may not matter into a warning.
+    pub(crate) fn or_warn<T>(&self, part: &str, result: Result<T>) -> Option<T> {
+        let warn = |it: Error| self.warn(&it.at.error(format!("{part} is left out: {}", it.text)));
+        result.map_err(warn).ok()
+    }
+
+    pub(crate) fn spend(&self, at: &Node, bytes: usize) -> Result<()> {
+        self.spent
+            .set(self.spent.get().saturating_add(STEP).saturating_add(bytes));
+        if self.spent.get() > BUDGET {
+            return Err(at.error("the template's values grow too large when they are resolved"));
+        }
+        Ok(())
+    }
+
+    /// Every recursion passes through here.
+    pub(crate) fn nested<T>(&self, at: &Node, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        self.spend(at, at.as_str().map_or(0, str::len))?;
+        let depth = self.depth.get();
+        if depth == MAX_DEPTH {
+            let name = at.as_call().map_or(at, |(_, argument)| argument).as_str();
+            let name = name.map_or_else(|| "the value".to_owned(), quoted);
+            return Err(at.error(format!(
+                "{name} depends on itself, or on too long a chain of values"
+            )));
+        }
+        self.depth.set(depth + 1);
+        let result = work();
+        self.depth.set(depth);
+        result
+    }
+
+    /// Resolves the top of a value. Its members and elements stay as they are written.
+    pub(crate) fn resolve(&self, node: &Node) -> Result<Node> {
+        self.nested(node, || {
+            let node = self.expand(node)?;
+            match node.as_call() {
+                Some((name, argument)) => self.resolve(&self.call(&node, name, argument)?),
+                None => Ok(node),
+            }
+        })
+    }
+
+    /// The resolved member of a map.
+    pub(crate) fn member(&self, map: &Node, name: &str) -> Result<Node> {
+        self.resolve(&self.resolve(map)?.get(name))
+    }
+
+    pub(crate) fn text(&self, node: &Node) -> Result<String> {
+        let resolved = self.resolve(node)?;
+        let text = resolved
+            .as_str()
+            .ok_or_else(|| node.error("expected a text or a number"))?;
+        self.spend(node, text.len())?;
+        Ok(text.to_owned())
+    }
+
+    /// The text of a setting. CloudFormation replaces `{{resolve:…}}` after all functions.
+    pub(crate) fn final_text(&self, node: &Node) -> Result<String> {
+        let text = self.text(node)?;
+        let (mut done, mut rest) = (String::new(), text.as_str());
+        while let Some((before, after)) = rest.split_once("{{resolve:")
+            && let Some((name, after)) = after.split_once("}}")
+        {
+            done.push_str(before);
+            done.push_str(&self.text(&self.required(node, name, "is stored at AWS")?)?);
+            rest = after;
+        }
+        Ok(done + rest)
+    }
+
+    /// The elements of a list that may be missing, without `AWS::NoValue`.
+    pub(crate) fn list(&self, node: &Node) -> Result<Vec<Node>> {
+        let list = self.resolve(node)?;
+        if !matches!(*list.kind, Kind::List(_) | Kind::Null) {
+            return Err(node.error("expected a list"));
+        }
+        let elements = list.one_or_more().iter().map(|it| self.resolve(it));
+        elements
+            .filter_map(|it| it.map(Node::present).transpose())
+            .collect()
+    }
+
+    /// All of a setting. Templates spell scalars freely, so the name decides their type.
+    pub(crate) fn setting(&self, name: &str, node: &Node) -> Result<Value> {
+        self.nested(node, || {
+            let node = self.resolve(node)?;
+            let shape = Shape::of(name);
+            let wrong = || node.error(format!("{} must be {}", quoted(name), shape.description()));
+            match (&*node.kind, shape) {
+                (Kind::Null, _) => Ok(Value::Null),
+                (Kind::List(_), Shape::List | Shape::Any) => self
+                    .list(&node)?
+                    .iter()
+                    .map(|it| self.setting("", it))
+                    .collect(),
+                (Kind::Map(members), Shape::Map | Shape::Any) => {
+                    let mut map = Map::new();
+                    for (name, member) in members {
+                        self.spend(member, name.len())?;
+                        put(&mut map, name, self.setting(name, member)?);
+                    }
+                    Ok(map.into())
+                }
+                (Kind::List(_) | Kind::Map(_), _) | (_, Shape::List | Shape::Map) => Err(wrong()),
+                (_, Shape::Any) => Ok(self.final_text(&node)?.into()),
+                (_, Shape::Boolean) => {
+                    Ok(boolean(&self.final_text(&node)?).ok_or_else(wrong)?.into())
+                }
+                (_, Shape::Number) => {
+                    let number = self
+                        .final_text(&node)?
+                        .trim()
+                        .trim_end_matches(".0")
+                        .parse::<i64>();
+                    Ok(number.map_err(|_| wrong())?.into())
+                }
+            }
+        })
+    }
+
+    /// All of a value, whose scalars have the types that YAML gives them.
+    pub(crate) fn json(&self, node: &Node) -> Result<Value> {
+        self.nested(node, || {
+            let node = self.resolve(node)?;
+            match &*node.kind {
+                Kind::Null => Ok(Value::Null),
+                Kind::Plain(text) => {
+                    let parsed = serde_json::from_str(&text.to_ascii_lowercase());
+                    Ok(parsed.unwrap_or_else(|_| text.as_str().into()))
+                }
+                Kind::Text(_) | Kind::Unexpanded(_) => Ok(self.text(&node)?.into()),
+                Kind::List(elements) => elements.iter().map(|it| self.json(it)).collect(),
+                Kind::Map(members) => {
+                    self.spend(&node, members.keys().map(String::len).sum())?;
+                    members
+                        .iter()
+                        .map(|(name, it)| Ok((name.as_str(), self.json(it)?)))
+                        .collect()
+                }
+            }
+        })
+    }
+}
+
+/// The type of a setting in the requests of DynamoDB and Lambda.
+#[derive(Clone, Copy)]
+enum Shape {
+    Boolean,
+    Number,
+    List,
+    Map,
+    Any,
+}
+
+impl Shape {
+    /// AWS's names are regular enough that their endings tell.
+    fn of(name: &str) -> Self {
+        let ends = |endings: &[&str]| endings.iter().any(|it| name.ends_with(it));
+        if ends(&["Enabled", "OnFunctionError"]) {
+            Self::Boolean
+        } else if ends(&[
+            "Units",
+            "PerSecond",
+            "InSeconds",
+            "InDays",
+            "Size",
+            "Factor",
+            "Attempts",
+        ]) {
+            Self::Number
+        } else if ends(&[
+            "KeySchema",
+            "Definitions",
+            "Attributes",
+            "Tags",
+            "Filters",
+            "Types",
+        ]) {
+            Self::List
+        } else if ends(&[
+            "Specification",
+            "Throughput",
+            "Projection",
+            "Criteria",
+            "Config",
+            "PrimaryKey",
+        ]) {
+            Self::Map
+        } else {
+            Self::Any
+        }
+    }
+
+    fn description(self) -> &'static str {
+        match self {
+            Self::Boolean => "true or false",
+            Self::Number => "a whole number",
+            Self::List => "a list",
+            Self::Map => "names with values",
+            Self::Any => "a value",
+        }
+    }
+}
+
+/// CloudFormation reads YAML 1.1, which has more words for booleans.
+pub(crate) fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" => Some(true),
+        "false" | "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+/// Sets a member, unless the value is null.
+pub(crate) fn put(map: &mut Map<String, Value>, name: &str, value: Value) {
+    if !value.is_null() {
+        map.insert(name.to_owned(), value);
+    }
+}

@@ -1,0 +1,172 @@
+//! Recognises templates, and passes on their tables and triggers.
+
+use std::fs::File;
+use std::path::Path;
+
+use serde_json::Value;
+use templates::{MAX_BYTES, Template};
+
+use crate::definition::Definition;
+use crate::error::{Error, Problem};
+use crate::input::{Place, Receiver};
+use crate::scanner::{NO_UTF_8, Scanner, newlines};
+use crate::shape::{self, Shape};
+use crate::text;
+
+/// How much white space may precede a template in YAML.
+const MAX_BLANKS: usize = 1024;
+
+/// What templates define. A sink gets it at once, so that it can check all of it first.
+#[derive(Debug, Default)]
+pub struct Application {
+    /// Each table with its name.
+    pub tables: Vec<(String, Definition, Place)>,
+    /// The triggers of these tables, and of tables that must exist already.
+    pub triggers: Vec<Trigger>,
+}
+
+/// A trigger in a template.
+#[derive(Debug)]
+pub struct Trigger {
+    /// The table with the stream.
+    pub table: String,
+    /// The names under which the function may have an address, the best one first.
+    pub function_names: Vec<String>,
+    /// The members of `CreateEventSourceMapping`, without the stream and the function.
+    pub settings: Value,
+    /// Where it is defined.
+    pub at: Place,
+}
+
+pub(crate) fn new(file: &str, line: u64, text: String) -> Template {
+    let at = templates::Place {
+        file: file.into(),
+        line,
+    };
+    Template { at, text }
+}
+
+/// The whole text, if it is a template in YAML. The scanner stays at its start.
+pub(crate) fn yaml(scanner: &mut Scanner<'_>) -> Result<Option<String>, Problem> {
+    // JSON in a pipe must not wait for more than its first byte.
+    for wanted in 1..MAX_BLANKS {
+        let start = scanner.look_ahead(wanted)?;
+        if start.len() < wanted || !start.trim_start().is_empty() {
+            break;
+        }
+    }
+    if matches!(scanner.unread().trim_ascii_start(), [] | [b'{' | b'[', ..]) {
+        return Ok(None);
+    }
+    let valid = scanner.look_ahead(MAX_BYTES + 4)?.len();
+    let bytes = scanner.unread();
+    let text = String::from_utf8_lossy(bytes);
+    if shape::foreign(bytes).is_some() || !templates::is_yaml_template(&text) {
+        return Ok(None);
+    }
+    if valid < bytes.len().min(MAX_BYTES) {
+        return Err(Problem::at(1 + newlines(&bytes[..valid]), NO_UTF_8));
+    }
+    Ok(Some(text.into_owned()))
+}
+
+/// The template, if a regular file has one and nothing else. Other files get their errors when it
+/// is their turn.
+pub(crate) fn in_file(path: &Path) -> Result<Option<Template>, Error> {
+    let opened = path
+        .is_file()
+        .then(|| text::decode(Box::new(File::open(path)?)));
+    let Some(Ok(text)) = opened else {
+        return Ok(None);
+    };
+    let (mut scanner, file) = (Scanner::new(text), path.to_string_lossy());
+    match whole(&mut scanner) {
+        Ok(found) => Ok(found.map(|(line, text)| new(&file, line, text))),
+        Err(problem) if problem.spoils_file => Ok(None),
+        Err(problem) => Err(Error::new(
+            format!("{file}, line {}", problem.line),
+            problem.text,
+        )),
+    }
+}
+
+/// The first line and the text of a template.
+fn whole(scanner: &mut Scanner<'_>) -> Result<Option<(u64, String)>, Problem> {
+    if let Some(text) = yaml(scanner)? {
+        return Ok(Some((1, text)));
+    }
+    if scanner.peek()? != Some(b'{') {
+        return Ok(None);
+    }
+    let (line, length) = (scanner.line, scanner.measure()?);
+    if !matches!(shape::of(scanner.preview(length)), Shape::Template) {
+        return Ok(None);
+    }
+    let text = scanner.value(length)?.to_owned();
+    scanner.advance(length);
+    Ok(scanner.peek()?.is_none().then_some((line, text)))
+}
+
+impl Receiver<'_> {
+    /// Takes a template that begins in this line of the current file.
+    pub(crate) fn template(&mut self, line: u64, text: String) -> Result<(), Problem> {
+        let here = self.place(line);
+        let taken = self.templates(&[new(&here.file, line, text)], here.offset);
+        taken.map_err(|error| {
+            if error.at.file == here.file {
+                Problem::at(error.at.line, error.text)
+            } else {
+                Problem::at(line, error.to_string())
+            }
+        })
+    }
+
+    /// Takes templates that come after `offset` lines of the input.
+    pub(crate) fn templates(
+        &mut self,
+        all: &[Template],
+        offset: u64,
+    ) -> Result<(), templates::Error> {
+        let Some(first) = all.first() else {
+            return Ok(());
+        };
+        let place = |at: &templates::Place| Place {
+            file: at.file.clone(),
+            line: at.line,
+            offset,
+        };
+        let error = |at: &templates::Place, text| templates::Error {
+            at: at.clone(),
+            text,
+        };
+        let found = templates::read(all, self.parameters)?;
+        self.selection
+            .announce(found.tables.iter().map(|it| it.name.clone()));
+        let mut application = Application::default();
+        for table in &found.tables {
+            let error = |text| error(&table.at, text);
+            if let Some(name) = self.selection.table(Some(&table.name)).map_err(error)? {
+                let definition = Definition::parse(&table.properties.to_string()).map_err(error)?;
+                application
+                    .tables
+                    .push((name, definition, place(&table.at)));
+            }
+        }
+        for trigger in found.triggers {
+            if let Some(table) = self.selection.mentioned(&trigger.table) {
+                application.triggers.push(Trigger {
+                    table,
+                    function_names: trigger.function_names,
+                    settings: trigger.settings,
+                    at: place(&trigger.at),
+                });
+            }
+        }
+        for warning in found.warnings {
+            self.sink.warn(warning);
+        }
+        self.sink
+            .application(application)
+            .map_err(|text| error(&first.at, text))
+    }
+}
