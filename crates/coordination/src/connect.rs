@@ -18,6 +18,11 @@ pub trait Connect: Send + Sync + 'static {
     fn servers(&self) -> Vec<Server> {
         Vec::new()
     }
+
+    /// Whether the store is a part of this process, so that no other process has a session.
+    fn is_embedded(&self) -> bool {
+        false
+    }
 }
 
 /// One server of a ZooKeeper ensemble.
@@ -33,5 +38,9 @@ pub struct Server {
 impl Connect for Embedded {
     async fn connect(&self) -> Result<Arc<dyn Coordination>, Error> {
         Ok(self.session())
+    }
+
+    fn is_embedded(&self) -> bool {
+        true
     }
 }

@@ -346,6 +346,18 @@ impl Record for ClusterRecord {
     }
 }
 
+/// Serialises a record that another crate defines. It must be a struct.
+pub fn encode_body(body: &impl Serialize) -> Bytes {
+    let format = FORMAT;
+    to_json(&Envelope { format, body })
+}
+
+/// The inverse of [`encode_body`].
+pub fn decode_body<T: DeserializeOwned>(node: &Node, data: &[u8]) -> Result<T, RecordError> {
+    let path = node.path();
+    from_json(data).map_err(|fault| RecordError { path, fault })
+}
+
 /// Parses the record of a znode and checks that it belongs there.
 pub fn decode_at<T: Record>(node: &Node, data: &[u8]) -> Result<T, RecordError> {
     let path = node.path();

@@ -18,6 +18,9 @@
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
 //! | `/keys-used` | persistent | [`KeysUsedRecord`](crate::records::KeysUsedRecord); created when an access key is first used |
 //! | `/jobs/<job>` | persistent | [`Job`](model::job::Job): an export or an import; the first one creates `/jobs`, and each one writes it |
+//! | `/triggers/<uuid>` | persistent | a trigger's settings; the first one creates `/triggers`, and each change writes it |
+//! | `/triggers/<uuid>/state` | persistent | its owner and its health |
+//! | `/triggers/<uuid>/positions` | persistent | how far it has come in each shard |
 //!
 //! Tables and transactions are stored under random ids, never under names. A znode that is deleted
 //! and created again starts at version 0, so a late write meant for the old znode would modify the
@@ -89,6 +92,14 @@ pub enum Node {
     Jobs,
     /// An export or an import.
     Job(JobId),
+    /// Parent of the triggers.
+    Triggers,
+    /// The settings of the trigger with this UUID.
+    Trigger(String),
+    /// Its owner and its health.
+    TriggerState(String),
+    /// How far it has come in each shard.
+    TriggerPositions(String),
 }
 
 /// A router that stands for election as controller. Candidates sort by precedence: the lowest one
@@ -158,6 +169,10 @@ impl fmt::Display for Node {
             Self::Report(router) => write!(f, "/reports/{router}"),
             Self::Jobs => f.write_str("/jobs"),
             Self::Job(job) => write!(f, "/jobs/{job}"),
+            Self::Triggers => f.write_str("/triggers"),
+            Self::Trigger(uuid) => write!(f, "/triggers/{uuid}"),
+            Self::TriggerState(uuid) => write!(f, "/triggers/{uuid}/state"),
+            Self::TriggerPositions(uuid) => write!(f, "/triggers/{uuid}/positions"),
             Self::Members => f.write_str("/members"),
             Self::Member(node) => write!(f, "/members/{node}"),
             Self::Nodes => f.write_str("/nodes"),
@@ -213,6 +228,10 @@ fn parse_components(components: &[&str]) -> Option<Node> {
         ["reports", router] => Node::Report(router.parse().ok()?),
         ["jobs"] => Node::Jobs,
         ["jobs", job] => Node::Job(job.parse().ok()?),
+        ["triggers"] => Node::Triggers,
+        ["triggers", uuid] => Node::Trigger(uuid.to_owned()),
+        ["triggers", uuid, "state"] => Node::TriggerState(uuid.to_owned()),
+        ["triggers", uuid, "positions"] => Node::TriggerPositions(uuid.to_owned()),
         ["members"] => Node::Members,
         ["members", node] => Node::Member(node.parse().ok()?),
         ["nodes"] => Node::Nodes,

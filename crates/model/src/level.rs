@@ -32,8 +32,10 @@ impl Level {
     pub const SPLITS: Self = Self(8);
     /// Routers share the work of archives and jobs. Groups quiesce without an absent member.
     pub const SHARING: Self = Self(9);
+    /// Routers run triggers. Data nodes tell them which shards have new changes.
+    pub const TRIGGERS: Self = Self(10);
     /// The level of this version.
-    pub const CURRENT: Self = Self::SHARING;
+    pub const CURRENT: Self = Self::TRIGGERS;
 }
 
 impl Default for Level {

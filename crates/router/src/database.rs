@@ -42,6 +42,7 @@ use tokio::time::Instant;
 
 use self::call::Call;
 use self::items::RequestIds;
+pub(crate) use self::streams::image_bytes;
 use crate::access::insecure::Insecure;
 use crate::activity::Activity;
 use crate::admin::Admin;
@@ -151,6 +152,7 @@ impl Database {
             replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
             moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
             backups: report::tables(&self.admin),
+            triggers: self.admin.trigger_health(),
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
             down_zookeeper_servers: self.zookeeper_troubles().count(),
             has_backup_store_trouble: self.backup_store_trouble().is_some(),

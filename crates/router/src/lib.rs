@@ -21,6 +21,7 @@
 //! | [`background`] | has the tools for work that outlasts a request |
 //! | [`backups`] | writes archives to the backup store, and restores tables from them |
 //! | [`jobs`] | exports tables to buckets, and imports them |
+//! | [`triggers`](self::triggers) | sends the records of streams to functions |
 //! | [`duties`] | runs this router's share of the backups and jobs |
 //! | [`admin`] | holds the handles that `tables`, `cluster` and `backups` need |
 //! | [`placement`] | chooses the nodes for a new table's shards |
@@ -77,6 +78,7 @@ mod router;
 mod session;
 mod tables;
 mod transaction;
+mod triggers;
 
 pub use ::dynamodb::access::AccessKeys;
 pub use access::audit::AuditLog;
@@ -86,6 +88,7 @@ pub use access::{Access, Demands};
 pub use activity::series::TableMetrics;
 pub use activity::slow::SlowLog;
 pub use background::report::TableBackups;
+pub use dynamodb::grpc_port::GRPC_PORT_HEADER;
 pub use grpc::in_process::{Channel, InProcess};
 pub use health::Health;
 pub use metrics::{Metrics, RequestMetrics};
@@ -94,3 +97,5 @@ pub use options::{
     Options, StartError, Timing, TransactionTiming,
 };
 pub use router::{RouterService, Stopped, start};
+
+pub use self::triggers::{Function, Functions, TriggerHealth};

@@ -10,6 +10,7 @@ use crate::access::Access;
 use crate::access::sources::Sources;
 use crate::activity::slow::SlowLog;
 use crate::own_writes;
+use crate::triggers::Functions;
 
 /// Keeps requests below 512 MiB: a request that is being forwarded is in memory twice for a moment.
 pub const DEFAULT_REQUEST_MEMORY: usize = 256 * 1024 * 1024;
@@ -99,6 +100,8 @@ pub struct Options {
     pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
     /// Their URLs. A router gets no jobs for a bucket if most routers have another URL for it.
     pub export_bucket_urls: BTreeMap<String, String>,
+    /// The functions that triggers may call. `None`: this router has none.
+    pub functions: Option<Arc<dyn Functions>>,
     /// The data nodes of this process. The router calls them directly, and prefers them for eventual
     /// reads.
     pub local_nodes: rpc::local::LocalNodes,
@@ -128,6 +131,7 @@ impl Options {
             backup_store_url: None,
             export_buckets: BTreeMap::new(),
             export_bucket_urls: BTreeMap::new(),
+            functions: None,
             local_nodes: rpc::local::LocalNodes::default(),
             timing: Timing::default(),
             environment: Environment::default(),

@@ -41,6 +41,7 @@ use crate::duties;
 use crate::health;
 use crate::session::Session;
 use crate::transaction::takeover;
+use crate::triggers::supervisor;
 
 /// Runs until `stop` is cancelled, then ends the session.
 pub(crate) async fn run(
@@ -204,6 +205,7 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &Router
         () = Box::pin(controller::driver::run(database, session)) => "the controller has ended".to_owned(),
         () = Box::pin(duties::run(database.own_admin(), session)) =>
             "the session has expired".to_owned(),
+        () = Box::pin(supervisor::run(database, session)) => "the session has expired".to_owned(),
         () = Box::pin(follow(database.own_admin(), &*session.store)) =>
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>

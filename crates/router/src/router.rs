@@ -75,9 +75,13 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         .await
         .map_err(cant_listen)?;
     let address = incoming.local_addr().map_err(cant_listen)?;
+    let mut bound = vec![address];
     if let Some(also) = options.also_listen {
         match network.listen_for_http2(also).await {
-            Ok(second) => incoming = incoming.and(second),
+            Ok(second) => {
+                bound.extend(second.local_addr());
+                incoming = incoming.and(second);
+            }
             Err(error) => {
                 warn!("can't listen on {also} too ({error}): commands need --router {address}");
             }
@@ -119,7 +123,9 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     let dynamodb = dynamodb
         .filter(|_| dynamodb_address.is_some())
         .map(|options| {
-            let service = dynamodb::Service::new(Arc::clone(&database));
+            let mut service = dynamodb::Service::new(Arc::clone(&database));
+            let advertised = advertised.clone();
+            service.grpc_port = dynamodb::grpc_port::GrpcPort { bound, advertised };
             let (open, stop) = (open_dynamodb.clone(), stop_server.clone());
             let serving = serve_dynamodb(service.into(), options, dynamodb_listeners, open, stop);
             tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
@@ -306,14 +312,16 @@ impl RouterService {
 
     /// Shuts the router down:
     ///
-    /// 1. It accepts no more requests, and finishes those in flight within
+    /// 1. It releases its triggers. Their functions may still send it requests.
+    /// 2. It accepts no more requests, and finishes those in flight within
     ///    [`Timing::shutdown_grace`].
-    /// 2. It waits briefly until the shards have applied decided transactions.
-    /// 3. It resigns as controller and ends its session.
+    /// 3. It waits briefly until the shards have applied decided transactions.
+    /// 4. It resigns as controller and ends its session.
     ///
     /// [`Timing::shutdown_grace`]: crate::Timing::shutdown_grace
     pub async fn shutdown(mut self) {
         health::close(&self.database.health);
+        self.database.own_admin().shared.triggers.release().await;
         self.stop.send_replace(true);
         self.stop_server.cancel();
         let grace = self.database.options.timing.shutdown_grace;

@@ -1724,7 +1724,7 @@ catalogue! {
         mistake: "A trigger saves the position that it has read, before the function has the records.",
         violates: "each change reaches its function at least once",
         needs: "a router that ends while its function fails",
-        caught_by: Test("router"),
+        caught_by: Ci("triggers", "trigger-skips-nothing"),
     }
     TriggerChildBeforeParent "trigger-child-before-parent" {
         mistake: "A new trigger reads a shard beside its unfinished parent.",
@@ -1736,7 +1736,7 @@ catalogue! {
         mistake: "A router takes over a trigger without waiting for the calls of its lost owner.",
         violates: "a function gets the changes of a key in order",
         needs: "a call that outlasts the session of its router",
-        caught_by: Test("router"),
+        caught_by: Ci("triggers", "trigger-calls-in-turn"),
     }
     TriggerSkipsRecord "trigger-skips-record" {
         mistake: "A trigger repeats a failed batch without its first record.",

@@ -34,7 +34,8 @@ impl Backoff {
         self.next
     }
 
-    fn take(&mut self) -> Duration {
+    /// The next pause, for a caller that waits by itself.
+    pub(crate) fn take(&mut self) -> Duration {
         let pause = self.next;
         self.next = (pause * 2).min(self.longest);
         pause

@@ -79,6 +79,23 @@ impl Roster {
         able.max_by_key(rank).map(|(id, _)| *id).or(self.controller)
     }
 
+    /// The router of a trigger, among those that `fit` it best. `fit` gets a test for an ability.
+    pub(super) fn owner_of_trigger<F: Ord>(
+        &self,
+        uuid: &str,
+        fit: impl Fn(&dyn Fn(&str) -> bool) -> F,
+    ) -> Option<RouterId> {
+        let able = self
+            .routers
+            .iter()
+            .filter(|(_, it)| it.level >= Level::TRIGGERS);
+        let best = able.max_by_key(|(id, router)| {
+            let hash = xxh3_64_with_seed(uuid.as_bytes(), id.0);
+            (fit(&|ability| self.has(router, ability)), hash)
+        });
+        best.map(|(id, _)| *id)
+    }
+
     pub(crate) fn anyone_has(&self, ability: &str) -> bool {
         self.routers.values().any(|it| self.has(it, ability))
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ::triggers::{Destination, Settings};
 use coordination::records::RouterOffer;
 use coordination::tree::Node;
 use coordination::{Coordination, Watch, registry};
@@ -22,6 +23,8 @@ use crate::admin::Admin;
 const STORE: &str = "backup store";
 /// The ability of a router that has found the cluster's files in it.
 const CHECKED_STORE: &str = "checked backup store";
+/// The ability of a router that has an address for every name of a function.
+const ALL_FUNCTIONS: &str = "all functions";
 /// A router announces this many keys of begun work, so that its record stays small.
 const MAX_BEGUN: usize = 1000;
 /// For this many rounds of an idle archive, a router keeps begun work that only others can do.
@@ -143,6 +146,39 @@ pub(crate) fn anyone_has_bucket(admin: &Admin, name: &str) -> bool {
         || admin.shared.share.roster.borrow().anyone_has(&bucket(name))
 }
 
+fn function(name: &str) -> String {
+    format!("function {name}")
+}
+
+pub(crate) fn anyone_has_function(admin: &Admin, name: &str) -> bool {
+    let roster = admin.shared.share.roster.borrow();
+    admin.function(name).is_some()
+        || roster.anyone_has(&function(name))
+        || roster.anyone_has(ALL_FUNCTIONS)
+}
+
+/// If no router has the function, one gets the trigger anyway, and reports its lag.
+pub(crate) fn router_of_trigger(
+    admin: &Admin,
+    uuid: &str,
+    settings: &Settings,
+) -> Option<RouterId> {
+    let (own, destination) = (function(&settings.function), settings.destination());
+    admin
+        .shared
+        .share
+        .roster
+        .borrow()
+        .owner_of_trigger(uuid, |has| {
+            let has_destination = match &destination {
+                Some(Destination::Bucket(name)) => has(&bucket(name)),
+                Some(Destination::Function(name)) => has(&function(name)) || has(ALL_FUNCTIONS),
+                None => true,
+            };
+            (has(&own), has(&own) || has(ALL_FUNCTIONS), has_destination)
+        })
+}
+
 /// What this router announces.
 pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     let (options, share) = (&admin.options, &admin.shared.share);
@@ -150,6 +186,12 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     for name in options.export_buckets.keys() {
         let url = options.export_bucket_urls.get(name);
         abilities.insert(bucket(name), url.cloned().unwrap_or_default());
+    }
+    // Without their addresses: these may hold secrets, and may differ from router to router.
+    if let Some(functions) = &options.functions {
+        let named = functions.names().into_iter().map(|it| function(&it));
+        let all = functions.has_all_names().then(|| ALL_FUNCTIONS.to_owned());
+        abilities.extend(named.chain(all).map(|it| (it, String::new())));
     }
     if options.backup_store.is_some() {
         abilities.insert(STORE.to_owned(), String::new());

@@ -90,21 +90,12 @@ impl Database {
         &self,
         (table, shard): (&OpenTable, u32),
         stream: u64,
-        (after, limit): (Option<u64>, u32),
+        range: (Option<u64>, u32),
         deadline: Instant,
     ) -> Result<Option<ChangePage>, Error> {
         let read = async |consistency, deadline| {
-            let read = Read::Changes {
-                stream,
-                after,
-                limit,
-                consistency,
-            };
-            let mut answer = self.read_log((table, shard), &read, deadline).await?;
-            if let Some((Response::Changes(page), place)) = &mut answer {
-                drop_foreign(page, &place.table, shard);
-            }
-            page_in(answer)
+            let found = self.read_changes((table, shard), stream, range, consistency, deadline);
+            found.await.map(|found| found.map(|(page, _)| page))
         };
         if self.own_writes.touch(table.value.id, None)
             && let Ok(page) = read(Consistency::Strong, before(deadline)).await
@@ -113,6 +104,29 @@ impl Database {
         } else {
             read(Consistency::Eventual, deadline).await
         }
+    }
+
+    /// Reads a page of a stream without a turn. Also returns whether the shard has split.
+    pub(crate) async fn read_changes(
+        &self,
+        (table, shard): (&OpenTable, u32),
+        stream: u64,
+        (after, limit): (Option<u64>, u32),
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Option<(ChangePage, bool)>, Error> {
+        let read = Read::Changes {
+            stream,
+            after,
+            limit,
+            consistency,
+        };
+        let mut answer = self.read_log((table, shard), &read, deadline).await?;
+        let has_split = answer.as_ref().map(|(_, place)| place.shard != shard);
+        if let Some((Response::Changes(page), place)) = &mut answer {
+            drop_foreign(page, &place.table, shard);
+        }
+        Ok(page_in(answer)?.zip(has_split))
     }
 
     /// Sends a read to the shard that has this shard's change log.
@@ -137,7 +151,7 @@ impl Database {
     }
 }
 
-fn image_bytes(page: &ChangePage) -> usize {
+pub(crate) fn image_bytes(page: &ChangePage) -> usize {
     let changes = page.changes.iter();
     let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
     images.map(Bytes::len).sum()

@@ -24,3 +24,4 @@ mod security;
 mod support;
 mod tables;
 mod transactions;
+mod triggers;

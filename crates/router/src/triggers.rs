@@ -1,0 +1,81 @@
+//! Triggers send the records of a stream to a function: at least once, and in order for each key.
+//!
+//! A trigger is a few records in ZooKeeper. One of the routers that have its function *owns* it. The
+//! owner saves a position only after the function has accepted the records before it. So a router's
+//! death repeats records, and skips none. The crate [`::triggers`] has Lambda's rules.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`calls`] | serves Lambda's calls, and checks rights |
+//! | [`catalog`] | creates, reads, updates and deletes the [records](record) |
+//! | [`start`] | finds the first [positions] |
+//! | [`supervisor`] | follows the records, and starts a runner for each trigger of this router |
+//! | [`runner`] | holds the [claim], starts a task for each shard, and saves what they [note](run) |
+//! | [`shard`] | that task. It uses the [reader] and the [sender] |
+//! | [`functions`] | names the functions, and calls them |
+//! | [`health`] | tells each trigger's lag and last error |
+
+pub(crate) mod calls;
+mod catalog;
+mod claim;
+mod functions;
+mod health;
+mod positions;
+mod reader;
+mod record;
+mod run;
+mod runner;
+mod sender;
+mod shard;
+mod start;
+pub(crate) mod supervisor;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::warn;
+
+pub use self::functions::{Function, Functions};
+pub use self::health::TriggerHealth;
+pub(crate) use self::record::Trigger;
+use crate::admin::Admin;
+
+/// How long a router that shuts down waits for its calls.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What all triggers in one router share. It outlives sessions.
+#[derive(Default)]
+pub(crate) struct Triggers {
+    /// All triggers of the cluster, by their UUIDs.
+    known: watch::Sender<BTreeMap<String, health::Known>>,
+    /// The permits for calls, by target.
+    calls: Mutex<BTreeMap<String, Arc<Semaphore>>>,
+    /// Keeps this router's changes of the catalog from competing with each other.
+    changing: tokio::sync::Mutex<()>,
+    closing: CancellationToken,
+    tasks: TaskTracker,
+}
+
+impl Triggers {
+    /// Stops this router's triggers, so that others can go on at once and repeat nothing.
+    pub(crate) async fn release(&self) {
+        self.closing.cancel();
+        self.tasks.close();
+        if timeout(RELEASE_TIMEOUT, self.tasks.wait()).await.is_err() {
+            warn!("some triggers were not released in time: their last batches will be sent again");
+        }
+    }
+}
+
+impl Admin {
+    /// `None` if this router has no address for the name.
+    pub(crate) fn function(&self, name: &str) -> Option<Function> {
+        self.options.functions.as_ref()?.find(name)
+    }
+}

@@ -1,0 +1,174 @@
+//! Follows the records of all triggers by a watch, and runs a task for each one of this router.
+//!
+//! Unlike other background work, a task is asked to stop, and is not aborted. Its successor starts
+//! only when its calls have ended. That holds for an update too.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use coordination::tree::Node;
+use coordination::{Change, Coordination, registry};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+use super::health::Known;
+use super::record::{State, Trigger, read_usable};
+use super::runner;
+use crate::admin::Admin;
+use crate::background::backoff::Backoff;
+use crate::background::shards::AT_ONCE;
+use crate::background::share;
+use crate::database::Database;
+use crate::session::Session;
+
+struct Task {
+    modified_millis: u64,
+    stop: CancellationToken,
+    handle: AbortHandle,
+}
+
+/// Runs until the session has expired. Dropping it ends all tasks.
+pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
+    let (admin, store) = (database.own_admin(), &*session.store);
+    let shared = &admin.shared.triggers;
+    let mut watch = share::watch(store, &Node::Triggers).await;
+    let mut roster = admin.shared.share.roster.subscribe();
+    let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, Task>::new());
+    let mut change = Some(Change::Everything);
+    loop {
+        let mut may_move = true;
+        if let Some(change) = change.take() {
+            let mut backoff = Backoff::new();
+            may_move = loop {
+                match refresh(admin, store, &change).await {
+                    Ok(has_new_settings) => break has_new_settings,
+                    Err(error) => debug!(%error, "can't read the triggers now"),
+                }
+                backoff.pause().await;
+            };
+        }
+        if may_move && !shared.closing.is_cancelled() {
+            let own = own_triggers(admin, session);
+            running.retain(|_, task| !task.handle.is_finished());
+            for (uuid, task) in &running {
+                if own
+                    .get(uuid)
+                    .is_none_or(|it| it.modified_millis != task.modified_millis)
+                {
+                    task.stop.cancel();
+                }
+            }
+            for (uuid, trigger) in own {
+                running.entry(uuid).or_insert_with(|| {
+                    let (modified_millis, stop) =
+                        (trigger.modified_millis, shared.closing.child_token());
+                    let run = runner::run(
+                        Arc::clone(database),
+                        Arc::clone(session),
+                        trigger,
+                        stop.clone(),
+                    );
+                    let handle = tasks.spawn(shared.tasks.track_future(run));
+                    Task {
+                        modified_millis,
+                        stop,
+                        handle,
+                    }
+                });
+            }
+        }
+        publish(admin);
+        tokio::select! {
+            biased;
+            Some(_) = tasks.join_next() => {}
+            Ok(()) = roster.changed() => {}
+            changed = watch.changed() => match changed {
+                Ok(changed) => change = Some(changed),
+                Err(_) => return,
+            },
+        }
+    }
+}
+
+fn own_triggers(admin: &Admin, session: &Session) -> BTreeMap<String, Trigger> {
+    let all = admin.shared.triggers.known.borrow();
+    let enabled = all
+        .values()
+        .map(|it| &it.trigger)
+        .filter(|it| it.settings.enabled);
+    enabled
+        .filter(|it| {
+            share::router_of_trigger(admin, &it.uuid, &it.settings) == Some(session.router)
+        })
+        .map(|it| (it.uuid.clone(), it.clone()))
+        .collect()
+}
+
+/// Notes which triggers no router runs, and wakes those who wait for a change to take effect.
+fn publish(admin: &Admin) {
+    admin.shared.triggers.known.send_modify(|all| {
+        let roster = admin.shared.share.roster.borrow();
+        for known in all.values_mut() {
+            let is_unowned = known.trigger.settings.enabled && known.router(&roster).is_none();
+            let since = || known.unowned_millis.unwrap_or_else(|| admin.now_millis());
+            known.unowned_millis = is_unowned.then(since);
+        }
+    });
+}
+
+/// Updates the router's copy. Returns whether a trigger was created, updated or deleted.
+async fn refresh(
+    admin: &Admin,
+    store: &dyn Coordination,
+    change: &Change,
+) -> Result<bool, registry::Error> {
+    let (known, mut uuids) = (&admin.shared.triggers.known, BTreeSet::new());
+    if let Change::Paths(paths) = change {
+        for path in paths {
+            if let Ok(Node::Trigger(uuid) | Node::TriggerState(uuid)) = Node::parse(path) {
+                uuids.insert(uuid);
+            }
+        }
+    } else {
+        uuids.extend(
+            store
+                .children(&Node::Triggers.path())
+                .await?
+                .unwrap_or_default(),
+        );
+        uuids.extend(known.borrow().keys().cloned());
+    }
+    let read = |uuid: String| async move {
+        let trigger = read_usable::<Trigger>(store, Node::Trigger(uuid.clone())).await?;
+        let state = read_usable::<State>(store, Node::TriggerState(uuid.clone())).await?;
+        Ok::<_, registry::Error>((uuid, trigger, state.unwrap_or_default()))
+    };
+    let found: Vec<_> = stream::iter(uuids)
+        .map(read)
+        .buffered(AT_ONCE)
+        .try_collect()
+        .await?;
+    let mut has_new_settings = *change == Change::Everything;
+    known.send_if_modified(|all| {
+        for (uuid, trigger, state) in found {
+            let old = all.remove(&uuid);
+            has_new_settings |= old.as_ref().map(|it| &it.trigger) != trigger.as_ref();
+            let unowned_millis = old.and_then(|it| it.unowned_millis);
+            all.extend(trigger.map(|trigger| {
+                (
+                    uuid,
+                    Known {
+                        trigger,
+                        state,
+                        unowned_millis,
+                    },
+                )
+            }));
+        }
+        // `publish` tells the readers, once outdated tasks have been asked to stop.
+        false
+    });
+    Ok(has_new_settings)
+}
