@@ -102,7 +102,7 @@ async fn keep_saving(run: &Run, claim: &mut Claim<'_>, ended: &CancellationToken
         let (trigger, table) = (&run.trigger.uuid, &run.trigger.table);
         match (claim.state.is_failing, state.is_failing) {
             (false, true) => {
-                warn!(%trigger, %table, error = state.last_error.as_deref(), "a trigger fails")
+                warn!(%trigger, %table, error = state.last_error.as_deref(), "a trigger fails");
             }
             (true, false) => info!(%trigger, %table, "a trigger goes on"),
             _ => {}
