@@ -1,6 +1,7 @@
 //! The gRPC service of a data node. One file per call.
 
 mod cancelled;
+mod changes;
 mod describe;
 mod lanes;
 mod members;
@@ -14,10 +15,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::internal::data_node_server::DataNode;
 use api::internal::{
-    ChangeMembersRequest, ChangeMembersResponse, DescribeRequest, DescribeResponse, DestroyRequest,
-    DestroyResponse, Disk, ExpectRequest, ExpectResponse, OperationBatch, PeerEnd, PeerFrame,
-    ResultBatch, SnapshotAnswer, SnapshotFrame, SplitRequest, SplitResponse, StoredRequest,
-    StoredResponse, VerifyRequest, VerifyResponse,
+    ChangeHints, ChangeMembersRequest, ChangeMembersResponse, DescribeRequest, DescribeResponse,
+    DestroyRequest, DestroyResponse, Disk, ExpectRequest, ExpectResponse, OperationBatch, PeerEnd,
+    PeerFrame, ResultBatch, SnapshotAnswer, SnapshotFrame, SplitRequest, SplitResponse,
+    StoredRequest, StoredResponse, VerifyRequest, VerifyResponse, WatchChangesRequest,
 };
 use environment::{Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
@@ -66,6 +67,7 @@ pub struct Service {
 #[tonic::async_trait]
 impl DataNode for Service {
     type OperateStream = Pin<Box<dyn Stream<Item = Result<ResultBatch, Status>> + Send>>;
+    type WatchChangesStream = Pin<Box<dyn Stream<Item = Result<ChangeHints, Status>> + Send>>;
 
     async fn operate(
         &self,
@@ -177,6 +179,17 @@ impl DataNode for Service {
             self.describe_stored(request.into_inner()).await,
         ))
     }
+
+    async fn watch_changes(
+        &self,
+        request: Request<WatchChangesRequest>,
+    ) -> Result<Response<Self::WatchChangesStream>, Status> {
+        let WatchChangesRequest { node, tables } = request.into_inner();
+        self.check_receiver(node)?;
+        let tables = tables.into_iter().map(TableId).collect();
+        let hints = changes::hints(self.readers.clone(), tables).take_until(self.stopped());
+        Ok(Response::new(hints.map(Ok).boxed()))
+    }
 }
 
 impl LocalNode for Service {
@@ -200,13 +213,18 @@ impl Service {
         }
     }
 
-    /// Sends a frame's messages to the workers of their groups.
-    fn take_frame(&self, frame: PeerFrame) -> Result<(), Status> {
-        if frame.to != self.node.0 {
+    fn check_receiver(&self, node: u64) -> Result<(), Status> {
+        if node != self.node.0 {
             return Err(Status::failed_precondition(
                 "this address now belongs to another node",
             ));
         }
+        Ok(())
+    }
+
+    /// Sends a frame's messages to the workers of their groups.
+    fn take_frame(&self, frame: PeerFrame) -> Result<(), Status> {
+        self.check_receiver(frame.to)?;
         let from = NodeId(frame.from);
         if frame.messages.is_empty() {
             let incarnation = frame.incarnation;

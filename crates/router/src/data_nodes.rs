@@ -2,7 +2,8 @@
 //!
 //! [`policy`] decides, as a pure state machine: its inputs are outcomes and the time, its output is
 //! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
-//! [`leaders`] remembers the last known leader of each shard.
+//! [`leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
+//! new changes.
 //!
 //! Two questions determine this code: **may the router send this operation again, and what may it
 //! tell the caller?**
@@ -25,6 +26,7 @@
 //! uses the first answer. Under overload this can double the load, which is why the timeout doubles
 //! too.
 
+pub(crate) mod changes;
 pub(crate) mod describe;
 pub(crate) mod leaders;
 pub(crate) mod policy;
@@ -44,6 +46,7 @@ use leaders::Leaders;
 pub(crate) struct DataNodes {
     pub(crate) pool: ConnectionPool,
     pub(crate) leaders: Leaders,
+    watches: changes::Watches,
     scheduler: Scheduler,
     timing: Timing,
 }
@@ -54,6 +57,7 @@ impl DataNodes {
         Self {
             pool,
             leaders: Leaders::default(),
+            watches: changes::Watches::default(),
             scheduler,
             timing: timing.clone(),
         }

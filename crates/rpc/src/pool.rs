@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use environment::{Memory, Network};
 use model::NodeId;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -21,6 +22,7 @@ pub struct ConnectionPool {
     connections: ArcSwap<BTreeMap<NodeId, Arc<Connection>>>,
     /// Held while the set of connections changes.
     changing: Mutex<()>,
+    members: watch::Sender<Vec<NodeId>>,
     network: Arc<dyn Network>,
     local: LocalNodes,
     timing: Timing,
@@ -33,6 +35,7 @@ impl ConnectionPool {
         Self {
             connections: ArcSwap::default(),
             changing: Mutex::new(()),
+            members: watch::Sender::default(),
             network,
             local: LocalNodes::default(),
             timing,
@@ -91,6 +94,14 @@ impl ConnectionPool {
             }
         }
         self.connections.store(Arc::new(connections));
+        if !members.keys().eq(current.keys()) {
+            self.members.send_replace(members.into_keys().collect());
+        }
+    }
+
+    /// The nodes that the pool connects to, reachable or not.
+    pub fn members(&self) -> watch::Receiver<Vec<NodeId>> {
+        self.members.subscribe()
     }
 
     /// Submits an operation to a node.
@@ -124,7 +135,7 @@ impl ConnectionPool {
             .is_none_or(|connection| connection.multiplexer.is_suspect(Instant::now(), patience))
     }
 
-    /// Makes a unary call to a node, with a time limit.
+    /// Makes a unary call to a node, or opens a stream, with a time limit.
     pub async fn call<T, F>(
         &self,
         node: NodeId,

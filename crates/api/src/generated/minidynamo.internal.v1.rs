@@ -754,6 +754,36 @@ pub struct SplitResponse {
     #[prost(string, tag = "2")]
     pub refusal: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchChangesRequest {
+    /// The intended receiver. An address may meanwhile belong to another node.
+    #[prost(fixed64, tag = "1")]
+    pub node: u64,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub tables: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeHints {
+    #[prost(message, repeated, tag = "1")]
+    pub hints: ::prost::alloc::vec::Vec<ChangeHint>,
+}
+/// What a replica has applied.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeHint {
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    /// The position of the newest change in its change log.
+    #[prost(uint64, tag = "3")]
+    pub last_change: u64,
+    /// The version of its features, which rises when a stream opens or closes.
+    #[prost(uint64, tag = "4")]
+    pub features_version: u64,
+    /// The shard is retired or sealed.
+    #[prost(bool, tag = "5")]
+    pub has_ended: bool,
+}
 /// Generated client implementations.
 pub mod data_node_client {
     #![allow(
@@ -1082,6 +1112,34 @@ pub mod data_node_client {
                 .insert(GrpcMethod::new("minidynamo.internal.v1.DataNode", "Split"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reports this node's replicas of some tables: first all, then those that may have changed. The
+        /// stream lasts until the node stops. Level 10.
+        pub async fn watch_changes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ChangeHints>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.internal.v1.DataNode/WatchChanges",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("minidynamo.internal.v1.DataNode", "WatchChanges"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1162,6 +1220,21 @@ pub mod data_node_server {
             &self,
             request: tonic::Request<super::SplitRequest>,
         ) -> std::result::Result<tonic::Response<super::SplitResponse>, tonic::Status>;
+        /// Server streaming response type for the WatchChanges method.
+        type WatchChangesStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ChangeHints, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Reports this node's replicas of some tables: first all, then those that may have changed. The
+        /// stream lasts until the node stops. Level 10.
+        async fn watch_changes(
+            &self,
+            request: tonic::Request<super::WatchChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchChangesStream>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct DataNodeServer<T> {
@@ -1678,6 +1751,52 @@ pub mod data_node_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.internal.v1.DataNode/WatchChanges" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchChangesSvc<T: DataNode>(pub Arc<T>);
+                    impl<
+                        T: DataNode,
+                    > tonic::server::ServerStreamingService<super::WatchChangesRequest>
+                    for WatchChangesSvc<T> {
+                        type Response = super::ChangeHints;
+                        type ResponseStream = T::WatchChangesStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchChangesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataNode>::watch_changes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchChangesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use model::{Progress, ShardId, TableId};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Limits a wait, because an item may expire in a million years.
 const LONGEST_WAIT: Duration = Duration::from_hours(24);
@@ -26,8 +27,7 @@ pub(crate) struct Board {
     pub(crate) stream_allowance: AtomicU64,
     /// Whether all data nodes of the cluster have [`model::Level::SHARING`].
     pub(crate) all_share: AtomicBool,
-    /// The replicas that may have changed since upkeep last looked.
-    changed: Mutex<BTreeSet<ShardId>>,
+    changed: Mutex<Changed>,
     /// Wakes the tasks of a shard.
     news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.
@@ -41,14 +41,62 @@ pub(crate) struct Board {
     doubted: Mutex<BTreeSet<ShardId>>,
 }
 
+/// Both are behind one lock, so that writes pay nothing for watchers while there are none.
+#[derive(Default)]
+struct Changed {
+    /// The replicas that may have changed since upkeep last looked.
+    shards: BTreeSet<ShardId>,
+    watchers: Vec<Weak<Watcher>>,
+}
+
+/// Collects the replicas of some tables that may have changed, until it is dropped.
+#[derive(Default)]
+pub(crate) struct Watcher {
+    tables: BTreeSet<TableId>,
+    changed: Mutex<BTreeSet<ShardId>>,
+    wake: Notify,
+}
+
+impl Watcher {
+    pub(crate) fn note_change(&self, shard: ShardId) {
+        if self.tables.contains(&shard.table) && self.changed.lock().insert(shard) {
+            self.wake.notify_one();
+        }
+    }
+
+    /// Waits until there are some.
+    pub(crate) async fn take_changed(&self) -> BTreeSet<ShardId> {
+        while self.changed.lock().is_empty() {
+            self.wake.notified().await;
+        }
+        std::mem::take(&mut self.changed.lock())
+    }
+}
+
 impl Board {
     /// A replica has come or gone, or its state has changed.
     pub(crate) fn note_change(&self, shard: ShardId) {
-        self.changed.lock().insert(shard);
+        let mut changed = self.changed.lock();
+        changed.shards.insert(shard);
+        changed.watchers.retain(|watcher| {
+            let alive = watcher.upgrade();
+            alive.inspect(|it| it.note_change(shard)).is_some()
+        });
     }
 
     pub(crate) fn take_changed(&self) -> BTreeSet<ShardId> {
-        std::mem::take(&mut self.changed.lock())
+        std::mem::take(&mut self.changed.lock().shards)
+    }
+
+    pub(crate) fn watch(&self, tables: BTreeSet<TableId>) -> Arc<Watcher> {
+        let watcher = Arc::new(Watcher {
+            tables,
+            ..Watcher::default()
+        });
+        let watchers = &mut self.changed.lock().watchers;
+        watchers.retain(|it| it.strong_count() > 0);
+        watchers.push(Arc::downgrade(&watcher));
+        watcher
     }
 
     pub(crate) fn wake(&self, shard: ShardId) {

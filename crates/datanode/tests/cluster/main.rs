@@ -1,6 +1,7 @@
 //! Tests with three data nodes in one process, with real disks and real gRPC, but without a router.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod changes;
 mod failures;
 mod splits;
 mod store;

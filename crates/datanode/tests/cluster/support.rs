@@ -25,7 +25,7 @@ use model::{
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Connects nodes to the coordination store, and can cut them off from it.
 pub(crate) struct Switch {
@@ -517,7 +517,7 @@ fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-async fn client(address: SocketAddr) -> DataNodeClient<tonic::transport::Channel> {
+pub(crate) async fn client(address: SocketAddr) -> DataNodeClient<tonic::transport::Channel> {
     DataNodeClient::connect(format!("http://{address}"))
         .await
         .unwrap()

@@ -63,6 +63,7 @@ type Results<T> = Result<Reply<T>, Status>;
 #[tonic::async_trait]
 impl DataNode for Echo {
     type OperateStream = BoxStream<'static, Result<ResultBatch, Status>>;
+    type WatchChangesStream = Streaming<internal::ChangeHints>;
 
     async fn operate(
         &self,
@@ -86,6 +87,13 @@ impl DataNode for Echo {
             std::future::ready(answers)
         });
         Ok(Reply::new(answers.boxed()))
+    }
+
+    async fn watch_changes(
+        &self,
+        _: Request<internal::WatchChangesRequest>,
+    ) -> Results<Self::WatchChangesStream> {
+        Err(Status::unimplemented("watch_changes"))
     }
 
     async fn raft(&self, _: Request<Streaming<internal::PeerFrame>>) -> Results<internal::PeerEnd> {

@@ -205,6 +205,7 @@ type Results<T> = Result<Response<T>, Status>;
 #[tonic::async_trait]
 impl DataNode for Passage {
     type OperateStream = ReceiverStream<Result<ResultBatch, Status>>;
+    type WatchChangesStream = Streaming<internal::ChangeHints>;
 
     async fn operate(
         &self,
@@ -280,6 +281,13 @@ impl DataNode for Passage {
         request: Request<internal::StoredRequest>,
     ) -> Results<internal::StoredResponse> {
         self.node.clone().stored(request).await
+    }
+
+    async fn watch_changes(
+        &self,
+        request: Request<internal::WatchChangesRequest>,
+    ) -> Results<Self::WatchChangesStream> {
+        self.node.clone().watch_changes(request).await
     }
 
     async fn raft(&self, _: Request<Streaming<internal::PeerFrame>>) -> Results<internal::PeerEnd> {
