@@ -1730,7 +1730,7 @@ catalogue! {
         mistake: "A new trigger reads a shard beside its unfinished parent.",
         violates: "a function gets the changes of a key in order",
         needs: "a trigger that is created with TRIM_HORIZON after a split",
-        caught_by: Test("router"),
+        caught_by: Ci("triggers", "trigger-skips-nothing"),
     }
     TriggerTakesOverAtOnce "trigger-takes-over-at-once" {
         mistake: "A router takes over a trigger without waiting for the calls of its lost owner.",
@@ -1742,13 +1742,13 @@ catalogue! {
         mistake: "A trigger repeats a failed batch without its first record.",
         violates: "each change reaches its function at least once",
         needs: "a function that fails on a batch of several records",
-        caught_by: Soak("triggers"),
+        caught_by: Ci("triggers", "trigger-skips-nothing"),
     }
     TriggerReordersRecords "trigger-reorders-records" {
         mistake: "A trigger repeats a failed batch in reverse order.",
         violates: "a function gets the changes of a key in order",
         needs: "a function that fails on a batch with two changes of one key",
-        caught_by: Soak("triggers"),
+        caught_by: Ci("triggers", "trigger-keeps-order"),
     }
 
     // The scheduler.

@@ -29,6 +29,7 @@ use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address, zone_of};
 use crate::archives::{Auditor, SharedJournal};
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
+use crate::functions::SimulatedFunctions;
 use crate::host::{Exit, Host, STOPPED};
 use crate::invariants::{Disks, FoundLog, Invariants, Rest};
 use crate::network::{HostId, SimulatedNetwork};
@@ -76,6 +77,8 @@ pub struct Cluster {
     pub ensemble: Ensemble,
     /// `None` unless the scenario has backups.
     pub backup_store: Option<Arc<SimulatedStore>>,
+    /// `None` unless the scenario has triggers.
+    pub functions: Option<Arc<SimulatedFunctions>>,
     has_jobs: bool,
     is_large: bool,
     split_bytes: u64,
@@ -130,8 +133,11 @@ impl Cluster {
         if let Some(journal) = &journal {
             invariants.add(journal.clone());
         }
+        let functions = (scenario.workload.counter_writers > 0)
+            .then(|| SimulatedFunctions::new(seed, now.clone(), trace.clone(), invariants.clone()));
         Self {
             seed,
+            functions: functions.map(Arc::new),
             backup_store: backups.map(store).map(Arc::new),
             has_jobs: scenario.workload.jobs,
             is_large: scenario.is_large(),
@@ -284,12 +290,13 @@ impl Cluster {
         };
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
         let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
-        let split_bytes = self.split_bytes;
+        let (split_bytes, functions) = (self.split_bytes, self.functions.clone());
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
             options.split_bytes = split_bytes;
             options.backup_store = backup_store.map(|store| store as _);
+            options.functions = functions.map(|functions| functions as _);
             options.environment = environment;
             options.fresh_index_reads = true;
             options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));

@@ -21,6 +21,7 @@
 //! | disks that lose and tear unsynced data | `storage::disk::SimDisk`, `storage::state::MemoryStore` |
 //! | a ZooKeeper that lags, loses requests and applies writes late | `coordination::simulated` |
 //! | a backup store that is slow, fails and lands writes late | [`backup_store`] |
+//! | functions of triggers that fail and hang | [`functions`] |
 //! | the whole cluster | [`cluster`] |
 //! | faults and their timing | [`nemesis`], [`scenario`] |
 //! | the clients' operations and their outcomes | [`workload`], crate `history` |
@@ -55,6 +56,7 @@ pub mod backup_store;
 pub mod cluster;
 pub mod disks;
 pub mod fault;
+pub mod functions;
 pub mod host;
 pub mod invariants;
 mod lineage;

@@ -167,8 +167,9 @@ impl<'a> Run<'a> {
             self.step(false)?;
         }
         self.record.stop();
-        // Clients of indexes wait for them to catch up.
-        let patience = CLIENTS_END * (1 + self.scenario.workload.thing_writers.min(1));
+        // Clients of indexes and triggers wait for them to catch up.
+        let work = &self.scenario.workload;
+        let patience = CLIENTS_END * (1 + (work.thing_writers + work.counter_writers).min(1));
         self.wait("clients-end", patience, |run| run.phase() >= DONE)?;
         let at_rest = |run: &mut Self| rest::is_at_rest(&run.cluster);
         let left = (healed + RESTS + future).saturating_sub(self.cluster.now_micros());
@@ -296,6 +297,7 @@ impl<'a> Run<'a> {
         let (seed, ensemble) = (self.cluster.seed(), self.cluster.ensemble.clone());
         let mut auditor = self.cluster.auditor();
         let bucket = self.cluster.backup_store.clone().filter(|_| workload.jobs);
+        let functions = self.cluster.functions.clone();
         self.cluster.start_clients(move |environment| async move {
             let mut worker =
                 |number| Worker::new(number, &routers, &environment, record.clone(), rng.split());
@@ -346,6 +348,8 @@ impl<'a> Run<'a> {
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
             let neighbours = workload.neighbours.then(|| worker(9100).zip(worker(9101)));
+            let counters = (0..workload.counter_writers).filter_map(|number| worker(9200 + number));
+            let counters = futures::future::join_all(counters.map(Worker::count_up));
             let serve = async {
                 // They come first, because no other client may write the light client's keys.
                 if let Some((flood, light)) = neighbours.flatten() {
@@ -365,11 +369,15 @@ impl<'a> Run<'a> {
                 futures::future::join_all(splits),
                 futures::future::join_all(backups),
                 futures::future::join_all(jobs.map(Jobs::work)),
+                counters,
                 serve,
                 things
             );
             if let Some(replay) = replay {
                 first.audit_things(replay).await;
+            }
+            if let Some(functions) = &functions {
+                first.audit_triggers(functions).await;
             }
             first.final_audit(&workload).await;
             first.read_all(&workload).await;
@@ -449,6 +457,9 @@ impl Worker {
         }
         if workload.thing_writers > 0 {
             self.create_things().await;
+        }
+        if workload.counter_writers > 0 {
+            self.create_counters().await;
         }
         if workload.purged_items > 0 {
             self.create_items_to_purge(workload.purged_items).await;

@@ -10,6 +10,7 @@ mod replication;
 mod splits;
 mod tables;
 mod transactions;
+mod triggers;
 
 use datanode::ReadMode;
 use model::limits;
@@ -146,6 +147,7 @@ pub fn all() -> Vec<Scenario> {
         splits::lost_splits(),
         splits::split_recovery(),
         neighbours::neighbours(),
+        triggers::triggers(),
         large::hundred_nodes(),
     ]
 }
@@ -191,6 +193,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             backups: None,
             jobs: false,
             neighbours: false,
+            counter_writers: 0,
             churners: 0,
             transactions: Transactions::default(),
             tellers: 0,

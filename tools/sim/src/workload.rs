@@ -20,6 +20,7 @@ mod scan;
 mod sdk;
 mod splits;
 mod transact;
+mod triggers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,6 +45,7 @@ pub use self::purge::SHARDS as PURGE_SHARDS;
 use self::sdk::Sdk;
 pub use self::splits::Splits;
 pub use self::transact::Transactions;
+pub use self::triggers::TABLE as COUNTER_TABLE;
 use crate::addresses::grpc_address;
 use crate::network::{HostId, SimulatedNetwork};
 use crate::rng::Rng;
@@ -110,6 +112,8 @@ pub struct Workload {
     pub jobs: bool,
     /// A flood, a light client and background work share the cluster (see `workload::neighbours`).
     pub neighbours: bool,
+    /// The number of clients that write to a table with triggers (see `workload::triggers`).
+    pub counter_writers: u64,
     /// The number of clients that create and delete their own tables.
     pub churners: u64,
     /// The transactions of the clients.
