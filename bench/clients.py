@@ -1,4 +1,4 @@
-"""The clients of bench/neighbours: floods, and a light client that measures its latency."""
+"""The clients of the benchmarks: floods, and a light client that measures its latency."""
 
 import http.client
 import itertools
@@ -42,6 +42,7 @@ class Flood(NamedTuple):
 class Served:
     per_second: float = 0
     failed: int = 0
+    count: int = 0
 
 
 class Sample(NamedTuple):
@@ -71,6 +72,7 @@ def flooding(flood: Flood) -> Iterator[Served]:
             successes, failures, micros = map(int, output.splitlines()[-1].split())
             served.per_second += successes * 1e6 / micros
             served.failed += failures
+            served.count += successes
 
 
 def item(key: str, text_bytes: int = 270) -> dict[str, dict[str, str]]:

@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import os
 import socket
 import subprocess
 import sys
@@ -53,13 +54,18 @@ def describe(table: str) -> Any:
 
 
 def create_with_index_and_stream(table: str) -> None:
+    attributes = [{"AttributeName": name, "AttributeType": "S"} for name in ("id", "other")]
+    create_with_stream(table, AttributeDefinitions=attributes, GlobalSecondaryIndexes=[INDEX])
+
+
+def create_with_stream(table: str, **more: object) -> None:
     request = {
         "TableName": table,
         "BillingMode": "PAY_PER_REQUEST",
         "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
-        "AttributeDefinitions": [{"AttributeName": name, "AttributeType": "S"} for name in ("id", "other")],
-        "GlobalSecondaryIndexes": [INDEX],
+        "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
         "StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"},
+        **more,
     }
     deadline = time.monotonic() + 60
     described = json.loads(call("CreateTable", request))["TableDescription"]
@@ -99,6 +105,19 @@ def start_zookeeper(directory: Path, processes: ExitStack) -> None:
 def megabytes(pid: int, name: str) -> float:
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith(name)) * 1024 / 10**6
+
+
+def share_of_a_core(pids: list[int], settle_seconds: float, seconds: float) -> float:
+    """What these processes use together, once they have settled."""
+
+    def ticks() -> int:
+        fields = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids)
+        return sum(int(it) for each in fields for it in each[11:13])
+
+    time.sleep(settle_seconds)
+    before = ticks()
+    time.sleep(seconds)
+    return (ticks() - before) / os.sysconf("SC_CLK_TCK") / seconds
 
 
 class Binary:
