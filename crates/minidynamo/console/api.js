@@ -10,7 +10,9 @@
  *   routers: {address: string, controller: boolean, dynamodb_address?: string}[],
  *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,
  *   quarantined_replicas: number, behind_replicas: number, notices?: string[], outdated?: string,
- *   backups?: {table: string, trouble: string | null}[]}} Status
+ *   backups?: {table: string, trouble: string | null}[], triggers?: Trigger[]}} Status
+ * @typedef {{uuid: string, table: string, function: string, enabled: boolean, failing: boolean, lag_millis?: number,
+ *   last_error?: string | null, dropped_batches?: number, gaps?: number}} Trigger
  * @typedef {{name: string, id: string, state: string, shards: number, replicas: number}} TableSummary
  * @typedef {{node: string, address: string, state: string, applied_index: number, detail?: string}} Replica
  * @typedef {{index: number, leader: string | null, replicas: Replica[], incoming?: string, leaving?: string, splitting?: boolean, split_obstacle?: string}} Shard
@@ -27,7 +29,7 @@
  *   AttributeDefinitions: {AttributeName: string, AttributeType: string}[], TableSizeBytes: number,
  *   CreationDateTime: number, GlobalSecondaryIndexes?: Index[], LocalSecondaryIndexes?: Index[],
  *   DeletionProtectionEnabled?: boolean, BillingModeSummary?: {BillingMode: string},
- *   TableId: string, RestoreSummary?: {FailureMessage?: string},
+ *   TableId: string, RestoreSummary?: {FailureMessage?: string}, LatestStreamArn?: string,
  *   StreamSpecification?: {StreamEnabled: boolean, StreamViewType: string}}} Table
  */
 
@@ -139,6 +141,15 @@ export async function describeTable(name) {
   const { Table } = await dynamodb("DescribeTable", { TableName: name });
   if (!Table.KeySchema) throw new Failure("TABLE_NOT_READY", `The table ${name} is being deleted.`);
   return Table;
+}
+
+/**
+ * @param {string} table
+ * @returns {Promise<string>} The attribute that holds an item's expiry. It is empty if items don't expire.
+ */
+export async function expiryAttribute(table) {
+  const { TimeToLiveStatus, AttributeName } = (await dynamodb("DescribeTimeToLive", { TableName: table })).TimeToLiveDescription;
+  return TimeToLiveStatus.startsWith("ENABL") ? AttributeName : "";
 }
 
 /** @param {Table} table */

@@ -32,18 +32,20 @@ export function form(content, buttons, action) {
 
 /**
  * Opens a form in a dialog, which closes once the action has succeeded.
- * @param {{title: string, submit: string, destroys?: boolean}} texts
+ * @param {{title: string, submit: string, destroys?: boolean, onlyReads?: boolean}} options
  * @param {Child[]} content
  * @param {() => Promise<unknown>} action
  */
-export function ask({ title, submit, destroys }, content, action) {
+export function ask({ title, submit, destroys, onlyReads }, content, action) {
   const dialog = h("dialog", { "aria-label": title }, h("h2", {}, title));
   dialog.onclose = () => dialog.remove();
   const cancel = button("Cancel", () => dialog.close());
-  // An action that has begun can't be cancelled.
-  dialog.oncancel = (event) => cancel.disabled && event.preventDefault();
+  // A change that has begun can't be cancelled. The handler returns nothing, because false would also keep the dialog open.
+  dialog.oncancel = (event) => {
+    if (cancel.disabled) event.preventDefault();
+  };
   const run = async () => {
-    cancel.disabled = true;
+    cancel.disabled = !onlyReads;
     try {
       await action();
       dialog.close();
@@ -57,6 +59,7 @@ export function ask({ title, submit, destroys }, content, action) {
   dialog.append(form(content, [cancel, h("button", { class: destroys ? "danger" : "primary" }, submit)], run));
   document.body.append(dialog);
   dialog.showModal();
+  return dialog;
 }
 
 /**

@@ -160,7 +160,7 @@ export function scrolling(label, content) {
 
 /**
  * @param {string} text
- * @param {"good" | "warning" | "bad"} tone
+ * @param {"good" | "warning" | "bad" | "first"} tone
  */
 export function badge(text, tone) {
   return h("span", { class: `badge ${tone}` }, text);

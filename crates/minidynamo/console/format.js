@@ -4,6 +4,7 @@ const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const RELATIVE = new Intl.RelativeTimeFormat("en");
 const MOMENT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
 
 /** Sorts texts with the numbers in them by value, such as addresses. */
 export const { compare } = new Intl.Collator("en", { numeric: true });
@@ -45,4 +46,15 @@ export function age(seconds) {
   if (minutes < 120) return RELATIVE.format(-minutes, "minute");
   if (minutes < 2 * 1440) return RELATIVE.format(-Math.floor(minutes / 60), "hour");
   return RELATIVE.format(-Math.floor(minutes / 1440), "day");
+}
+
+/** @param {number} seconds Since the Unix epoch. */
+export function clock(seconds) {
+  return CLOCK.format(seconds * 1000);
+}
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  if (seconds < 120) return `${Math.floor(seconds)} s`;
+  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${number(Math.floor(seconds / 3600))} h`;
 }

@@ -1,6 +1,7 @@
 // Starts the console, and shows the view that the address names.
 
 import { isSignedIn, request, signOut } from "./api.js";
+import { ask } from "./dialogs.js";
 import { empty, failed, h, show } from "./dom.js";
 import { itemView } from "./items/editor.js";
 import { Page } from "./page.js";
@@ -9,6 +10,7 @@ import { itemsView } from "./views/items.js";
 import { loginView } from "./views/login.js";
 import { overview } from "./views/overview.js";
 import { partiqlView } from "./views/partiql.js";
+import { streamView } from "./views/stream.js";
 import { tableView } from "./views/table.js";
 import { tablesView } from "./views/tables.js";
 import { topView } from "./views/top.js";
@@ -21,6 +23,7 @@ const VIEWS = [
   [/^\/tables\/([\w.-]+)$/, tableView],
   [/^\/tables\/([\w.-]+)\/items$/, itemsView],
   [/^\/tables\/([\w.-]+)\/item$/, itemView],
+  [/^\/tables\/([\w.-]+)\/stream$/, streamView],
   [/^\/partiql$/, partiqlView],
   [/^\/backups$/, backupsView],
 ];
@@ -63,6 +66,23 @@ async function route() {
   }
 }
 
+/**
+ * Asks first if the view has edits that are not saved.
+ * @param {() => unknown} proceed Leaves the view.
+ */
+function confirmLeaving(proceed) {
+  const edited = page;
+  if (!edited.hasEdits()) return void proceed();
+  document.querySelector("#leaving")?.remove();
+  const warning = h("p", {}, "You have not saved this item. Choose Cancel to keep editing it.");
+  const dialog = ask({ title: "Discard your changes?", submit: "Discard", destroys: true }, [warning], async () => void proceed());
+  dialog.id = "leaving";
+  // The browser has changed the address before the question.
+  dialog.addEventListener("close", () => {
+    if (edited.isOpen && location.hash !== edited.hash) history.pushState(null, "", edited.hash);
+  });
+}
+
 function leave() {
   signOut();
   // The history of statements may contain data.
@@ -78,18 +98,22 @@ function offerThemes() {
 
 offerThemes();
 find("#skip").onclick = () => main.focus();
-find("#sign-out").onclick = () => {
-  leave();
-  // The next user must not get the address, or what the views remember.
-  location.replace(location.pathname);
-};
+find("#sign-out").onclick = () =>
+  confirmLeaving(() => {
+    leave();
+    // The next user must not get the address, or what the views remember.
+    location.replace(location.pathname);
+  });
+addEventListener("beforeunload", (event) => {
+  if (page.hasEdits()) event.preventDefault();
+});
 try {
   const about = JSON.parse(await request("about.json"));
   needsKey = about.keys;
   find(".brand").title = `Version ${about.version}`;
-  addEventListener("hashchange", route);
+  addEventListener("hashchange", () => confirmLeaving(route));
   // The form for signing in shows its own refusals.
-  addEventListener("keyrefused", () => find("#sections").hidden || leave());
+  addEventListener("keyrefused", () => find("#sections").hidden || confirmLeaving(leave));
   await route();
 } catch (error) {
   show(main, failed(error));

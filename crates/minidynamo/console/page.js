@@ -27,6 +27,9 @@ export function go(hash) {
 export class Page {
   root = h("div", { class: "page" });
   isOpen = true;
+  hash = location.hash;
+  /** Whether leaving would lose what the user has typed. */
+  hasEdits = () => false;
 
   /** @param {URLSearchParams} parameters */
   constructor(parameters) {
@@ -46,14 +49,14 @@ export class Page {
   /**
    * Adds the heading and the tabs of a table's views.
    * @param {string} table
-   * @param {"Details" | "Items"} current
+   * @param {"Details" | "Items" | "Stream"} current
    * @param {...import("./dom.js").Child} actions
    */
   tableTitle(table, current, ...actions) {
     const tab = (/** @type {string} */ text, /** @type {string[]} */ ...path) =>
       h("a", { href: address(["tables", table, ...path]), "aria-current": text === current && "page" }, text);
     this.title(table, ...actions);
-    this.root.append(h("nav", { class: "tabs", "aria-label": "Table" }, tab("Details"), tab("Items", "items")));
+    this.root.append(h("nav", { class: "tabs", "aria-label": "Table" }, tab("Details"), tab("Items", "items"), tab("Stream", "stream")));
   }
 
   /**

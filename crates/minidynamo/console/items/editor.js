@@ -1,16 +1,17 @@
 // Creates, edits and deletes one item, in a form or as JSON.
 
-import { describeTable } from "../api.js";
+import { describeTable, expiryAttribute } from "../api.js";
 import { ask, form, toast } from "../dialogs.js";
 import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
 import { address, go } from "../page.js";
 import { switcher } from "./grid.js";
 import { createItem, deleteItem, getItem, keyOf, keysOf, updateItem } from "./requests.js";
-import { TYPES, fromText, parseItem, pretty, preview, toText, typeOf } from "./values.js";
+import { JSON_FORMS, TYPES, expiryDate, fromText, isSame, keysFirst, parseItem, preview, toText, typeOf } from "./values.js";
 
 /** @typedef {import("./values.js").Item} Item */
 /** @typedef {import("./values.js").Value} Value */
 /** @typedef {{element: HTMLElement, read: () => Item}} Editor */
+/** @typedef {{keys: string[], expiry: string, isNew: boolean}} Rules */
 
 /** An item with more attributes is edited as JSON. */
 const MOST_ROWS = 100;
@@ -22,9 +23,9 @@ export const lastLists = new Map();
  * One attribute in the form.
  * @param {string} name
  * @param {Value} value
- * @param {{isKey: boolean, isFixed: boolean}} rules
+ * @param {{isKey: boolean, isFixed: boolean, isExpiry?: boolean}} rules
  */
-function attributeRow(name, value, { isKey, isFixed }) {
+function attributeRow(name, value, { isKey, isFixed, isExpiry }) {
   const label = name ? preview({ S: name }, 40) : "the new attribute";
   const nameField = input({ value: name, readonly: isKey, required: true, placeholder: "name", "aria-label": `Name of ${label}` });
   const types = Object.entries(TYPES).map(([type, [text]]) => /** @type {[string, string]} */ ([type, text]));
@@ -35,10 +36,17 @@ function attributeRow(name, value, { isKey, isFixed }) {
   const hasReturn = original.includes("\r");
   const text = textarea(original, { rows, class: original.length < 2000 && "short", readonly: isFixed || hasReturn, "aria-label": `Value of ${label}` });
   const content = h("div", { class: "content" }, text, hasReturn && h("p", { class: "hint" }, "This text has carriage returns. Edit it as JSON."));
+  const date = content.appendChild(h("p", { class: "hint" }));
+  const showDate = () => {
+    const expiry = isExpiry && expiryDate({ [type.value]: text.value });
+    show(date, expiry && `Expiry: ${expiry}`);
+  };
+  text.oninput = showDate;
   const [shownName, shownText] = [nameField.value, text.value];
   type.onchange = () => {
     text.placeholder = TYPES[type.value][1];
     text.disabled = type.value === "NULL";
+    showDate();
   };
   type.dispatchEvent(new Event("change"));
   const remove = button("Remove", () => removeRow(element), { class: "small", "aria-label": `Remove ${label}` });
@@ -53,14 +61,13 @@ function attributeRow(name, value, { isKey, isFixed }) {
 
 /**
  * @param {Item} item
- * @param {string[]} keys
- * @param {boolean} isNew
+ * @param {Rules} rules
  * @returns {Editor}
  */
-function formEditor(item, keys, isNew) {
+function formEditor(item, { keys, expiry, isNew }) {
   const names = [...keys.filter((name) => Object.hasOwn(item, name)), ...Object.keys(item).filter((name) => !keys.includes(name)).sort()];
   if (names.length > MOST_ROWS) throw new Error(`An item with more than ${MOST_ROWS} attributes is edited as JSON.`);
-  const rows = names.map((name) => attributeRow(name, item[name], { isKey: keys.includes(name), isFixed: keys.includes(name) && !isNew }));
+  const rows = names.map((name) => attributeRow(name, item[name], { isKey: keys.includes(name), isFixed: keys.includes(name) && !isNew, isExpiry: name === expiry }));
   const list = h("div", { class: "stack" }, rows.map((row) => row.element));
   const add = () => {
     const row = attributeRow("", { S: "" }, { isKey: false, isFixed: false });
@@ -79,25 +86,28 @@ function formEditor(item, keys, isNew) {
 
 /**
  * @param {Item} item
+ * @param {string} kind One of `JSON_FORMS`.
  * @returns {Editor}
  */
-function jsonEditor(item) {
-  const text = textarea(pretty(item), { rows: 18, "aria-label": "The item in DynamoDB's JSON" });
-  return { element: text, read: () => parseItem(text.value) };
+function jsonEditor(item, kind) {
+  const text = textarea(JSON_FORMS[kind](item), { rows: 18, "aria-label": "The item as JSON" });
+  const tags = h("code", {}, '{"$SS": ["a"]}, {"$NS": [1]}, {"$B": "aGk="}, {"$BS": ["aGk="]}');
+  const hint = kind === "JSON" && h("p", { class: "hint" }, "Numbers keep all their digits. Sets and binary values have a tag: ", tags);
+  return { element: h("div", { class: "stack" }, text, hint), read: () => parseItem(text.value) };
 }
 
 /**
- * An editor that can change between the two forms.
+ * An editor that can change between the form and JSON.
  * @param {Item} item
- * @param {string[]} keys
- * @param {boolean} isNew
+ * @param {Rules} rules
  */
-function editor(item, keys, isNew) {
-  const open = (/** @type {string} */ kind, /** @type {Item} */ it) => (kind === "Form" ? formEditor(it, keys, isNew) : jsonEditor(it));
+function editor(item, rules) {
+  const open = (/** @type {string} */ kind, /** @type {Item} */ it) =>
+    kind === "Form" ? formEditor(it, rules) : jsonEditor(keysFirst(it, rules.keys), kind);
   const first = Object.keys(item).length > MOST_ROWS ? "JSON" : "Form";
   let current = open(first, item);
   const [errors, content] = [h("div"), h("div", {}, current.element)];
-  const controls = switcher("Editor", ["Form", "JSON"], first, (kind) => {
+  const controls = switcher("Editor", ["Form", ...Object.keys(JSON_FORMS)], first, (kind) => {
     try {
       current = open(kind, current.read());
     } catch (error) {
@@ -108,8 +118,16 @@ function editor(item, keys, isNew) {
     show(content, current.element);
     return true;
   });
-  const heading = h("div", { class: "heading" }, h("h2", {}, isNew ? "New item" : "Item"), controls);
-  return { elements: [heading, errors, content], read: () => current.read() };
+  const heading = h("div", { class: "heading" }, h("h2", {}, rules.isNew ? "New item" : "Item"), controls);
+  const hasEdits = () => {
+    try {
+      return !isSame(current.read(), item);
+    } catch {
+      // Only an edit can make the item invalid.
+      return true;
+    }
+  };
+  return { elements: [heading, errors, content], read: () => current.read(), hasEdits };
 }
 
 /**
@@ -121,14 +139,16 @@ export async function itemView(page, name) {
   const list = lastLists.get(name) ?? address(["tables", name, "items"]);
   page.tableTitle(name, "Items");
   page.root.append(content);
-  const table = await describeTable(name);
+  const [table, expiry] = await Promise.all([describeTable(name), expiryAttribute(name).catch(() => "")]);
   const [key, keys] = [page.parameters.get("key"), keysOf(table)];
   const old = key === null ? undefined : await getItem(table, parseItem(key));
   if (key !== null && !old) return show(content, empty("There is no such item", "It may have been deleted. ", h("a", { href: list }, "Back to the items")));
 
   const blank = Object.fromEntries(keys.map((it) => [it.name, { [it.type]: it.type === "N" ? "0" : "" }]));
-  const { elements, read } = editor(old ?? blank, keys.map((it) => it.name), !old);
+  const { elements, read, hasEdits } = editor(old ?? blank, { keys: keys.map((it) => it.name), expiry, isNew: !old });
+  page.hasEdits = hasEdits;
   const done = (/** @type {string} */ text) => {
+    page.hasEdits = () => false;
     toast(text);
     if (page.isOpen) go(list);
   };
@@ -139,13 +159,9 @@ export async function itemView(page, name) {
       done("Deleted the item.");
     });
   };
-  const reload = () => {
-    const question = h("p", {}, "The form will show the stored item, without what you have typed.");
-    ask({ title: "Discard your changes?", submit: "Discard" }, [question], async () => go(location.hash));
-  };
   const buttons = [
     old && button("Delete", () => remove(old), { class: "destroys apart" }),
-    old && button("Reload", reload),
+    old && button("Reload", () => go(location.hash)),
     button("Cancel", () => go(list)),
     h("button", { class: "primary" }, "Save"),
   ];

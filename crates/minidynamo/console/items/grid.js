@@ -1,11 +1,21 @@
 // Shows items as a table or as JSON.
 
 import { button, dataTable, h, show } from "../dom.js";
-import { TYPES, attribute, pretty, preview, typeOf } from "./values.js";
+import { chooseColumns, columnsOf, shownColumns } from "./columns.js";
+import { download } from "./download.js";
+import { JSON_FORMS, TYPES, attribute, expiryDate, keysFirst, preview, typeOf } from "./values.js";
 
 /** @typedef {import("./values.js").Item} Item */
+/**
+ * @typedef {object} Origin Where items come from.
+ * @property {string} table
+ * @property {string[]} keys The first columns.
+ * @property {string} [expiry] The attribute that shows as a date.
+ * @property {string} [scope] What a choice of columns holds for. By default, the table.
+ * @property {(item: Item) => string} [link] The address of an item's editor.
+ * @property {import("./search.js").Source} [source] Reads all results, if they have several pages.
+ */
 
-const MOST_COLUMNS = 30;
 /** The characters of JSON for a whole page, which its items share. */
 const MOST_JSON = 200_000;
 
@@ -30,37 +40,31 @@ export function switcher(label, choices, first, choose) {
 
 /**
  * @param {Item[]} items
- * @param {string[]} keys
- * @param {((item: Item) => string) | undefined} link
+ * @param {string[]} columns
+ * @param {Origin} origin
  */
-function asTable(items, keys, link) {
-  const others = new Set(items.flatMap(Object.keys).filter((name) => !keys.includes(name)));
-  const all = [...keys, ...[...others].sort()];
-  const columns = all.slice(0, MOST_COLUMNS);
+function asTable(items, columns, { expiry, link }) {
   const rows = items.map((item) =>
     columns.map((name, column) => {
       const value = attribute(item, name);
       if (!value) return "";
       const type = typeOf(value);
-      const text = preview(value) || h("span", { class: "hint" }, "empty");
-      const attributes = { class: `value type-${type}`, title: TYPES[type][0] };
+      const text = (name === expiry && expiryDate(value)) || preview(value) || h("span", { class: "hint" }, "empty");
+      const attributes = { class: `value type-${type}`, title: `${TYPES[type][0]}: ${preview(value, 400)}` };
       return link && column === 0 ? h("a", { ...attributes, href: link(item) }, text) : h("span", attributes, text);
     }),
   );
-  return [
-    dataTable("Items", columns.map((name) => preview({ S: name }, 40)), rows),
-    all.length > columns.length && h("p", { class: "hint" }, `The table leaves out ${all.length - columns.length} more attributes.`),
-  ];
+  return dataTable("Items", columns.map((name) => preview({ S: name }, 40)), rows);
 }
 
 /**
  * @param {Item[]} items
- * @param {((item: Item) => string) | undefined} link
+ * @param {Origin} origin
  */
-function asJson(items, link) {
+function asJson(items, { keys, link }) {
   const room = Math.ceil(MOST_JSON / items.length);
   return items.map((item) => {
-    const text = pretty(item);
+    const text = JSON_FORMS[format](keysFirst(item, keys));
     const shown = h("pre", {}, text.slice(0, room), text.length > room && "…");
     const all = button("Show all", () => (show(shown, text), all.remove()), { class: "small" });
     return h("div", { class: "json" }, shown, h("div", { class: "actions" }, text.length > room && all, link && h("a", { href: link(item) }, "Open")));
@@ -70,15 +74,21 @@ function asJson(items, link) {
 /**
  * @param {Item[]} items
  * @param {string} summary
- * @param {string[]} [keys] The first columns.
- * @param {(item: Item) => string} [link] The address of an item's editor.
+ * @param {Origin} origin
  */
-export function itemGrid(items, summary, keys = [], link = undefined) {
-  const content = h("div", { class: "stack" });
+export function itemGrid(items, summary, origin) {
+  const content = h("div", { class: "stack items" });
+  const [columns, scope] = [columnsOf(items, origin.keys), origin.scope ?? origin.table];
+  const choose = button("Columns", () => chooseColumns(scope, columns, items.length, () => render(format)), { class: "small" });
   const render = (/** @type {string} */ choice) => {
     format = choice;
-    show(content, format === "Table" ? asTable(items, keys, link) : asJson(items, link));
+    const shown = shownColumns(scope, columns);
+    choose.hidden = format !== "Table";
+    show(choose, "Columns", shown.length < columns.length && `: ${shown.length} of ${columns.length}`);
+    show(content, format === "Table" ? asTable(items, shown, origin) : asJson(items, origin));
   };
   render(format);
-  return [h("div", { class: "heading" }, h("p", { role: "status" }, summary), switcher("Format", ["Table", "JSON"], format, render)), content];
+  const save = button("Download", () => download(items, origin), { class: "small" });
+  const formats = switcher("Format", ["Table", ...Object.keys(JSON_FORMS)], format, render);
+  return [h("div", { class: "row" }, h("p", { role: "status", class: "apart" }, summary), h("div", { class: "actions" }, choose, save), formats), content];
 }

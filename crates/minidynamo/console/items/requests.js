@@ -1,46 +1,13 @@
-// Reads and writes items. The protocol's older parameters take any attribute name, and have no limit of 4 KB.
+// Reads and writes one item. The protocol's older parameters take any attribute name, and have no limit of 4 KB.
 
 import { dynamodb, hasReason, indexesOf, keyType } from "../api.js";
-import { attribute, fromText, isSame, parseItem } from "./values.js";
+import { attribute, isSame } from "./values.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {import("./values.js").Item} Item */
-/** @typedef {{name: string, operator: string, type: string, values: string[]}} Condition */
 
-/**
- * Each operator with its text and its number of values. The first seven work for a sort key.
- * @type {Record<string, [string, number]>}
- */
-export const OPERATORS = {
-  EQ: ["=", 1],
-  LT: ["<", 1],
-  LE: ["≤", 1],
-  GT: [">", 1],
-  GE: ["≥", 1],
-  BETWEEN: ["between", 2],
-  BEGINS_WITH: ["begins with", 1],
-  NE: ["≠", 1],
-  CONTAINS: ["contains", 1],
-  NOT_NULL: ["exists", 0],
-  NULL: ["is missing", 0],
-};
-
-const PAGE = 25;
-/** A filter can leave pages empty. So many are read before the user is asked to go on. */
-const MOST_READS = 5;
 /** The router's work for a condition grows with the number of its attributes times that of the item's. */
 const MOST_WORK = 16_000_000;
-
-/** @param {Condition[]} conditions */
-function encode(conditions) {
-  const entries = conditions.map(({ name, operator, type, values }) => {
-    const list = values.slice(0, OPERATORS[operator][1]).map((text) => fromText(type, text, name));
-    return [name, { ComparisonOperator: operator, AttributeValueList: list.length > 0 ? list : undefined }];
-  });
-  const encoded = Object.fromEntries(entries);
-  if (Object.keys(encoded).length < entries.length) throw new Error("An attribute can have only one filter. For a range, use between.");
-  return entries.length > 0 ? encoded : undefined;
-}
 
 /**
  * The key attributes of a table or of one of its indexes.
@@ -53,33 +20,23 @@ export function keysOf(table, index) {
 }
 
 /**
+ * The names of the table's key attributes, and then those of the index.
  * @param {Table} table
- * @param {Item} item
- * @returns {Item}
+ * @param {string} [index]
  */
-export function keyOf(table, item) {
-  return Object.fromEntries(Object.entries(item).filter(([name]) => table.KeySchema.some((it) => it.AttributeName === name)));
+export function keyNames(table, index) {
+  return [...new Set([...keysOf(table), ...keysOf(table, index)].map((key) => key.name))];
 }
 
 /**
- * Reads a page: by a query if there are key conditions, or else by a scan.
- * @param {string} table
- * @param {{index: string, keys: Condition[], filters: Condition[], descending: boolean, after: string}} search
- * @returns {Promise<{items: Item[], read: number, next: string}>} `next` is the `after` of the next page, or empty.
+ * @param {Table} table
+ * @param {Item} item
+ * @param {string} [index] Adds its keys, for a position in it.
+ * @returns {Item}
  */
-export async function readPage(table, { index, keys, filters, descending, after }) {
-  const common = { TableName: table, IndexName: index || undefined };
-  const [operation, request] =
-    keys.length > 0
-      ? ["Query", { ...common, KeyConditions: encode(keys), QueryFilter: encode(filters), ScanIndexForward: !descending }]
-      : ["Scan", { ...common, ScanFilter: encode(filters) }];
-  let [start, read, reads] = [after ? parseItem(after) : undefined, 0, 0];
-  let page;
-  do {
-    page = await dynamodb(operation, { ...request, ExclusiveStartKey: start, Limit: filters.length > 0 ? 8 * PAGE : PAGE });
-    [start, read] = [page.LastEvaluatedKey, read + page.ScannedCount];
-  } while (start && page.Items.length === 0 && ++reads < MOST_READS);
-  return { items: page.Items, read, next: start ? JSON.stringify(start) : "" };
+export function keyOf(table, item, index) {
+  const names = keyNames(table, index);
+  return Object.fromEntries(Object.entries(item).filter(([name]) => names.includes(name)));
 }
 
 /**

@@ -1,5 +1,8 @@
 // Values in DynamoDB's JSON, and their texts. Numbers stay strings throughout, so they keep all their digits.
 
+import { moment } from "../format.js";
+import { MOST_INDENTED, fromPlain, parseJson, tagOf, toList, toPlain, toSet } from "./plain.js";
+
 /** @typedef {Record<string, any>} Value One member, whose name is the type. */
 /** @typedef {Record<string, Value>} Item */
 
@@ -13,16 +16,20 @@ export const TYPES = {
   B: ["Binary", "base64, such as aGk="],
   BOOL: ["Boolean", "true or false"],
   NULL: ["Null", ""],
-  L: ["List", '[{"S": "a"}, {"N": "1"}]'],
-  M: ["Map", '{"city": {"S": "Oslo"}}'],
+  L: ["List", '["a", 1]'],
+  M: ["Map", '{"city": "Oslo"}'],
   SS: ["String set", '["a", "b"]'],
-  NS: ["Number set", '["1", "2"]'],
+  NS: ["Number set", "[1, 2]"],
   BS: ["Binary set", '["aGk="]'],
 };
 
 const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
-/** Longer JSON is not indented in depth, because that could make it 50 times as long. */
-const MOST_INDENTED = 20_000;
+
+/**
+ * The forms in which an item is shown and edited. `parseItem` reads both.
+ * @type {Record<string, (item: Item) => string>}
+ */
+export const JSON_FORMS = { JSON: (item) => toPlain({ M: item }, "", 2), "DynamoDB JSON": (item) => pretty(item) };
 
 /** @param {Value} value */
 export function typeOf(value) {
@@ -37,6 +44,24 @@ export function typeOf(value) {
  */
 export function attribute(item, name) {
   return Object.hasOwn(item, name) ? item[name] : undefined;
+}
+
+/**
+ * @param {Item} item
+ * @param {string[]} keys
+ * @returns {Item}
+ */
+export function keysFirst(item, keys) {
+  return { ...Object.fromEntries(keys.filter((name) => attribute(item, name)).map((name) => [name, item[name]])), ...item };
+}
+
+/**
+ * An expiry as a date, if it is a number of seconds before the year 5000.
+ * @param {Value} value
+ */
+export function expiryDate(value) {
+  const seconds = Number(value.N);
+  return seconds > 0 && seconds < 95e9 ? moment(seconds) : undefined;
 }
 
 /**
@@ -83,7 +108,7 @@ export function preview(value, room = 80) {
  * @param {string} [indent]
  * @returns {string}
  */
-export function pretty(json, indent = "") {
+function pretty(json, indent = "") {
   const compact = JSON.stringify(json);
   if (typeof json !== "object" || json === null || compact.length <= (indent ? 60 : 2)) return compact;
   const isList = Array.isArray(json);
@@ -103,8 +128,7 @@ export function toText(value) {
   const type = typeOf(value);
   if (type === "NULL") return "";
   if (typeof value[type] !== "object") return String(value[type]);
-  const compact = JSON.stringify(value[type]);
-  return compact.length <= 60 ? compact : pretty(value[type]);
+  return toPlain(toList(value), "");
 }
 
 /**
@@ -124,14 +148,26 @@ export function fromText(type, text, name) {
     if (!NUMBER.test(trimmed)) throw invalid();
     return { N: trimmed };
   }
-  let content;
+  let value;
   try {
-    content = JSON.parse(trimmed);
-  } catch {
-    throw invalid();
+    value = fromPlain(trimmed);
+  } catch (error) {
+    throw type === "BOOL" || !(error instanceof Error) ? invalid() : new Error(`Check the value of "${name}". ${error.message}`);
   }
-  if (!isValue({ [type]: content })) throw invalid();
-  return { [type]: content };
+  if (type.endsWith("S") && value.L) value = toSet(type, value);
+  if (!value || typeOf(value) !== type) throw invalid();
+  return value;
+}
+
+/**
+ * The values for a statement's question marks: a list in which all have types, or none.
+ * @param {string} text
+ * @returns {Value[]}
+ */
+export function parseParameters(text) {
+  const plain = fromText("L", text, "Values for ?").L;
+  const typed = parseJson(text);
+  return typed.every(isValue) ? typed : plain;
 }
 
 /**
@@ -157,17 +193,19 @@ function isObject(json) {
 }
 
 /**
+ * Reads JSON with or without types. As for `import`, an item has types if all its values are objects, which a plain key is not.
  * @param {string} text
  * @returns {Item}
  */
 export function parseItem(text) {
-  let item;
-  try {
-    item = JSON.parse(text);
-  } catch (error) {
-    throw new Error(`That is not JSON: ${error instanceof Error ? error.message : error}`);
+  const item = parseJson(text);
+  const noItem = new Error('An item is an object, such as {"id": "a"}.');
+  if (!isObject(item)) throw noItem;
+  if (tagOf(item) === "M" || !Object.values(item).every((value) => isObject(value) && !tagOf(value))) {
+    const { M } = fromPlain(text);
+    if (!M) throw noItem;
+    return M;
   }
-  if (!isObject(item)) throw new Error('An item is an object, such as {"id": {"S": "a"}}.');
   const wrong = Object.keys(item).find((name) => !isValue(item[name]));
   if (wrong !== undefined) throw new Error(`Each value in "${wrong}" needs its type, and numbers need quotes: {"N": "1"}.`);
   return item;

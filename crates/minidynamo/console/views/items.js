@@ -1,19 +1,22 @@
 // Browses, queries and filters a table's items. The address holds the whole search.
 
-import { describeTable, indexesOf } from "../api.js";
+import { describeTable, expiryAttribute, indexesOf } from "../api.js";
 import { form } from "../dialogs.js";
 import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
 import { count, number } from "../format.js";
 import { lastLists } from "../items/editor.js";
 import { itemGrid } from "../items/grid.js";
-import { OPERATORS, keyOf, keysOf, readPage } from "../items/requests.js";
-import { TYPES } from "../items/values.js";
+import { keyNames, keyOf, keysOf } from "../items/requests.js";
+import { OPERATORS, readOn, sourceOf } from "../items/search.js";
+import { TYPES, parseItem } from "../items/values.js";
 import { address, go } from "../page.js";
 
-/** @typedef {import("../items/requests.js").Condition} Condition */
-/** @typedef {Parameters<typeof readPage>[1]} Search */
+/** @typedef {import("../items/search.js").Condition} Condition */
+/** @typedef {import("../items/search.js").Search & {after: string, size: number, page: number}} Search */
 
 const FILTER_TYPES = ["S", "N", "B", "BOOL"];
+const PAGE_SIZES = [25, 50, 100, 300];
+const FIRST_PAGE = { after: "", page: 1 };
 
 /** The address of the page before each page that was reached by "Next". */
 const previousPages = new Map();
@@ -24,10 +27,11 @@ let pagedTo = "";
  * @param {string} table
  * @param {Search} search
  */
-function addressOf(table, { index, keys, filters, descending, after }) {
+function addressOf(table, { index, keys, filters, descending, after, size, page }) {
   const text = (/** @type {Condition[]} */ all) =>
     all.length > 0 ? JSON.stringify(all.map((it) => [it.name, it.operator, it.type, ...it.values])) : "";
-  return address(["tables", table, "items"], { index, keys: text(keys), filters: text(filters), order: descending ? "descending" : "", after });
+  const position = { size: size === PAGE_SIZES[0] ? "" : String(size), page: page > 1 ? String(page) : "", after };
+  return address(["tables", table, "items"], { index, keys: text(keys), filters: text(filters), order: descending ? "descending" : "", ...position });
 }
 
 /**
@@ -46,7 +50,9 @@ function searchOf(parameters) {
   };
   try {
     const [index, after] = [parameters.get("index") ?? "", parameters.get("after") ?? ""];
-    return { index, after, keys: conditions("keys"), filters: conditions("filters"), descending: parameters.has("order") };
+    const size = PAGE_SIZES.find((it) => String(it) === parameters.get("size")) ?? PAGE_SIZES[0];
+    const page = after ? Math.max(parseInt(parameters.get("page") ?? "") || 2, 2) : 1;
+    return { index, after, size, page, keys: conditions("keys"), filters: conditions("filters"), descending: parameters.has("order") };
   } catch {
     throw new Error("The search in this address is damaged. Choose Items to begin another.");
   }
@@ -82,7 +88,7 @@ function keyRow({ name, type, isSort }, given) {
 
 /** @param {Condition} [given] */
 function filterRow(given) {
-  const name = input({ class: "subject", required: true, placeholder: "attribute", "aria-label": "Attribute to filter", value: given?.name });
+  const name = input({ class: "subject", required: true, placeholder: "name, or a.path[0]", "aria-label": "Attribute to filter", value: given?.name });
   const type = select(FILTER_TYPES.map((it) => [it, TYPES[it][0]]), given?.type, { "aria-label": "Type for the filter" });
   const { elements, read } = comparison("the filter", Object.keys(OPERATORS), given);
   const element = h("div", { class: "row" }, name, elements, type);
@@ -118,14 +124,15 @@ function searchForm(table, search) {
     button("Add filter", addFilter),
     h("button", { class: "primary" }, "Search"),
   ];
-  return form([h("div", { class: "row" }, field("Read from", source), field("Order of a query", order)), keyList, filterList], buttons, async () => {
+  const choices = h("div", { class: "row" }, field("Read from", source), field("Order of a query", order));
+  return form([h("div", { class: "halves" }, choices, keyList), filterList], buttons, async () => {
     const given = keys.map((row) => row.read()).filter((it) => it.values.some((value) => value !== ""));
     const kept = filters.filter((row) => filterList.contains(row.element)).map((row) => row.read());
     if (given.some((it) => it.values.includes(""))) throw new Error("A range needs both of its bounds.");
     const partition = keysOf(table, source.value).filter((key) => !key.isSort);
     // A query needs the whole partition key. A scan takes the keys as filters.
     if (!partition.every((key) => given.some((it) => it.name === key.name))) kept.push(...given.splice(0));
-    go(addressOf(table.TableName, { index: source.value, keys: given, filters: kept, descending: order.value !== "", after: "" }));
+    go(addressOf(table.TableName, { index: source.value, keys: given, filters: kept, descending: order.value !== "", size: search.size, ...FIRST_PAGE }));
   });
 }
 
@@ -139,25 +146,36 @@ export async function itemsView(page, name) {
   page.root.append(results);
   const search = searchOf(page.parameters);
   const here = addressOf(name, search);
-  const table = await describeTable(name);
+  const [table, expiry] = await Promise.all([describeTable(name), expiryAttribute(name).catch(() => "")]);
   results.before(h("div", { class: "card", role: "search" }, searchForm(table, search)));
-  const { items, read, next } = await readPage(name, search);
+  const source = sourceOf(table, search);
+  // One more item shows whether there is a next page.
+  const batch = await readOn(source, search.after ? parseItem(search.after) : undefined, search.size + 1, results);
+  const items = batch.items.slice(0, search.size);
+  const isCut = items.length < batch.items.length;
+  const next = JSON.stringify(isCut ? keyOf(table, items[items.length - 1], search.index) : batch.next) ?? "";
+  if (!page.isOpen) return;
   lastLists.set(name, here);
 
-  const [nextPage, firstPage] = [addressOf(name, { ...search, after: next }), addressOf(name, { ...search, after: "" })];
+  const nextPage = addressOf(name, { ...search, after: next, page: search.page + 1 });
+  const firstPage = addressOf(name, { ...search, ...FIRST_PAGE });
   if (next) previousPages.set(nextPage, here);
   const turn = (/** @type {string} */ target) => go((pagedTo = target));
   const pager = [
     button(previousPages.has(here) || !search.after ? "Previous" : "First page", () => turn(previousPages.get(here) ?? firstPage), { disabled: !search.after }),
     button("Next", () => turn(nextPage), { disabled: !next }),
   ];
-  const keys = new Set([...keysOf(table), ...keysOf(table, search.index)].map((key) => key.name));
-  const summary = count(items.length, "item") + (read > items.length ? ` of ${number(read)} that were read` : "");
+  const size = select(PAGE_SIZES.map((it) => [String(it), `${it} a page`]), String(search.size), { class: "apart", "aria-label": "Page size" });
+  size.onchange = () => turn(addressOf(name, { ...search, ...FIRST_PAGE, size: Number(size.value) }));
+  const hasPages = (next || search.after) !== "";
+  const summary = count(items.length, "item") + (!isCut && batch.read > items.length ? ` of ${number(batch.read)} that were read` : "");
   const link = (/** @type {import("../items/values.js").Item} */ item) => address(["tables", name, "item"], { key: JSON.stringify(keyOf(table, item)) });
+  const origin = { table: name, keys: keyNames(table, search.index), expiry, link, source: hasPages ? source : undefined };
+  const pages = h("div", { class: "actions" }, h("span", { class: "hint" }, `Page ${number(search.page)}`), pager);
   show(
     results,
-    items.length > 0 ? itemGrid(items, summary, [...keys], link) : nothing(search, read, next),
-    (next || search.after) !== "" && h("div", { class: "actions" }, pager),
+    items.length > 0 ? itemGrid(items, summary, origin) : nothing(search, batch.read, next),
+    (hasPages || items.length > PAGE_SIZES[0]) && h("div", { class: "actions" }, size, pages),
   );
   if (pagedTo === here) pager.findLast((it) => !it.disabled)?.focus({ preventScroll: true });
   pagedTo = "";

@@ -6,6 +6,7 @@ import { ask, toast } from "../dialogs.js";
 import { badge, button, empty, h, loading, patch } from "../dom.js";
 import { bytes, compare, count, number } from "../format.js";
 import { sample } from "../metrics.js";
+import { triggerList } from "../tables/triggers.js";
 
 /** @typedef {import("../api.js").Status} Status */
 /** @typedef {import("../api.js").DataNode} DataNode */
@@ -60,6 +61,10 @@ function findings(status) {
   }
   if (status.behind_replicas > 0) {
     add("warning", `Catching up: ${count(status.behind_replicas, "replica")}.`, "If that lasts, check the nodes' disks and network.");
+  }
+  const failing = (status.triggers ?? []).filter((it) => it.enabled && it.failing).map((it) => it.function);
+  if (failing.length > 0) {
+    add("warning", `Failing: ${count(failing.length, "trigger")}.`, `See the last error of ${some([...new Set(failing)])} below.`);
   }
   if (found.length === 0 && status.notices) add("warning", "Every shard serves.", "Please note:");
   if (found.length === 0) {
@@ -160,6 +165,7 @@ export function overview(page) {
       h("h2", {}, "Data nodes"),
       tiles.length > 0 ? h("ul", { class: "tiles" }, tiles) : empty("No data nodes", "Start one with minidynamo server."),
       routers.length > 0 && [h("h2", {}, "Routers"), h("ul", { class: "chips" }, routers)],
+      status.triggers && [h("h2", {}, "Triggers"), h("div", { class: "card" }, triggerList(status.triggers, true))],
     );
     // The router's work for a status grows with the shards.
     return 1500 + status.shards / 2;

@@ -1,11 +1,16 @@
 // Runs PartiQL statements.
 
-import { Failure, dynamodb, hasReason, listTables } from "../api.js";
+import { Failure, describeTable, dynamodb, expiryAttribute, hasReason, listTables } from "../api.js";
 import { button, card, empty, failed, field, h, input, show, textarea } from "../dom.js";
 import { count } from "../format.js";
 import { itemGrid } from "../items/grid.js";
-import { fromText } from "../items/values.js";
+import { keyNames } from "../items/requests.js";
+import { readOn } from "../items/search.js";
+import { parseParameters } from "../items/values.js";
 import { address } from "../page.js";
+
+/** @typedef {{Statement: string, Parameters?: unknown}} Request */
+/** @typedef {{page: number, items: import("../items/values.js").Item[], next?: unknown}} Position `items` were read ahead. */
 
 const PAGE = 100;
 const MOST_REMEMBERED = 30;
@@ -43,11 +48,68 @@ function pointAt(error, editor, statement) {
   );
 }
 
+/**
+ * The table of a valid statement, with its keys and its expiry as far as they are known.
+ * @param {string} statement
+ * @returns {Promise<import("../items/grid.js").Origin>}
+ */
+async function originOf(statement) {
+  const all = statement.match(/--.*|\/\*[^]*?\*\/|'[^']*'|"[^"]*"|\w+|\S/g) ?? [];
+  const tokens = all.filter((token) => !/^(--|\/\*)/.test(token));
+  const keyword = tokens.findIndex((token, position) => /^(from|update|into)$/i.test(token) && tokens[position - 1] !== ".");
+  const [name, dot, index] = tokens.slice(keyword + 1).map((token) => token.replaceAll('"', ""));
+  try {
+    const [table, expiry] = await Promise.all([describeTable(name), expiryAttribute(name)]);
+    // A statement that names attributes shows them, whatever the user has chosen for the table.
+    const scope = tokens.includes("*") ? undefined : statement;
+    return { table: table.TableName, keys: keyNames(table, dot === "." ? index : undefined), expiry, scope };
+  } catch {
+    return { table: "results", keys: [], scope: statement };
+  }
+}
+
+/**
+ * Reads and shows a page of a statement's results.
+ * @param {HTMLElement} results
+ * @param {Request} request
+ * @param {Position} position
+ * @param {(position: Position) => unknown} turn Goes to the next page.
+ */
+async function showPage(results, request, { page, items, next }, turn) {
+  /** @type {import("../items/search.js").Source} */
+  const source = async (NextToken, Limit) => {
+    const answer = await dynamodb("ExecuteStatement", { ...request, NextToken, Limit });
+    return { items: answer.Items ?? [], read: 0, next: answer.NextToken };
+  };
+  const begun = performance.now();
+  if (page === 1 || (next && items.length < PAGE)) {
+    const batch = await readOn(source, next, PAGE - items.length, results);
+    [items, next] = [[...items, ...batch.items], batch.next];
+  }
+  const time = `${Math.ceil(performance.now() - begun)} ms`;
+  const [shown, rest] = [items.slice(0, PAGE), items.slice(PAGE)];
+  const hasMore = rest.length > 0 || Boolean(next);
+  // Only a SELECT has pages, so a download never repeats a write.
+  const hasPages = hasMore || page > 1;
+  const more = button("Next", () => turn({ page: page + 1, items: rest, next }), { disabled: !hasMore });
+  const nothing = hasMore
+    ? empty(`No match in ${time}`, "Choose Next to read on.")
+    : empty(`Done in ${time}`, `The statement returned no ${page > 1 ? "more " : ""}items.`);
+  show(
+    results,
+    shown.length > 0
+      ? itemGrid(shown, `${count(shown.length, "item")} in ${time}`, { ...(await originOf(request.Statement)), source: hasPages ? source : undefined })
+      : h("div", { role: "status" }, nothing),
+    hasPages && h("div", { class: "actions" }, h("span", { class: "hint" }, `Page ${page}`), more),
+  );
+  if (page > 1) more.focus();
+}
+
 /** @param {import("../page.js").Page} page */
 export function partiqlView(page) {
   // A statement in the address is only shown, because anyone can send a link.
   const editor = textarea(page.parameters.get("statement") ?? "", { rows: 5, maxlength: 8192, "aria-label": "Statement" });
-  const parameters = input({ placeholder: 'optional, such as [{"S": "a"}, {"B": "aGk="}]' });
+  const parameters = input({ placeholder: 'optional, such as ["a", 5] or [{"B": "aGk="}]' });
   const [errors, history] = [h("div", { class: "stack" }), h("div")];
   const results = h("div", { class: "card" }, empty("No result yet", "Type a SELECT, INSERT, UPDATE or DELETE, and run it."));
   let isRunning = false;
@@ -61,25 +123,19 @@ export function partiqlView(page) {
     show(history, entries.length > 0 ? h("ol", { class: "history" }, entries) : h("p", { class: "hint" }, "This tab remembers the statements that you run."));
   }
 
-  /** @param {() => {Statement: string, Parameters?: unknown, NextToken?: string}} build */
-  async function execute(build) {
+  /**
+   * @param {() => Request} build
+   * @param {Position} [position]
+   */
+  async function execute(build, position = { page: 1, items: [] }) {
     if (isRunning) return;
     isRunning = true;
     results.ariaBusy = "true";
     show(errors);
     const typed = editor.value;
     try {
-      const [request, begun] = [build(), performance.now()];
-      const { Items: items = [], NextToken } = await dynamodb("ExecuteStatement", { ...request, Limit: PAGE });
-      const time = `${Math.ceil(performance.now() - begun)} ms`;
-      show(
-        results,
-        items.length > 0
-          ? itemGrid(items, `${count(items.length, "item")} in ${time}`)
-          : h("div", { role: "status" }, empty(`Done in ${time}`, NextToken ? "No item on this page matches. Choose Next to read on." : "The statement returned no items.")),
-        NextToken && h("div", { class: "actions" }, button("Next", () => execute(() => ({ ...request, NextToken })))),
-      );
-      if (request.NextToken) results.querySelector(".actions:last-child > button")?.closest("button")?.focus();
+      const request = build();
+      await showPage(results, request, position, (next) => execute(() => request, next));
     } catch (error) {
       show(errors, failed(error), pointAt(error, editor, typed));
       show(results, empty("No result", hasReason(error, "INVALID_REQUEST") ? "Correct the statement, and run it again." : "See the error above."));
@@ -95,7 +151,7 @@ export function partiqlView(page) {
     remember(Statement);
     showHistory();
     window.history.replaceState(null, "", address(["partiql"], { statement: Statement }));
-    return execute(() => ({ Statement, Parameters: parameters.value.trim() ? fromText("L", parameters.value, "Parameters").L : undefined }));
+    return execute(() => ({ Statement, Parameters: parameters.value.trim() ? parseParameters(parameters.value) : undefined }));
   }
 
   // A held key or a double click must not repeat a write.

@@ -1,14 +1,16 @@
 // A table's definition, its shards, indexes and backups.
 
-import { call, describeTable, dynamodb, indexesOf, keyType } from "../api.js";
+import { call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType } from "../api.js";
 import { badge, button, card, dataTable, empty, h, loading, patch } from "../dom.js";
 import { bytes, moment, number } from "../format.js";
 import { address } from "../page.js";
 import { backupList, createBackup } from "../tables/backups.js";
 import { addIndex, deleteTable } from "../tables/forms.js";
 import { ShardMap } from "../tables/map.js";
+import { STREAM_VIEWS, changeExpiry, changeProtection, changeStream } from "../tables/settings.js";
 
 /** @typedef {import("../api.js").Table} Table */
+/** @typedef {Partial<Record<"expiry" | "recovery" | "tags", string | null>>} Settings Null is what the router could not tell. */
 
 /**
  * @param {Table} table
@@ -28,11 +30,11 @@ function statusBadge(status) {
 /**
  * The settings that DescribeTable lacks. A table that is not active may have none yet.
  * @param {Table} table
- * @returns {Promise<Record<"expiry" | "recovery" | "tags", string>>}
+ * @returns {Promise<Settings>}
  */
 async function settings({ TableName, TableArn }) {
   const [expiry, recovery, tags] = await Promise.all([
-    dynamodb("DescribeTimeToLive", { TableName }).then((it) => it.TimeToLiveDescription.AttributeName ?? "off"),
+    expiryAttribute(TableName),
     dynamodb("DescribeContinuousBackups", { TableName }).then((it) => {
       const days = it.ContinuousBackupsDescription.PointInTimeRecoveryDescription?.RecoveryPeriodInDays;
       return days ? `${days} days` : "off";
@@ -40,16 +42,20 @@ async function settings({ TableName, TableArn }) {
     dynamodb("ListTagsOfResource", { ResourceArn: TableArn }).then(
       (/** @type {{Tags: {Key: string, Value: string}[]}} */ it) => it.Tags.map((tag) => `${tag.Key} = ${tag.Value}`).join("\n") || "–",
     ),
-  ].map((answer) => answer.catch(() => "not known")));
+  ].map((answer) => answer.catch(() => null)));
   return { expiry, recovery, tags };
 }
 
 /**
  * @param {Table} table
- * @param {Record<string, string>} more
+ * @param {Settings} more
+ * @param {() => void} changed
  */
-function definition(table, { expiry = "…", recovery = "…", tags = "…" }) {
+function definition(table, { expiry, recovery, tags }, changed) {
   const stream = table.StreamSpecification;
+  const unknown = (/** @type {null | undefined} */ setting) => (setting === null ? "not known" : "…");
+  /** @type {(text: string, what: string, change: () => void) => import("../dom.js").Child} */
+  const changeable = (text, what, change) => [`${text} `, button("Change", change, { class: "link", "aria-label": `Change ${what}` })];
   const facts = Object.entries({
     State: statusBadge(table.TableStatus),
     "Partition key": keys(table, table.KeySchema, "HASH"),
@@ -57,11 +63,11 @@ function definition(table, { expiry = "…", recovery = "…", tags = "…" }) {
     Items: number(table.ItemCount),
     Size: bytes(table.TableSizeBytes),
     Created: moment(table.CreationDateTime),
-    Stream: stream?.StreamEnabled ? stream.StreamViewType : "off",
-    "Time to live": expiry,
-    "Point-in-time restore": recovery,
-    "Deletion protection": table.DeletionProtectionEnabled ? "on" : "off",
-    Tags: tags,
+    Stream: changeable(stream?.StreamEnabled ? STREAM_VIEWS[stream.StreamViewType] : "off", "the stream", () => changeStream(table, changed)),
+    "Time to live": typeof expiry === "string" ? changeable(expiry || "off", "the time to live", () => changeExpiry(table, expiry, changed)) : unknown(expiry),
+    "Deletion protection": changeable(table.DeletionProtectionEnabled ? "on" : "off", "deletion protection", () => changeProtection(table, changed)),
+    "Point-in-time restore": recovery ?? unknown(recovery),
+    Tags: tags ?? unknown(tags),
   });
   const failure = table.RestoreSummary?.FailureMessage;
   return [
@@ -109,10 +115,10 @@ export function tableView(page, name) {
   );
   const refresh = page.poll(errors, async () => {
     const table = await describeTable(name);
-    patch(facts, definition(table, more));
+    patch(facts, definition(table, more, refresh));
     patch(indexList, indexes(table));
     more = await settings(table);
-    patch(facts, definition(table, more));
+    patch(facts, definition(table, more, refresh));
     const isBusy = table.TableStatus !== "ACTIVE" || indexesOf(table).some((index) => (index.IndexStatus ?? "ACTIVE") !== "ACTIVE");
     return (isBusy ? 1000 : 5000) + 5 * shards;
   });

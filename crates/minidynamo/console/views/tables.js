@@ -47,7 +47,7 @@ export function tablesView(page) {
     const lacking = unknown.has(name) ? h("span", { title: unknown.get(name) }, "?") : "…";
     return [
       h("a", { href: address(["tables", name]) }, name),
-      badge(state, state === "available" ? "good" : "warning"),
+      state === "available" ? badge("active", "good") : badge(state, "warning"),
       table ? h("a", { href: address(["tables", name, "items"]), title: "Show the items" }, number(table.ItemCount)) : lacking,
       table ? bytes(table.TableSizeBytes) : "",
       number(shards),

@@ -3,7 +3,9 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { once } = require("node:events");
 const http = require("node:http");
+const { json } = require("node:stream/consumers");
 const { chromium } = require("playwright-core");
+const moduleChecks = require("./modules.cjs");
 
 const [url, victim] = process.argv.slice(2);
 const SECRETS = { operator: "the operator's long secret", reader: "the reader's long secret" };
@@ -79,10 +81,10 @@ async function editsAnItem() {
   await follow("Items");
   await click("Create item");
   await click("JSON");
-  await fill("The item in DynamoDB's JSON", `{"id": {"S": "ada"}, "n": {"N": ${DIGITS}}}`);
+  await fill("The item as JSON", `{"id": {"S": "ada"}, "n": {"N": ${DIGITS}}}`);
   await click("Save");
   await see("numbers need quotes");
-  await fill("The item in DynamoDB's JSON", JSON.stringify(ALL_TYPES));
+  await fill("The item as JSON", JSON.stringify(ALL_TYPES));
   await click("Form");
   await click("Save");
   await page.getByRole("cell", { name: MARKUP }).waitFor();
@@ -99,9 +101,16 @@ async function editsAnItem() {
   await page.getByLabel("Value of added").waitFor();
   await fill("Value of bool", "false");
   await click("Remove ss");
+  await click("JSON");
+  const plain = await page.getByLabel("The item as JSON").inputValue();
+  await fill("The item as JSON", plain.replace('"meanwhile"', `{"sum": 0.${DIGITS}}`));
+  await follow("Overview");
+  await see("Discard your changes?");
+  await page.keyboard.press("Escape");
+  await page.waitForURL(/item\?key=/);
   await click("Save");
   await page.getByRole("cell", { name: "false" }).waitFor();
-  const expected = { ...ALL_TYPES, bool: { BOOL: false }, added: { S: "meanwhile" } };
+  const expected = { ...ALL_TYPES, bool: { BOOL: false }, added: { M: { sum: { N: `0.${DIGITS}` } } } };
   delete expected.ss;
   assert.deepEqual(await stored(KEY), expected);
 }
@@ -132,6 +141,16 @@ async function pagesQueriesAndFilters() {
   await see("25 items");
   await click("Next");
   await see(/^5 items/);
+  await see("Page 2");
+  await click("Download");
+  const [file] = await Promise.all([page.waitForEvent("download"), click("Download")]);
+  assert.deepEqual((await json(await file.createReadStream())).Items.map((item) => Number(item.n.N)), [...Array(30).keys()]);
+  await click("Columns");
+  await page.getByRole("checkbox", { name: "team" }).uncheck();
+  await click("Show");
+  await page.getByLabel("Page size").selectOption("50");
+  await see(/^30 items/);
+  assert.deepEqual(await page.locator("thead th").allTextContents(), ["id", "n"]);
   await click("Add filter");
   await fill("Attribute to filter", "team");
   await fill("Value for the filter", "blue");
@@ -179,7 +198,61 @@ async function restoresABackup() {
   await see("Nothing was deleted");
   await fill("Type people-restored to confirm", "people-restored");
   await click("Delete table");
-  await page.getByRole("row", { name: /^people available 31 .* by-team (just now|1 minute ago)/ }).waitFor();
+  await page.getByRole("row", { name: /^people active 31 .* by-team (just now|1 minute ago)/ }).waitFor();
+}
+
+async function findsItemsBeyondTheFirstPage() {
+  const special = { 122: { "a.b[0]": { S: "Köln" } }, 124: { a: { M: { b: { L: [{ S: "Köln" }] } } } } };
+  const puts = Array.from({ length: 125 }, (_, n) => ({ PutRequest: { Item: { id: { S: "eve" }, n: { N: `${n}` }, ...special[n] } } }));
+  await Promise.all([0, 25, 50, 75, 100].map((from) => dynamodb("BatchWriteItem", { RequestItems: { people: puts.slice(from, from + 25) } })));
+  for (const [operator, summary] of [["EQ", /^2 items of 125/], ["NE", /^123 items of 125/]]) {
+    await open(`#/tables/people/items?size=300&keys=[["id","EQ","S","eve"]]&filters=[["a.b[0]","${operator}","S","Köln"]]`);
+    await see(summary);
+  }
+  await follow("PartiQL");
+  await fill("Statement", "SELECT * FROM people WHERE id = 'eve' AND a.b[0] = 'Köln'");
+  await click("Run");
+  await see(/^1 item in/);
+  assert.deepEqual(await page.locator("thead th").allTextContents(), ["id", "n", "a"]);
+}
+
+async function changesSettingsAndWatchesTheStream() {
+  await open("#/tables/people");
+  for (const setting of ["the stream", "the time to live", "deletion protection"]) {
+    await click(`Change ${setting}`);
+    if (setting === "the time to live") await page.getByLabel("Attribute with the expiry").fill("expires");
+    await click("Turn on");
+    await see(`Turned on ${setting}`);
+  }
+  await see(/^on Change/);
+  await click("Change deletion protection");
+  await click("Turn off");
+  await follow("Stream");
+  await see("Waiting for changes");
+  await dynamodb("PutItem", { Item: { ...KEY, id: { S: MARKUP }, expires: { N: "4118000000" } } });
+  await page.locator("summary", { hasText: MARKUP }).click();
+  await follow("Open the item");
+  await see(/Expiry: .*2100/);
+}
+
+async function seesAFailingTrigger() {
+  const mapping = (table) => ({
+    EventSourceArn: `arn:aws:dynamodb:r:0:table/${table}/stream/1`,
+    FunctionArn: "arn:aws:lambda:r:0:function:mail",
+    State: "Enabled",
+    LastProcessingResult: "PROBLEM: Function call failed",
+    LagSeconds: 200,
+    LastError: MARKUP,
+  });
+  await page.route("**/ListEventSourceMappings", (route) => route.fulfill({ json: { EventSourceMappings: ["people", "people2"].map(mapping) } }));
+  await follow("Stream");
+  await see(`Last error: ${MARKUP}`);
+  assert.match(await page.locator(".triggers li").innerText(), /^mail\s+State\s+failing\s+Lag\s+3 min/);
+  await page.unroute("**/ListEventSourceMappings");
+}
+
+async function checksModules() {
+  for (const check of Object.values(moduleChecks)) await check(page, ALL_TYPES);
 }
 
 async function isRefusedWithoutTheRight() {
@@ -192,6 +265,7 @@ async function isRefusedWithoutTheRight() {
   await see("Your access key does not allow this");
   assert.deepEqual((await stored(KEY)).bool, { BOOL: false });
   await follow("Overview");
+  await click("Discard");
   await see("lacks the right `operator`");
   await signOut();
   await signIn("operator");
@@ -270,6 +344,10 @@ async function main() {
       pagesQueriesAndFilters,
       runsAStatement,
       restoresABackup,
+      findsItemsBeyondTheFirstPage,
+      changesSettingsAndWatchesTheStream,
+      seesAFailingTrigger,
+      checksModules,
       isRefusedWithoutTheRight,
       computesRatesAndPercentiles,
       keepsAForeignPageOut,

@@ -1,0 +1,88 @@
+// Shows triggers with their state, lag and last error.
+
+import { dynamodb, hasReason } from "../api.js";
+import { badge, h, loading, patch } from "../dom.js";
+import { count, duration, number } from "../format.js";
+import { address } from "../page.js";
+
+/** @typedef {import("../api.js").Trigger} Trigger */
+
+/**
+ * @param {Trigger} trigger
+ * @param {boolean} namesTable
+ */
+function row(trigger, namesTable) {
+  const { table, enabled, failing, lag_millis: lag, last_error: error, dropped_batches: dropped, gaps = 0 } = trigger;
+  const fact = (/** @type {string} */ name, /** @type {import("../dom.js").Child} */ value) => h("div", {}, h("dt", {}, name), h("dd", {}, value));
+  const origin = namesTable && h("small", {}, " on ", h("a", { href: address(["tables", table, "stream"]) }, table));
+  return h(
+    "li",
+    {},
+    h("div", {}, h("h3", {}, trigger.function, origin), h("p", { class: "hint" }, h("code", {}, trigger.uuid))),
+    h(
+      "dl",
+      {},
+      fact("State", !enabled ? badge("disabled", "warning") : failing ? badge("failing", "bad") : badge("enabled", "good")),
+      fact("Lag", lag === undefined ? "not known" : duration(lag / 1000)),
+      fact("Dropped batches", dropped === undefined ? "not known" : number(dropped)),
+    ),
+    error && h("p", { class: enabled && failing ? "notice bad" : "hint" }, "Last error: ", h("code", {}, error)),
+    gaps > 0 && h("p", { class: "notice warning" }, `It has missed records: ${count(gaps, "gap")} in its stream.`),
+  );
+}
+
+/**
+ * The failing ones come first.
+ * @param {Trigger[]} triggers
+ * @param {boolean} namesTables
+ */
+export function triggerList(triggers, namesTables) {
+  const sorted = triggers.toSorted((a, b) => Number(b.enabled && b.failing) - Number(a.enabled && a.failing));
+  return h("ul", { class: "triggers", "aria-label": "Triggers" }, sorted.map((trigger) => row(trigger, namesTables)));
+}
+
+/**
+ * A table's triggers, also those of its earlier streams. Unlike the status, Lambda's list needs no operator.
+ * @param {string} table
+ * @returns {Promise<Trigger[]>}
+ */
+async function listTriggers(table) {
+  const mappings = [];
+  /** @type {string | undefined} */
+  let Marker;
+  do {
+    const page = await dynamodb("ListEventSourceMappings", { Marker });
+    mappings.push(...page.EventSourceMappings);
+    Marker = page.NextMarker;
+  } while (Marker);
+  return mappings.filter((it) => it.EventSourceArn.includes(`:table/${table}/stream/`)).map((it) => ({
+    uuid: it.UUID,
+    table,
+    function: it.FunctionArn.replace(/^.*?:function:/, ""),
+    enabled: it.State !== "Disabled",
+    failing: Boolean(it.LastProcessingResult?.startsWith("PROBLEM")),
+    lag_millis: it.LagSeconds === undefined ? undefined : 1000 * it.LagSeconds,
+    last_error: it.LastError,
+    dropped_batches: it.DroppedBatches,
+  }));
+}
+
+/**
+ * A list that keeps itself up to date.
+ * @param {import("../page.js").Page} page
+ * @param {string} table
+ */
+export function triggersOfTable(page, table) {
+  const [errors, list] = [h("div"), h("div", { class: "live" }, loading("the triggers"))];
+  page.poll(errors, async () => {
+    const triggers = await listTriggers(table).catch((error) => {
+      if (hasReason(error, "PERMISSION_DENIED")) element.replaceChildren(h("p", { class: "hint" }, "Only the table's admins see its triggers."));
+      throw error;
+    });
+    const none = h("p", { class: "hint" }, "None. ", h("code", {}, `minidynamo trigger create ${table} FUNCTION`), " sends the stream to a function.");
+    patch(list, triggers.length > 0 ? triggerList(triggers, false) : none);
+    return triggers.length > 0 ? 3000 : 10_000;
+  });
+  const element = h("div", { class: "stack" }, errors, list);
+  return element;
+}

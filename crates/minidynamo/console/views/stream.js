@@ -1,0 +1,120 @@
+// A table's changes as they happen, and its triggers.
+
+import { describeTable } from "../api.js";
+import { badge, button, card, empty, h, loading, patch } from "../dom.js";
+import { clock, count, moment } from "../format.js";
+import { keyNames } from "../items/requests.js";
+import { JSON_FORMS, attribute, isSame, keysFirst, preview } from "../items/values.js";
+import { address } from "../page.js";
+import { changeStream } from "../tables/settings.js";
+import { PAST_MINUTES, StreamReader } from "../tables/stream.js";
+import { triggersOfTable } from "../tables/triggers.js";
+
+/** @typedef {import("../tables/stream.js").StreamRecord} StreamRecord */
+
+/** @type {Record<string, "good" | "first" | "bad">} */
+const TONES = { INSERT: "good", MODIFY: "first", REMOVE: "bad" };
+const MOST_SUMMARISED = 8;
+
+/**
+ * The first attributes that differ between the images.
+ * @param {StreamRecord["dynamodb"]} change
+ */
+function differences({ Keys, OldImage, NewImage }) {
+  const values = (/** @type {string} */ name) => [OldImage, NewImage].map((image) => image && attribute(image, name));
+  const names = Object.keys({ ...OldImage, ...NewImage }).filter((name) => !attribute(Keys, name) && !isSame(values(name)[0], values(name)[1]));
+  const shown = names.slice(0, MOST_SUMMARISED).map((name) => {
+    const [before, after] = values(name).map((value) => value && (preview(value, 40) || '""'));
+    const old = before && NewImage ? h("del", {}, before) : before;
+    return h("span", {}, h("small", {}, preview({ S: name }, 40)), " ", old, before && after && " → ", after);
+  });
+  return [...shown, names.length > shown.length && h("small", {}, `and ${names.length - shown.length} more`)];
+}
+
+/**
+ * A line that opens to show the images.
+ * @param {import("../api.js").Table} table
+ * @param {StreamRecord} record
+ */
+function recordRow(table, { eventName, userIdentity, dynamodb: change }) {
+  const [keys, time] = [keyNames(table), change.ApproximateCreationDateTime];
+  const summary = h(
+    "summary",
+    {},
+    h("span", { class: "hint", title: moment(time) }, clock(time)),
+    h("span", {}, userIdentity ? badge("expired", "warning") : badge(eventName.toLowerCase(), TONES[eventName])),
+    h("strong", {}, Object.values(keysFirst(change.Keys, keys)).map((value) => preview(value)).join(" · ")),
+    h("span", { class: "differences" }, differences(change)),
+  );
+  const element = h("details", {}, summary);
+  const addImages = () => {
+    const images = change.OldImage || change.NewImage ? { "Old image": change.OldImage, "New image": change.NewImage } : { Key: change.Keys };
+    const figures = Object.entries(images).map(
+      ([title, item]) => item && h("figure", { class: "place" }, h("figcaption", {}, title), h("pre", {}, JSON_FORMS.JSON(keysFirst(item, keys)))),
+    );
+    const link = h("a", { href: address(["tables", table.TableName, "item"], { key: JSON.stringify(change.Keys) }) }, "Open the item");
+    element.append(h("div", { class: "images" }, figures), h("p", { class: "hint" }, link, ` · sequence number ${change.SequenceNumber}`));
+  };
+  element.addEventListener("toggle", addImages, { once: true });
+  return element;
+}
+
+/**
+ * Gives a list these rows. Those that it has stay in place, so they keep their focus and selection.
+ * @param {HTMLElement} list
+ * @param {Element[]} rows
+ */
+function arrange(list, rows) {
+  for (const old of [...list.children]) if (!rows.includes(old)) old.remove();
+  rows.forEach((row, position) => list.children[position] === row || list.insertBefore(row, list.children[position] ?? null));
+}
+
+/**
+ * @param {import("../page.js").Page} page
+ * @param {string} name
+ */
+export function streamView(page, name) {
+  const [tableErrors, errors, controls] = [h("div"), h("div"), h("div", { class: "actions" })];
+  const [notes, list] = [h("div", { class: "stack" }, loading("the stream")), h("div", { class: "records" })];
+  const rows = new WeakMap();
+  /** @type {import("../api.js").Table} */
+  let table;
+  /** @type {StreamReader | undefined} */
+  let reader;
+  let isPaused = false;
+
+  function render() {
+    const { entries = [], total = 0, hasSkipped = false } = reader ?? {};
+    for (const entry of entries) if (!rows.has(entry)) rows.set(entry, recordRow(table, entry.record));
+    arrange(list, entries.map((entry) => rows.get(entry)).reverse());
+    patch(controls, reader && [
+      h("span", { class: "hint" }, total > entries.length && `The newest ${entries.length} of `, count(total, "record")),
+      isPaused ? badge("paused", "warning") : badge("live", "good"),
+      button(isPaused ? "Continue" : "Pause", () => ((isPaused = !isPaused), render()), { class: "small" }),
+      button("Clear", () => (reader?.clear(), render()), { class: "small" }),
+    ]);
+    patch(
+      notes,
+      !reader && empty("The stream is off", button("Turn on the stream", () => changeStream(table, describe), { class: "primary" })),
+      hasSkipped && h("p", { class: "notice warning" }, "This view has skipped records to stay up to date. That does not affect triggers or other readers."),
+      reader && total === 0 && empty("Waiting for changes", `Writes appear here as they happen. The view begins with the last ${PAST_MINUTES} minutes.`),
+    );
+  }
+
+  page.tableTitle(name, "Stream");
+  const cards = [card("Triggers", null, triggersOfTable(page, name)), card("Changes", controls, errors, notes, list)];
+  page.root.append(tableErrors, h("div", { class: "stack live" }, cards));
+  const read = page.poll(errors, async () => {
+    if (!reader || isPaused) return 500;
+    const hasMore = await reader.read().finally(() => isPaused || render());
+    return hasMore ? 150 : 500;
+  });
+  const describe = page.poll(tableErrors, async () => {
+    table = await describeTable(name);
+    const arn = table.StreamSpecification?.StreamEnabled ? table.LatestStreamArn : undefined;
+    if (arn !== reader?.arn) [reader, isPaused] = [arn ? new StreamReader(arn) : undefined, false];
+    if (reader) read();
+    else render();
+    return 10_000;
+  });
+}

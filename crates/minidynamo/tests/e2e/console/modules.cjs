@@ -1,0 +1,71 @@
+// Checks modules of the console without their views. Each check takes a page of the console.
+const assert = require("node:assert/strict");
+
+async function plainJsonLosesNothing(page, allTypes) {
+  const items = [
+    allTypes,
+    { id: { B: "aGk=" } },
+    { $B: { S: "a key" } },
+    { id: { S: '\\"], {' }, m: { M: { $M: { M: { $SS: { L: [{ SS: [""] }, { B: "" }, { M: { N: { S: "1" } } }] } } } } } },
+  ];
+  const mistakes = [
+    ['{"a": 1, "a": 2}', /Two members/],
+    ['{"a": 1,}', /not JSON/],
+    ['{"a": {"$SS": [1]}}', /wrong form/],
+    ["[1]", /is an object/],
+    [`{"a": ${"[".repeat(500)}${"]".repeat(500)}}`, /32 levels/],
+  ];
+  const [copies, errors, numbers] = await page.evaluate(async ([items, texts]) => {
+    const { JSON_FORMS, parseItem, toText } = await import("/items/values.js");
+    const outcomes = await Promise.allSettled(texts.map(async (text) => parseItem(text)));
+    const copies = JSON.parse(items).map((item) => parseItem(JSON_FORMS.JSON(item)));
+    return [JSON.stringify(copies), outcomes.map((it) => String(it.reason)), toText({ NS: ["+1", "-.5", "5.", "007", "0", "1E-130"] })];
+  }, [JSON.stringify(items), mistakes.map(([text]) => text)]);
+  assert.deepEqual(JSON.parse(copies), items);
+  mistakes.forEach(([, expected], position) => assert.match(errors[position], expected));
+  assert.equal(numbers, "[1, -0.5, 5, 7, 0, 1E-130]");
+}
+
+async function csvHasNoFormulas(page) {
+  const cells = [
+    [{ S: "=1+1" }, `"'=1+1"`],
+    [{ S: " @a" }, `"' @a"`],
+    [{ S: "a;+1\t-1\n=1" }, `"a;'+1\t'-1\n'=1"`],
+    [{ S: 'a-b,"c"' }, '"a-b,""c"""'],
+    [{ N: "-5" }, "-5"],
+    [{ NS: ["-1", "2"] }, '"[-1, 2]"'],
+  ];
+  const items = cells.map(([value]) => ({ "=name": value }));
+  const csv = await page.evaluate(async (items) => (await import("/items/download.js")).toCsv(items, []), items);
+  assert.deepEqual(csv.split("\r\n"), [`\uFEFF"'=name"`, ...cells.map(([, text]) => text), ""]);
+}
+
+async function streamsAreReadThroughSplitsWithinBounds(page) {
+  const outcomes = await page.evaluate(async () => {
+    const [{ StreamReader }, { Failure }] = await Promise.all([import("/tables/stream.js"), import("/api.js")]);
+    // The shard "parent" ends after its pages. Every fourth call fails, and the clock runs backwards.
+    const follow = async (pages) => {
+      let calls = 0;
+      const reader = new StreamReader("arn", async (operation, { ShardFilter, ShardId, ShardIteratorType, ShardIterator }) => {
+        if (++calls % 4 === 1) throw new Failure("NO_QUORUM", "try again");
+        if (operation === "DescribeStream") return { StreamDescription: { Shards: [{ ShardId: ShardFilter ? "child" : "parent" }] } };
+        if (operation === "GetShardIterator") return { ShardIterator: [ShardId, ShardIteratorType === "LATEST" ? pages[ShardId].length : 0] };
+        const [shard, position] = ShardIterator;
+        if (pages[shard][position] === "trimmed") throw new Failure("INVALID_REQUEST", "TrimmedDataAccessException");
+        const Records = (pages[shard][position] ?? []).map((id) => ({ id, dynamodb: { ApproximateCreationDateTime: 1000 - calls } }));
+        return { Records, NextShardIterator: shard === "child" || position + 1 < pages.parent.length ? [shard, position + 1] : undefined };
+      });
+      for (let round = 0; round < 30; round++) await reader.read().catch(() => {});
+      return [reader.entries.map((entry) => entry.record.id[0]).join(""), reader.hasSkipped];
+    };
+    return Promise.all([
+      follow({ parent: [["a"], [], ["b"], ["c"]], child: [["d"]] }),
+      follow({ parent: [["a"], "trimmed"], child: [["d"]] }),
+      follow({ parent: Array(99).fill(Array(500).fill("a")), child: [["d"]] }),
+      follow({ parent: [[..."abc"].map((letter) => letter.repeat(3e6))], child: [] }),
+    ]);
+  });
+  assert.deepEqual(outcomes, [["abcd", false], ["ad", true], [`${"a".repeat(199)}d`, true], ["bc", false]]);
+}
+
+module.exports = { plainJsonLosesNothing, csvHasNoFormulas, streamsAreReadThroughSplitsWithinBounds };
