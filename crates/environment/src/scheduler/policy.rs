@@ -6,7 +6,7 @@
 //! | clients | window | background work |
 //! |---|---|---|
 //! | none | | no limit |
-//! | one flood | the widest | a small share |
+//! | one flood | at least [`LONE_WAVES`]; for bulk writes the widest | a small share |
 //! | several floods | at least [`USUAL_WAVES`] | a small share |
 //! | floods and light clients | at least one wave | a small share, in small steps |
 //! | light clients | at least [`USUAL_WAVES`] | up to half of the cores, in small steps |
@@ -31,6 +31,8 @@ const HEARD_PERIODS: usize = 10;
 const CALM: Duration = Duration::from_secs(1);
 /// Room for the bursts of light clients.
 const USUAL_WAVES: u64 = 8;
+/// Enough to keep a machine full. A client that arrives has to wait behind this much.
+const LONE_WAVES: u64 = 24;
 const LEAST_SHARE: u32 = WHOLE / 8;
 /// The size of a step of background work beside light clients, and beside floods.
 const SMALL_STEP: usize = 32 << 10;
@@ -116,7 +118,7 @@ pub(super) struct Policy<R, B> {
 impl<R: Waiter, B: Waiter> Policy<R, B> {
     pub(super) fn new(limits: Limits) -> Self {
         Self {
-            queues: Queues::new(limits.wave, limits.window),
+            queues: Queues::new(limits.wave, limits.window.min(LONE_WAVES * limits.wave)),
             slices: Slices::new(),
             limits,
             own: Demand::NONE,
@@ -161,11 +163,13 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             ..
         } = self.limits;
         let usual = USUAL_WAVES * wave;
+        let is_alone = !self.all.has_light_clients() && self.all.floods() <= 1;
         let least = match (self.all.has_light_clients(), self.own.floods()) {
             (true, 1..) => wave,
-            (true, 0) => usual,
-            (false, _) if self.all.floods() > 1 => usual,
-            (false, _) => widest,
+            // They get quicker with every further item in an entry.
+            _ if is_alone && self.queues.has_bulk_load => widest,
+            _ if is_alone => LONE_WAVES * wave,
+            _ => usual,
         };
         let (window, peak) = (self.queues.window, self.queues.take_peak());
         let window = if is_full {
@@ -182,7 +186,7 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         let rounds = passed.div_duration_f64(ROUND);
         let allowance = (self.queues.window as f64 * rounds) as u64;
         self.queues
-            .allow((least < widest && !is_calm).then_some(allowance));
+            .allow((!is_alone && !is_calm).then_some(allowance));
     }
 
     fn adapt_share(&mut self, is_full: bool) {

@@ -149,11 +149,29 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
     assert_eq!(here.scheduler.counts().window, WAVE);
     drop(there);
     sleep(4 * SECOND).await;
-    assert_eq!(here.scheduler.counts().window, 256 * WAVE);
+    assert_eq!(here.scheduler.counts().window, 24 * WAVE);
     let router = here.scheduler.clone();
     drop(here);
     sleep(5 * SECOND).await;
     assert!(!router.0.is_ticking.load(Relaxed) && !node.0.is_ticking.load(Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_lone_bulk_load_gets_the_widest_window_of_a_full_machine() {
+    for (lane, waves) in [(Lane::Scan, 24), (Lane::BulkWrite, 256)] {
+        let mut rig = Rig::full();
+        rig.repeat(300, move |scheduler| async move {
+            let (flow, deadline) = (Flow { tenant: 1, lane }, Instant::now() + 10 * SECOND);
+            let cost = Cost::Known(WAVE);
+            let _turn = match scheduler.try_turn(flow, cost) {
+                None => scheduler.turn(flow, cost, 0, deadline).await,
+                passed => passed,
+            };
+            sleep(50 * MILLI).await;
+        });
+        sleep(SECOND).await;
+        assert_eq!(rig.scheduler.counts().window, waves * WAVE);
+    }
 }
 
 #[tokio::test(start_paused = true)]
