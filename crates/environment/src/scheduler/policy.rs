@@ -32,7 +32,7 @@ const CALM: Duration = Duration::from_secs(1);
 /// Room for the bursts of light clients.
 const USUAL_WAVES: u64 = 8;
 /// Enough to keep a machine full. A client that arrives has to wait behind this much.
-const LONE_WAVES: u64 = 24;
+const LONE_WAVES: u64 = 36;
 const LEAST_SHARE: u32 = WHOLE / 8;
 /// The size of a step of background work beside light clients, and beside floods.
 const SMALL_STEP: usize = 32 << 10;
