@@ -66,10 +66,13 @@ impl Delivery {
         }
     }
 
-    /// Whether there is room for another page.
+    /// Whether there is room for another page. A shard that is held up leaves its trigger's memory
+    /// to the others.
     pub fn wants_records(&self) -> bool {
         let read_ahead = MIN_READ_AHEAD.max(2 * self.rules.batch_size * self.lanes.len());
-        self.can_grow() && self.lanes.iter().map(Lane::len).sum::<usize>() < read_ahead
+        self.can_grow()
+            && !self.lanes.iter().all(Lane::is_failing)
+            && self.lanes.iter().map(Lane::len).sum::<usize>() < read_ahead
     }
 
     /// Takes the next page. It ends at `read_to`, which also covers records that filters removed.

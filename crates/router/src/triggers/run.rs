@@ -33,6 +33,8 @@ pub(super) struct Run {
     pub(super) lease: Lease,
     /// Each permit stands for a page that is not counted as held yet.
     pub(super) reads: Semaphore,
+    /// Shards that don't answer need one of these first, so that they leave reads to the others.
+    pub(super) repeated_reads: Semaphore,
     /// Whether the shards hold [`MAX_HELD_BYTES`].
     pub(super) is_full: watch::Sender<bool>,
     pub(super) progress: Mutex<Progress>,

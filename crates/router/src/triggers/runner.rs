@@ -42,6 +42,7 @@ pub(super) async fn run(
         stop,
         lease: Lease::default(),
         reads: Semaphore::new(READS),
+        repeated_reads: Semaphore::new(READS / 2),
         is_full: watch::Sender::new(false),
         progress: Mutex::default(),
         changed: Notify::new(),

@@ -123,11 +123,17 @@ impl Shard<'_> {
             && let Some(at) = self.next_read.take()
         {
             let (run, number, after, hint) = (self.run, self.number, self.read_to, self.hint);
+            let has_failed = self.read_failures.is_some();
             self.work
                 .push(Box::pin(run.stop.run_until_cancelled(async move {
                     if at > Instant::now() {
                         sleep_until(at).await;
                     }
+                    let _permit = if has_failed {
+                        run.repeated_reads.acquire().await.ok()
+                    } else {
+                        None
+                    };
                     Event::Read(reader::read(run, number, after, hint).await)
                 })));
         }

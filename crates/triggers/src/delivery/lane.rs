@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use dynamodb::stream::sequence_number;
+use model::limits::STREAM_MILLIS;
 
 use super::{Action, Call};
 use crate::error::excerpt;
@@ -74,6 +75,11 @@ impl Lane {
         self.queue.len()
     }
 
+    /// Whether it has paused since a record last left it.
+    pub(super) fn is_failing(&self) -> bool {
+        self.pause_millis > 0
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -116,7 +122,12 @@ impl Lane {
             self.batch = fitting.count().max(1);
         }
         let mut records: Vec<_> = self.records().take(self.batch).cloned().collect();
-        let is_old = |it: &&Record| now.saturating_sub(it.millis) > rules.max_age_millis;
+        // A record that the function rejects must not hold the lane up after the stream has lost it.
+        let max_age = match self.calls {
+            0 => rules.max_age_millis,
+            _ => rules.max_age_millis.min(STREAM_MILLIS),
+        };
+        let is_old = |it: &&Record| now.saturating_sub(it.millis) > max_age;
         let old = records.iter().take_while(is_old).count();
         let condition = if self.calls > rules.max_retries {
             Condition::RetryAttemptsExhausted

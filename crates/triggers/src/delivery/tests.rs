@@ -169,6 +169,24 @@ fn only_old_records_are_dropped_and_no_window_makes_them_old() {
 }
 
 #[test]
+fn a_rejected_record_stops_the_reads_until_the_stream_has_lost_it() {
+    let (it, day) = (&mut delivery(|_| {}), model::limits::STREAM_MILLIS);
+    push(it, 1..=1, 0);
+    call(it, Outcome::failed("bad"), 0);
+    assert!(!it.wants_records());
+    call(it, Outcome::failed("bad"), day);
+    assert_eq!(
+        dropped(it, 2 * day),
+        (vec![1], Condition::RecordAgeExceeded, 2)
+    );
+    it.reported(0);
+    assert!(it.wants_records());
+    // Age alone drops nothing, because the router's clock may be wrong.
+    push(it, 2..=2, 0);
+    assert_eq!(call(it, Outcome::Success, 2 * day), [2]);
+}
+
+#[test]
 fn a_failing_lane_holds_up_the_safe_position_but_no_other_lane() {
     let it = &mut delivery(|it| it.parallelization = 2);
     push(it, 1..=4, 0);
