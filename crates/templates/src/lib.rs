@@ -144,6 +144,16 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
         stack.spend(&stack.root, 0)?;
         found.warnings.extend(stack.warnings.take());
     }
+    let mut places = BTreeMap::new();
+    for table in &found.tables {
+        if let Some(Place { file, line }) = places.insert(&table.name, &table.at) {
+            let name = quoted(&table.name);
+            let text = format!(
+                "table {name} is also defined in {file}, line {line}: both become one table"
+            );
+            found.warnings.push(table.at.error(text).to_string());
+        }
+    }
     for name in parameters.keys() {
         if !stacks.iter().any(|stack| stack.knows_parameter(name)) {
             let name = quoted(name);

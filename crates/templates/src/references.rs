@@ -104,7 +104,7 @@ impl Stack<'_> {
             .and_then(|it| it.split("::").next());
         Ok(match (kind, service, attribute) {
             ("AWS::Lambda::Function" | SAM_FUNCTION | SERVERLESS_FUNCTION, ..) => {
-                let name = self.function_name(resource);
+                let name = self.function_name(resource)?;
                 Some(if attribute.is_empty() {
                     name
                 } else {
@@ -133,13 +133,15 @@ impl Stack<'_> {
 
     /// The name in a property, or else the logical id.
     pub(crate) fn name(&self, resource: &Resource, property: &str) -> Result<String> {
+        self.spend(&resource.node, resource.key.len())?;
         let name = self.member(&resource.properties(), property)?.present();
         name.map_or_else(|| Ok(resource.key.clone()), |it| self.final_text(&it))
     }
 
     /// A function's name at AWS. If that can't be resolved, its name in the template is enough.
-    pub(crate) fn function_name(&self, function: &Resource) -> String {
+    pub(crate) fn function_name(&self, function: &Resource) -> Result<String> {
         let key = &function.key;
+        self.spend(&function.node, key.len())?;
         let name = if function.kind != SERVERLESS_FUNCTION {
             self.name(function, "FunctionName")
         } else if let Some(name) = function.node.get("name").present() {
@@ -151,7 +153,7 @@ impl Stack<'_> {
         self.function_keys
             .borrow_mut()
             .insert(name.clone(), key.clone());
-        name
+        Ok(name)
     }
 
     pub(crate) fn import(&self, at: &Node, name: &str) -> Result<Node> {

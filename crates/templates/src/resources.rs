@@ -107,7 +107,7 @@ impl Stack<'_> {
 
     /// The copies that `Fn::ForEach` makes of its body, if that may have a table or a trigger.
     fn unroll(&self, arguments: &Node) -> Result<Vec<Node>> {
-        if !is_needed(arguments) {
+        if !self.is_needed(arguments)? {
             return Ok(Vec::new());
         }
         let [name, values, body] = self.arguments("Fn::ForEach", arguments)?;
@@ -116,6 +116,22 @@ impl Stack<'_> {
             .iter()
             .map(|it| self.bind(&body, &name, &self.text(it)?))
             .collect()
+    }
+
+    fn is_needed(&self, node: &Node) -> Result<bool> {
+        self.spend(node, 0)?;
+        let decide = |it: &Node| match self.is_needed(it) {
+            Ok(false) => None,
+            decided => Some(decided),
+        };
+        match &*node.kind {
+            Kind::List(elements) => elements.iter().find_map(decide).unwrap_or(Ok(false)),
+            Kind::Map(members) => members.values().find_map(decide).unwrap_or(Ok(false)),
+            _ => Ok(matches!(
+                node.as_str(),
+                Some(TABLE | GLOBAL_TABLE | SIMPLE_TABLE | MAPPING | "DynamoDB")
+            )),
+        }
     }
 
     /// A copy with a value in place of a loop's variable.
@@ -168,17 +184,6 @@ impl Stack<'_> {
             .present()
             .or_else(|| node.get("condition").present());
         name.map_or(Ok(true), |name| self.condition(&name))
-    }
-}
-
-fn is_needed(node: &Node) -> bool {
-    match &*node.kind {
-        Kind::List(elements) => elements.iter().any(is_needed),
-        Kind::Map(members) => members.values().any(is_needed),
-        _ => matches!(
-            node.as_str(),
-            Some(TABLE | GLOBAL_TABLE | SIMPLE_TABLE | MAPPING | "DynamoDB")
-        ),
     }
 }
 

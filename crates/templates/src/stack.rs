@@ -120,6 +120,8 @@ impl<'a> Stack<'a> {
     pub(crate) fn resolve(&self, node: &Node) -> Result<Node> {
         self.nested(node, || {
             let node = self.expand(node)?;
+            // A short variable may stand for a long text, which the caller reads or copies.
+            self.spend(&node, node.as_str().map_or(0, str::len))?;
             match node.as_call() {
                 Some((name, argument)) => self.resolve(&self.call(&node, name, argument)?),
                 None => Ok(node),

@@ -170,6 +170,33 @@ fn growth_and_nesting_are_bounded() {
 }
 
 #[test]
+fn each_use_of_a_large_value_counts() {
+    let (long, uses) = ("x".repeat(100_000), "'${self:b}',".repeat(400));
+    let arn = "arn: 'arn:aws:dynamodb:r:1:table/t/stream/s'";
+    let stream = format!("{{stream: {{{arn}, filterPatterns: [[{uses}]]}}}}");
+    let many = "x,".repeat(2000);
+    for text in [
+        format!("b: {long}\nfunctions: {{f: {{events: [{stream}]}}}}"),
+        format!("b: {{stream: {{{arn}}}}}\nfunctions:\n  ? {long}\n  : events: [{uses}]"),
+        format!("b: {{Resources: {{'Fn::ForEach::A': [{many}]}}}}\nresources: [{uses}]"),
+    ] {
+        let found = outcome(&format!("service: s\n{text}"));
+        assert!(found.contains("grow too large"), "{found}");
+    }
+}
+
+#[test]
+fn a_table_in_two_templates_gives_a_warning() {
+    let text = "Resources: {Birds: {Type: 'AWS::DynamoDB::Table'}}";
+    let found = read(
+        &[template("a", text), template("b", text)],
+        &Parameters::new(),
+    );
+    let expected = "b, line 1: table `Birds` is also defined in a, line 1: both become one table";
+    assert_eq!(found.unwrap().warnings, [expected]);
+}
+
+#[test]
 fn all_types_of_tables_get_their_settings() {
     let text = "Metadata: &shared
   TableName: replaced

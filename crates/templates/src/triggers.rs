@@ -67,7 +67,7 @@ impl Stack<'_> {
             table,
             &function,
             self.lambda_settings(&properties)?,
-        )))
+        )?))
     }
 
     fn of_sam(&self, function: &Resource) -> Result<Vec<Trigger>> {
@@ -87,7 +87,8 @@ impl Stack<'_> {
                 let table =
                     table.ok_or_else(|| stream.error("`Stream` is no stream of DynamoDB"))?;
                 let settings = self.lambda_settings(&properties)?;
-                triggers.push(self.trigger(&event, table, &self.function_name(function), settings));
+                let function = self.function_name(function)?;
+                triggers.push(self.trigger(&event, table, &function, settings)?);
             }
         }
         Ok(triggers)
@@ -107,12 +108,8 @@ impl Stack<'_> {
                 && let Some(table) = self.table_of(&arn_in(&stream))?
             {
                 let settings = self.serverless_settings(&stream)?;
-                triggers.push(self.trigger(
-                    &stream,
-                    table,
-                    &self.function_name(function),
-                    settings,
-                ));
+                let function = self.function_name(function)?;
+                triggers.push(self.trigger(&stream, table, &function, settings)?);
             }
         }
         Ok(triggers)
@@ -135,7 +132,13 @@ impl Stack<'_> {
     }
 
     /// Takes a function's name or ARN, also with a version or an alias.
-    fn trigger(&self, at: &Node, table: String, function: &str, settings: Value) -> Trigger {
+    fn trigger(
+        &self,
+        at: &Node,
+        table: String,
+        function: &str,
+        settings: Value,
+    ) -> Result<Trigger> {
         let name = function
             .split_once(":function:")
             .map_or(function, |it| it.1);
@@ -143,12 +146,13 @@ impl Stack<'_> {
         let mut function_names = vec![name.to_owned()];
         function_names.extend(self.function_keys.borrow().get(name).cloned());
         function_names.dedup();
-        Trigger {
+        self.spend(at, function_names.iter().map(String::len).sum())?;
+        Ok(Trigger {
             at: at.at.clone(),
             table,
             function_names,
             settings,
-        }
+        })
     }
 
     fn lambda_settings(&self, properties: &Node) -> Result<Value> {

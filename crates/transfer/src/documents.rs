@@ -20,7 +20,7 @@ const MAX_ARRAYS: usize = 4;
 /// Returns the number of lines.
 pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Problem> {
     let mut scanner = Scanner::new(text);
-    if let Some(text) = template::yaml(&mut scanner)? {
+    if let Some(text) = template::yaml(&mut scanner, to.skipped())? {
         to.template(1, text)?;
         scanner.advance(scanner.unread().len());
     }
@@ -87,7 +87,10 @@ fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> R
             return Err(Problem::at(line, "the model is larger than 16 MiB"));
         }
         Shape::Model => model(line, scanner.value(length)?, to)?,
-        Shape::Template => to.template(line, scanner.value(length)?.to_owned())?,
+        Shape::Template => {
+            let text = scanner.value(length).map_err(Problem::in_template)?;
+            to.template(line, text.to_owned())?;
+        }
         Shape::Page => return page(scanner, to),
         Shape::Batch(tables) => return batch(scanner, to, tables),
         Shape::Request(tables) => return request(scanner, to, &tables),

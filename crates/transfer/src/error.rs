@@ -11,6 +11,8 @@ pub struct Error {
     /// If a whole file must be replaced: the number of lines before it. Another attempt must not
     /// skip more.
     pub restart: Option<u64>,
+    /// Whether a template is wrong.
+    pub is_in_template: bool,
 }
 
 impl Error {
@@ -18,6 +20,7 @@ impl Error {
         Self {
             message: format!("{place}: {problem}"),
             restart: None,
+            is_in_template: false,
         }
     }
 }
@@ -29,6 +32,7 @@ pub(crate) struct Problem {
     pub(crate) text: String,
     /// The lines before it may be wrong too: gzip checks its data only at the end.
     pub(crate) spoils_file: bool,
+    pub(crate) is_in_template: bool,
 }
 
 impl Problem {
@@ -38,6 +42,14 @@ impl Problem {
             line,
             text,
             spoils_file: false,
+            is_in_template: false,
+        }
+    }
+
+    pub(crate) fn in_template(self) -> Self {
+        Self {
+            is_in_template: true,
+            ..self
         }
     }
 

@@ -164,7 +164,7 @@ impl Input {
             if let (Format::Json, None, [(path, _)]) =
                 (&options.format, &source.name, &source.files[..])
                 && path != Path::new(STDIN)
-                && let Some(template) = template::in_file(path)?
+                && let Some(template) = template::in_file(path, options.skip)?
             {
                 templates.push(template);
             } else {
@@ -174,6 +174,7 @@ impl Input {
         to.templates(&templates, 0).map_err(|error| Error {
             message: error.to_string(),
             restart: None,
+            is_in_template: true,
         })?;
         Ok(others)
     }
@@ -190,6 +191,7 @@ impl Input {
             let table = table.map_err(|message| Error {
                 message,
                 restart: None,
+                is_in_template: false,
             })?;
             let Some(table) = table else { return Ok(()) };
             if let Some((file, definition)) = &source.definition {
@@ -248,6 +250,7 @@ impl Input {
         });
         let lines = lines.map_err(|problem| Error {
             restart: problem.spoils_file.then_some(to.offset),
+            is_in_template: problem.is_in_template,
             ..Error::new(to.place(problem.line), problem.text)
         })?;
         to.offset += lines;
@@ -295,6 +298,11 @@ impl Receiver<'_> {
             line,
             offset: self.offset + line - 1,
         }
+    }
+
+    /// How many first lines of this file are left out.
+    pub(crate) fn skipped(&self) -> u64 {
+        self.skip.saturating_sub(self.offset)
     }
 
     pub(crate) fn skips(&self, line: u64) -> bool {

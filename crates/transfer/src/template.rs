@@ -47,7 +47,7 @@ pub(crate) fn new(file: &str, line: u64, text: String) -> Template {
 }
 
 /// The whole text, if it is a template in YAML. The scanner stays at its start.
-pub(crate) fn yaml(scanner: &mut Scanner<'_>) -> Result<Option<String>, Problem> {
+pub(crate) fn yaml(scanner: &mut Scanner<'_>, skip: u64) -> Result<Option<String>, Problem> {
     // JSON in a pipe must not wait for more than its first byte.
     for wanted in 1..MAX_BLANKS {
         let start = scanner.look_ahead(wanted)?;
@@ -61,18 +61,32 @@ pub(crate) fn yaml(scanner: &mut Scanner<'_>) -> Result<Option<String>, Problem>
     let valid = scanner.look_ahead(MAX_BYTES + 4)?.len();
     let bytes = scanner.unread();
     let text = String::from_utf8_lossy(bytes);
-    if shape::foreign(bytes).is_some() || !templates::is_yaml_template(&text) {
+    if shape::foreign(bytes).is_some()
+        || !templates::is_yaml_template(&text)
+        || is_json_below_header(&text, skip)
+    {
         return Ok(None);
     }
     if valid < bytes.len().min(MAX_BYTES) {
-        return Err(Problem::at(1 + newlines(&bytes[..valid]), NO_UTF_8));
+        return Err(Problem::at(1 + newlines(&bytes[..valid]), NO_UTF_8).in_template());
     }
     Ok(Some(text.into_owned()))
 }
 
+/// Skipped lines may look like YAML. But a template has no bracket at the margin, and an import
+/// that continues with `skip` still needs its templates.
+fn is_json_below_header(text: &str, skip: u64) -> bool {
+    let rest = text
+        .lines()
+        .skip(usize::try_from(skip).unwrap_or(usize::MAX));
+    let mut rest = rest.map(str::trim).filter(|it| !it.is_empty()).peekable();
+    let has_only_items = rest.peek().is_some() && rest.all(|it| it.starts_with("{\""));
+    skip > 0 && (has_only_items || text.lines().any(|it| it.starts_with(['{', '['])))
+}
+
 /// The template, if a regular file has one and nothing else. Other files get their errors when it
 /// is their turn.
-pub(crate) fn in_file(path: &Path) -> Result<Option<Template>, Error> {
+pub(crate) fn in_file(path: &Path, skip: u64) -> Result<Option<Template>, Error> {
     let opened = path
         .is_file()
         .then(|| text::decode(Box::new(File::open(path)?)));
@@ -80,19 +94,19 @@ pub(crate) fn in_file(path: &Path) -> Result<Option<Template>, Error> {
         return Ok(None);
     };
     let (mut scanner, file) = (Scanner::new(text), path.to_string_lossy());
-    match whole(&mut scanner) {
+    match whole(&mut scanner, skip) {
         Ok(found) => Ok(found.map(|(line, text)| new(&file, line, text))),
         Err(problem) if problem.spoils_file => Ok(None),
-        Err(problem) => Err(Error::new(
-            format!("{file}, line {}", problem.line),
-            problem.text,
-        )),
+        Err(problem) => Err(Error {
+            is_in_template: problem.is_in_template,
+            ..Error::new(format!("{file}, line {}", problem.line), problem.text)
+        }),
     }
 }
 
 /// The first line and the text of a template.
-fn whole(scanner: &mut Scanner<'_>) -> Result<Option<(u64, String)>, Problem> {
-    if let Some(text) = yaml(scanner)? {
+fn whole(scanner: &mut Scanner<'_>, skip: u64) -> Result<Option<(u64, String)>, Problem> {
+    if let Some(text) = yaml(scanner, skip)? {
         return Ok(Some((1, text)));
     }
     if scanner.peek()? != Some(b'{') {
@@ -102,7 +116,10 @@ fn whole(scanner: &mut Scanner<'_>) -> Result<Option<(u64, String)>, Problem> {
     if !matches!(shape::of(scanner.preview(length)), Shape::Template) {
         return Ok(None);
     }
-    let text = scanner.value(length)?.to_owned();
+    let text = scanner
+        .value(length)
+        .map_err(Problem::in_template)?
+        .to_owned();
     scanner.advance(length);
     Ok(scanner.peek()?.is_none().then_some((line, text)))
 }
@@ -114,9 +131,9 @@ impl Receiver<'_> {
         let taken = self.templates(&[new(&here.file, line, text)], here.offset);
         taken.map_err(|error| {
             if error.at.file == here.file {
-                Problem::at(error.at.line, error.text)
+                Problem::at(error.at.line, error.text).in_template()
             } else {
-                Problem::at(line, error.to_string())
+                Problem::at(line, error.to_string()).in_template()
             }
         })
     }

@@ -209,6 +209,12 @@ fn skipped_lines_may_be_damaged_and_still_define_the_table() {
         ("{\"Table\":{KEYS}}\n{\"id\":{\"S\nBOB", "t defined t BOB"),
         ("{\n\"Items\":[ADA,\nBOB]}", "t BOB"),
         ("ADA\n\nBOB", "t BOB"),
+        ("service: orders\nADA\nBOB", "t BOB"),
+        ("service: orders\n\n  BOB", "t BOB"),
+        (
+            "Resources:\n  t:\n    {Type: 'AWS::Serverless::SimpleTable'}",
+            "t defined",
+        ),
         (
             "{\"TableName\":\"t\",\"Item\":ADA}\n\n{\"TableName\":\"u\",\"Item\":BOB}",
             "",

@@ -200,6 +200,8 @@ fn advice(failure: &Failure, import: &Import<'_>, is_dry: bool) -> String {
     let (items, skip) = (count(import.items()), import.done);
     if is_dry {
         format!("{remedy}; nothing was written")
+    } else if import.has_bad_template && import.created.is_empty() && import.items() == 0 {
+        "nothing was created".to_owned()
     } else if is_missing && import.items() == 0 {
         remedy
     } else {

@@ -21,7 +21,8 @@ const NAME_RULE: &str = "NAME has 1 to 64 letters, digits, `-` and `_`";
 #[group(id = "trigger_settings")]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
-    /// A function for triggers, which gets events by POST. May be repeated
+    /// A function for triggers, which gets events by POST. May be repeated. Commas separate
+    /// functions: write %2C in a URL
     #[arg(
         long,
         value_name = "NAME=URL",

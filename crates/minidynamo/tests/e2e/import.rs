@@ -87,12 +87,23 @@ async fn the_example_calls_its_handler_and_a_faulty_template_creates_nothing() {
         ("KEYS_ONLY", "SOME"),
         ("BatchSize: 10", "BatchSize: 0"),
     ] {
-        import(old, new).await.assert_failed(2, "t.yaml, line ");
+        let failed = import(old, new).await;
+        assert!(failed.stderr.ends_with("; nothing was created\n"), "{new}");
+        failed.assert_failed(2, "t.yaml, line ");
     }
     let tables = http.call("ListTables", json!({}), "").await;
     assert_eq!(tables["TableNames"], json!(["orders-qa"]));
     let other = import("Kitchen", "Bakery").await;
     assert_eq!(other.code, 0, "{}", other.stderr);
     assert!(other.stderr.contains("--function Bakery=URL"));
+    let changed = import("NEW_IMAGE", "OLD_IMAGE").await;
+    assert!(changed.stderr.contains("another StreamViewType"));
+    let unfiltered = template.split("FilterCriteria").next().unwrap();
+    let changed = import(
+        &template,
+        &unfiltered.replace("Default: dev", "Default: qa"),
+    )
+    .await;
+    assert!(changed.stderr.contains("other settings: FilterCriteria"));
     local.terminate().await;
 }

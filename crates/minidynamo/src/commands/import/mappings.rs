@@ -10,6 +10,7 @@ use crate::commands::attributes::run as execute;
 use crate::failure::Failure;
 
 const DESTINATION: &str = "DestinationConfig";
+const FILTERS: &str = "FilterCriteria";
 /// Stands for a stream that does not exist yet.
 const ANY_STREAM: &str =
     "arn:aws:dynamodb:local:000000000000:table/any/stream/2030-01-01T00:00:00.000";
@@ -44,7 +45,7 @@ fn title(trigger: &Trigger) -> String {
     format!("{}: the trigger from {table} to {function}", trigger.at)
 }
 
-/// Creates the trigger, unless it exists. A missing stream or address only gives a warning.
+/// Creates the trigger, unless it exists. A missing stream, address or right only gives a warning.
 pub(super) async fn create(
     client: &Client,
     trigger: &Trigger,
@@ -70,6 +71,7 @@ pub(super) async fn create(
             return Ok(None);
         }
     }
+    let mut refusals = Vec::new();
     for name in &names {
         let request = request(trigger, &stream, name);
         match submit(
@@ -89,6 +91,9 @@ pub(super) async fn create(
             }
             // Another import was faster.
             Err(failure) if failure.reason == Reason::ConditionFailed.as_str() => return Ok(None),
+            Err(failure) if is_denied(&failure) => {
+                refusals.push(format!("as {name} ({})", failure.message))
+            }
             Err(failure)
                 if failure
                     .message
@@ -96,11 +101,20 @@ pub(super) async fn create(
             Err(failure) => return Err(failure),
         }
     }
+    if !refusals.is_empty() {
+        let refusals = refusals.join(" and ");
+        warn(&format!("is left out, because it is refused {refusals}"));
+        return Ok(None);
+    }
     let name = names.last().map_or("NAME", |it| it.as_str());
     warn(&format!(
         "is left out, because the function has no address: start the server with --function {name}=URL"
     ));
     Ok(None)
+}
+
+fn is_denied(failure: &Failure) -> bool {
+    failure.reason == Reason::PermissionDenied.as_str()
 }
 
 /// If the router refuses the destination, this tries again without it.
@@ -115,7 +129,9 @@ async fn submit(
         let mut whole = request.clone();
         whole[DESTINATION] = destination.clone();
         match execute(client, operation, &whole).await {
-            Err(failure) if failure.reason == Reason::InvalidRequest.as_str() => {
+            Err(failure)
+                if failure.reason == Reason::InvalidRequest.as_str() || is_denied(&failure) =>
+            {
                 refusal = Some(failure.message);
             }
             result => return result,
@@ -142,17 +158,26 @@ async fn stream_of(client: &Client, table: &str) -> Result<Option<String>, Failu
         .map(str::to_owned))
 }
 
-/// The names of the wanted settings that an existing trigger does not have.
+/// The names of the wanted settings that an existing trigger does not have. No filter is a
+/// setting too.
 fn differences<'a>(wanted: &'a Value, existing: &Value) -> Vec<&'a str> {
     let differs = |(name, value): &(&String, &Value)| match name.as_str() {
-        DESTINATION => false,
+        DESTINATION | FILTERS => false,
         "Enabled" => **value == (existing["State"] == "Disabled"),
         name => existing[name] != **value,
     };
+    let filters = |of: &Value| {
+        of[FILTERS]["Filters"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default()
+    };
+    let has_other_filters = filters(wanted) != filters(existing);
     let wanted = wanted.as_object().into_iter().flatten();
     wanted
         .filter(differs)
         .map(|(name, _)| name.as_str())
+        .chain(has_other_filters.then_some(FILTERS))
         .collect()
 }
 

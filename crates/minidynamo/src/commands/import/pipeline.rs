@@ -32,6 +32,8 @@ pub(super) struct Import<'a> {
     pub(super) warnings: Vec<String>,
     /// The number of lines whose items are all written.
     pub(super) done: u64,
+    /// Whether an error in a template has ended the import.
+    pub(super) has_bad_template: bool,
 }
 
 pub(super) struct Table {
@@ -88,6 +90,7 @@ impl<'a> Import<'a> {
             missing: None,
             warnings: Vec::new(),
             done: 0,
+            has_bad_template: false,
         }
     }
 
@@ -153,6 +156,7 @@ impl<'a> Import<'a> {
                 Some(Event::End(Ok(()))) => return Ok(()),
                 Some(Event::End(Err(error))) => {
                     self.done = self.done.min(error.restart.unwrap_or(u64::MAX));
+                    self.has_bad_template = error.is_in_template;
                     return Err(Failure::usage(error.message));
                 }
                 None => {}
@@ -194,13 +198,7 @@ impl<'a> Import<'a> {
 
     /// Checks all that templates define, and then creates their missing tables.
     async fn deploy(&mut self, application: Application, skip: u64) -> Result<(), Failure> {
-        for (name, definition, at) in &application.tables {
-            tables::check(name, definition).map_err(|error| {
-                let text = format!("{at}: table {name}: {}", error.message);
-                Failure::usage(text.replace(char::is_control, " "))
-            })?;
-        }
-        application.triggers.iter().try_for_each(mappings::check)?;
+        check(&application).inspect_err(|_| self.has_bad_template = true)?;
         self.triggers.extend(application.triggers);
         for (name, mut definition, at) in application.tables {
             let recovery = tables::take_recovery(&mut definition);
@@ -270,4 +268,14 @@ impl<'a> Import<'a> {
         }
         Ok(())
     }
+}
+
+fn check(application: &Application) -> Result<(), Failure> {
+    for (name, definition, at) in &application.tables {
+        tables::check(name, definition).map_err(|error| {
+            let text = format!("{at}: table {name}: {}", error.message);
+            Failure::usage(text.replace(char::is_control, " "))
+        })?;
+    }
+    application.triggers.iter().try_for_each(mappings::check)
 }

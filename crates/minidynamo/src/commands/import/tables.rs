@@ -219,6 +219,12 @@ pub(super) async fn lacking(
         ),
         (elements(&wanted[LOCAL]).any(lacks), "a missing local index"),
         (has_stream(wanted) && !has_stream(table), "no stream"),
+        (
+            has_stream(wanted)
+                && has_stream(table)
+                && wanted[STREAM]["StreamViewType"] != table[STREAM]["StreamViewType"],
+            "another StreamViewType",
+        ),
         (lacks_expiry, "not the same expiry"),
         (
             wanted[PROTECTION] == true && table[PROTECTION] != true,
