@@ -92,7 +92,7 @@ pub(super) async fn create(
             // Another import was faster.
             Err(failure) if failure.reason == Reason::ConditionFailed.as_str() => return Ok(None),
             Err(failure) if is_denied(&failure) => {
-                refusals.push(format!("as {name} ({})", failure.message))
+                refusals.push(format!("as {name} ({})", failure.message));
             }
             Err(failure)
                 if failure
