@@ -1730,7 +1730,7 @@ catalogue! {
         mistake: "A new trigger reads a shard beside its unfinished parent.",
         violates: "a function gets the changes of a key in order",
         needs: "a trigger that is created with TRIM_HORIZON after a split",
-        caught_by: Ci("triggers", "trigger-skips-nothing"),
+        caught_by: Test("router"),
     }
     TriggerTakesOverAtOnce "trigger-takes-over-at-once" {
         mistake: "A router takes over a trigger without waiting for the calls of its lost owner.",
