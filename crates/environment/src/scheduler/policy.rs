@@ -6,7 +6,7 @@
 //! | clients | window | background work |
 //! |---|---|---|
 //! | none | | no limit |
-//! | one flood | at least [`LONE_WAVES`]; for bulk writes the widest | a small share |
+//! | one flood | at least [`LONE_WAVES`]; for scans [`USUAL_WAVES`], for bulk writes the widest | a small share |
 //! | several floods | at least [`USUAL_WAVES`] | a small share |
 //! | floods and light clients | at least one wave | a small share, in small steps |
 //! | light clients | at least [`USUAL_WAVES`] | up to half of the cores, in small steps |
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::queues::Queues;
+use super::queues::{Lane, Queues};
 use super::slices::{Slices, WHOLE};
 use super::{Demand, Waiter};
 
@@ -167,8 +167,9 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         let least = match (self.all.has_light_clients(), self.own.floods()) {
             (true, 1..) => wave,
             // They get quicker with every further item in an entry.
-            _ if is_alone && self.queues.has_bulk_load => widest,
-            _ if is_alone => LONE_WAVES * wave,
+            _ if is_alone && self.queues.flooded.contains(&Lane::BulkWrite) => widest,
+            // A few pages of a scan fill a machine.
+            _ if is_alone && !self.queues.flooded.contains(&Lane::Scan) => LONE_WAVES * wave,
             _ => usual,
         };
         let (window, peak) = (self.queues.window, self.queues.take_peak());

@@ -190,8 +190,8 @@ impl<W> Queue<W> {
 /// See the [module](self).
 pub(super) struct Queues<W> {
     pub(super) window: u64,
-    /// Whether bulk writes were a flood in the last period.
-    pub(super) has_bulk_load: bool,
+    /// The lanes of the last period's floods.
+    pub(super) flooded: BTreeSet<Lane>,
     allowance: Allowance,
     pub(super) wave: u64,
     flows: BTreeMap<Flow, Queue<W>>,
@@ -212,7 +212,7 @@ impl<W: Waiter> Queues<W> {
     pub(super) fn new(wave: u64, window: u64) -> Self {
         Self {
             window,
-            has_bulk_load: false,
+            flooded: BTreeSet::new(),
             allowance: Allowance::default(),
             resting: Vec::new(),
             wave: wave.max(1),
@@ -337,14 +337,14 @@ impl<W: Waiter> Queues<W> {
     /// Begins the next period, and says which clients there are.
     pub(super) fn end_period(&mut self) -> Demand {
         let (period, wave, mut demand) = (self.period, self.wave, Demand::NONE);
-        self.has_bulk_load = false;
+        self.flooded.clear();
         self.flows.retain(|flow, queue| {
             let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
             if std::mem::take(&mut queue.asked).max(backlog) > FLOOD * wave {
                 queue.flooded = Some(period);
             }
             if queue.has_flooded(FLOOD_PERIODS, period) {
-                self.has_bulk_load |= flow.lane == Lane::BulkWrite;
+                self.flooded.insert(flow.lane);
                 let is_bulk = u64::from(flow.lane >= Lane::Scan);
                 demand = demand | Demand::CLIENTS | Demand::flood(flow.tenant ^ is_bulk);
             } else if queue.born < period && !queue.has_flooded(SUSPECT_PERIODS, period) {

@@ -158,7 +158,7 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_lone_bulk_load_gets_the_widest_window_of_a_full_machine() {
-    for (lane, waves) in [(Lane::Scan, 36), (Lane::BulkWrite, 256)] {
+    for (lane, waves) in [(Lane::Scan, 8), (Lane::Write, 36), (Lane::BulkWrite, 256)] {
         let mut rig = Rig::full();
         rig.repeat(300, move |scheduler| async move {
             let (flow, deadline) = (Flow { tenant: 1, lane }, Instant::now() + 10 * SECOND);
