@@ -21,7 +21,7 @@
 //! | [`background`] | has the tools for work that outlasts a request |
 //! | [`backups`] | writes archives to the backup store, and restores tables from them |
 //! | [`jobs`] | exports tables to buckets, and imports them |
-//! | [`triggers`](self::triggers) | sends the records of streams to functions |
+//! | [`triggers`] | sends the records of streams to functions |
 //! | [`duties`] | runs this router's share of the backups and jobs |
 //! | [`admin`] | holds the handles that `tables`, `cluster` and `backups` need |
 //! | [`placement`] | chooses the nodes for a new table's shards |
