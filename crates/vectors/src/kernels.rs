@@ -84,7 +84,7 @@ pub(crate) fn between(labels: &[u64; BLOCK], low: u64, high: u64) -> u64 {
     dispatch!(Level::new(), _simd => {
         let mut found = 0;
         for (lane, &label) in labels.iter().enumerate() {
-            found |= u64::from((low <= label) & (label <= high)) << lane;
+            found |= u64::from((low..=high).contains(&label)) << lane;
         }
         found
     })
