@@ -27,7 +27,8 @@ impl Client {
             | "ListTables"
             | "ListTagsOfResource"
             | "Query"
-            | "Scan" => Kind::Read,
+            | "Scan"
+            | "SearchVectors" => Kind::Read,
             // Has the same effect if it is sent twice.
             "BatchWriteItem" => Kind::Write,
             _ => Kind::Once,

@@ -129,6 +129,8 @@ pub enum Command {
     Delete(commands::delete::Args),
     /// List the items of a table
     Scan(commands::scan::Args),
+    /// Find the items that are nearest to a vector or to an item
+    Search(commands::search::Args),
     /// Write several items atomically
     TransactPut(commands::transact_put::Args),
     /// Write, delete and check several items atomically

@@ -27,6 +27,7 @@ pub mod quarantined;
 pub mod recover_shard;
 pub mod restore;
 pub mod scan;
+pub mod search;
 pub mod split_shard;
 pub mod sql;
 pub mod status;

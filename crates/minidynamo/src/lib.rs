@@ -99,6 +99,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::Delete(args) => Context::run(&cli.client, async |context| {
             commands::delete::run(args, &context).await
         }),
+        Command::Search(args) => Context::run(&cli.client, async |context| {
+            commands::search::run(&args, &context).await
+        }),
         Command::Scan(args) => Context::run(&cli.client, async |context| {
             commands::scan::run(args, &context).await
         }),

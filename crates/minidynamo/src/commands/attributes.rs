@@ -21,6 +21,11 @@ impl ItemTable {
     pub(super) async fn describe(client: &Client, table: &str) -> Result<Self, Failure> {
         let request = json!({ "TableName": table });
         let description = run(client, "DescribeTable", &request).await?;
+        Ok(Self::of(table, &description))
+    }
+
+    /// Takes the key attributes from the answer of `DescribeTable`.
+    pub(super) fn of(table: &str, description: &Value) -> Self {
         let text = |value: &Value, member: &str| value[member].as_str().unwrap_or("").to_owned();
         let list = |member: &str| description["Table"][member].as_array().cloned();
         let types = list("AttributeDefinitions").unwrap_or_default();
@@ -31,10 +36,10 @@ impl ItemTable {
             let kind = found.map(|found| text(found, "AttributeType"));
             (name, kind.unwrap_or_default())
         });
-        Ok(Self {
+        Self {
             name: table.to_owned(),
             keys: keys.collect(),
-        })
+        }
     }
 
     /// The table, if the error of a command for plain values means that its items have attributes.
@@ -144,6 +149,12 @@ pub(super) fn parse(text: &str, what: &str) -> Result<Value, Failure> {
         Ok(value) => typed(value, what),
         Err(_) => Err(untyped(what)),
     }
+}
+
+/// Parses the value for a `?`.
+pub(super) fn parameter(text: &str) -> Result<Value, &'static str> {
+    let value = serde_json::from_str(text).ok().filter(Value::is_object);
+    value.ok_or(r#"a parameter is JSON with a type, like {"S":"ada"}"#)
 }
 
 /// Checks that each attribute has a type.

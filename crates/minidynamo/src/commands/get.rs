@@ -72,7 +72,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-fn not_found(table: &str, key: &[u8]) -> Failure {
+pub(super) fn not_found(table: &str, key: &[u8]) -> Failure {
     let shown = String::from_utf8_lossy(key);
     Failure::key_not_found(format!("no item with key `{shown}` in table `{table}`"))
 }

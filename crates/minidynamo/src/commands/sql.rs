@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use self::mistake::Mistake;
 use self::split::{Splitter, Statement};
 use super::Context;
-use super::attributes::ItemTable;
+use super::attributes::{ItemTable, parameter};
 use super::pages::Page;
 use crate::failure::Failure;
 use crate::output;
@@ -56,11 +56,6 @@ pub struct Args {
     /// Show whole values, even if lines are wider than the terminal
     #[arg(long)]
     pub wide: bool,
-}
-
-fn parameter(text: &str) -> Result<Value, &'static str> {
-    let value = serde_json::from_str(text).ok().filter(Value::is_object);
-    value.ok_or(r#"a parameter is JSON with a type, like {"S":"ada"}"#)
 }
 
 /// Runs the statements, and prints the items that they return.
