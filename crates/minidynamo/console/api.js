@@ -25,9 +25,11 @@
  * @typedef {{AttributeName: string, KeyType: "HASH" | "RANGE"}} KeyElement
  * @typedef {{IndexName: string, KeySchema: KeyElement[], Projection: {ProjectionType: string}, IndexStatus?: string,
  *   ItemCount: number, IndexSizeBytes: number}} Index
+ * @typedef {Omit<Index, "KeySchema"> & {VectorAttribute: {AttributeName: string}, Dimensions: number, DistanceFunction: string,
+ *   SearchSchema?: {AttributeName: string, SearchSchemaElementType: string}[]}} VectorIndex
  * @typedef {{TableName: string, TableArn: string, TableStatus: string, KeySchema: KeyElement[], ItemCount: number,
  *   AttributeDefinitions: {AttributeName: string, AttributeType: string}[], TableSizeBytes: number,
- *   CreationDateTime: number, GlobalSecondaryIndexes?: Index[], LocalSecondaryIndexes?: Index[],
+ *   CreationDateTime: number, GlobalSecondaryIndexes?: Index[], LocalSecondaryIndexes?: Index[], VectorIndexes?: VectorIndex[],
  *   DeletionProtectionEnabled?: boolean, BillingModeSummary?: {BillingMode: string},
  *   TableId: string, RestoreSummary?: {FailureMessage?: string}, LatestStreamArn?: string,
  *   StreamSpecification?: {StreamEnabled: boolean, StreamViewType: string}}} Table
@@ -153,6 +155,14 @@ export async function expiryAttribute(table) {
 }
 
 /** @param {Table} table */
+export function allIndexesOf(table) {
+  return [...indexesOf(table), ...(table.VectorIndexes ?? [])];
+}
+
+/**
+ * The indexes that a query or a scan can read.
+ * @param {Table} table
+ */
 export function indexesOf(table) {
   return [...(table.GlobalSecondaryIndexes ?? []), ...(table.LocalSecondaryIndexes ?? [])];
 }

@@ -10,6 +10,7 @@ import { itemsView } from "./views/items.js";
 import { loginView } from "./views/login.js";
 import { overview } from "./views/overview.js";
 import { partiqlView } from "./views/partiql.js";
+import { similarView } from "./views/similar.js";
 import { streamView } from "./views/stream.js";
 import { tableView } from "./views/table.js";
 import { tablesView } from "./views/tables.js";
@@ -23,6 +24,7 @@ const VIEWS = [
   [/^\/tables\/([\w.-]+)$/, tableView],
   [/^\/tables\/([\w.-]+)\/items$/, itemsView],
   [/^\/tables\/([\w.-]+)\/item$/, itemView],
+  [/^\/tables\/([\w.-]+)\/similar$/, similarView],
   [/^\/tables\/([\w.-]+)\/stream$/, streamView],
   [/^\/partiql$/, partiqlView],
   [/^\/backups$/, backupsView],

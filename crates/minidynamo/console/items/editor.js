@@ -4,6 +4,7 @@ import { describeTable, expiryAttribute } from "../api.js";
 import { ask, form, toast } from "../dialogs.js";
 import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
 import { address, go } from "../page.js";
+import { vectorOf } from "../tables/vectors.js";
 import { switcher } from "./grid.js";
 import { createItem, deleteItem, getItem, keyOf, keysOf, updateItem } from "./requests.js";
 import { JSON_FORMS, TYPES, expiryDate, fromText, isSame, keysFirst, parseItem, preview, toText, typeOf } from "./values.js";
@@ -159,8 +160,10 @@ export async function itemView(page, name) {
       done("Deleted the item.");
     });
   };
+  const hasVector = old && table.VectorIndexes?.some((index) => vectorOf(old, index));
   const buttons = [
     old && button("Delete", () => remove(old), { class: "destroys apart" }),
+    hasVector && button("Find similar items", () => go(address(["tables", name, "similar"], { key: key ?? "" }))),
     old && button("Reload", () => go(location.hash)),
     button("Cancel", () => go(list)),
     h("button", { class: "primary" }, "Save"),

@@ -14,6 +14,13 @@ import { JSON_FORMS, TYPES, attribute, expiryDate, keysFirst, preview, typeOf } 
  * @property {string} [scope] What a choice of columns holds for. By default, the table.
  * @property {(item: Item) => string} [link] The address of an item's editor.
  * @property {import("./search.js").Source} [source] Reads all results, if they have several pages.
+ * @property {Ranking} [ranking]
+ */
+/**
+ * @typedef {object} Ranking What a vector search adds to its items.
+ * @property {string} title What the scores are.
+ * @property {number[]} scores One for each item.
+ * @property {(item: Item) => string} similar The address of the search for items like this one.
  */
 
 /** The characters of JSON for a whole page, which its items share. */
@@ -43,7 +50,7 @@ export function switcher(label, choices, first, choose) {
  * @param {string[]} columns
  * @param {Origin} origin
  */
-function asTable(items, columns, { expiry, link }) {
+function asTable(items, columns, { keys, expiry, link, ranking }) {
   const rows = items.map((item) =>
     columns.map((name, column) => {
       const value = attribute(item, name);
@@ -54,7 +61,14 @@ function asTable(items, columns, { expiry, link }) {
       return link && column === 0 ? h("a", { ...attributes, href: link(item) }, text) : h("span", attributes, text);
     }),
   );
-  return dataTable("Items", columns.map((name) => preview({ S: name }, 40)), rows);
+  const titles = columns.map((name) => preview({ S: name }, 40));
+  if (!ranking) return dataTable("Items", titles, rows);
+  const afterKeys = columns.filter((name) => keys.includes(name)).length;
+  ranking.scores.forEach((score, position) => {
+    rows[position].splice(afterKeys, 0, h("span", { title: score }, score.toFixed(4)));
+    rows[position].push(h("a", { href: ranking.similar(items[position]) }, "Find similar"));
+  });
+  return dataTable("Items", [...titles.slice(0, afterKeys), { number: ranking.title }, ...titles.slice(afterKeys), ""], rows);
 }
 
 /**

@@ -46,10 +46,10 @@ function stepsOf(text) {
 }
 
 /**
- * @param {Search} search
- * @param {string[]} keyNames
+ * @param {Pick<Search, "keys" | "filters">} search
+ * @param {string[]} keyNames These are never read as paths.
  */
-function expressions({ keys, filters }, keyNames) {
+export function expressions({ keys, filters }, keyNames) {
   /** @type {Record<string, unknown>[]} */
   const [names, values] = [{}, {}];
   /** @type {(all: Record<string, unknown>, sign: string, meaning: unknown) => string} */

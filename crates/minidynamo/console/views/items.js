@@ -4,6 +4,7 @@ import { describeTable, expiryAttribute, indexesOf } from "../api.js";
 import { form } from "../dialogs.js";
 import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
 import { count, number } from "../format.js";
+import { FILTER_TYPES, attributeRow, comparison, conditionsOf, conditionsText, filledIn } from "../items/conditions.js";
 import { lastLists } from "../items/editor.js";
 import { itemGrid } from "../items/grid.js";
 import { keyNames, keyOf, keysOf } from "../items/requests.js";
@@ -14,7 +15,6 @@ import { address, go } from "../page.js";
 /** @typedef {import("../items/search.js").Condition} Condition */
 /** @typedef {import("../items/search.js").Search & {after: string, size: number, page: number}} Search */
 
-const FILTER_TYPES = ["S", "N", "B", "BOOL"];
 const PAGE_SIZES = [25, 50, 100, 300];
 const FIRST_PAGE = { after: "", page: 1 };
 
@@ -28,10 +28,9 @@ let pagedTo = "";
  * @param {Search} search
  */
 function addressOf(table, { index, keys, filters, descending, after, size, page }) {
-  const text = (/** @type {Condition[]} */ all) =>
-    all.length > 0 ? JSON.stringify(all.map((it) => [it.name, it.operator, it.type, ...it.values])) : "";
+  const conditions = { keys: conditionsText(keys), filters: conditionsText(filters) };
   const position = { size: size === PAGE_SIZES[0] ? "" : String(size), page: page > 1 ? String(page) : "", after };
-  return address(["tables", table, "items"], { index, keys: text(keys), filters: text(filters), order: descending ? "descending" : "", ...position });
+  return address(["tables", table, "items"], { index, ...conditions, order: descending ? "descending" : "", ...position });
 }
 
 /**
@@ -40,50 +39,19 @@ function addressOf(table, { index, keys, filters, descending, after, size, page 
  * @returns {Search}
  */
 function searchOf(parameters) {
-  const conditions = (/** @type {string} */ parameter) => {
-    /** @type {string[][]} */
-    const lists = JSON.parse(parameters.get(parameter) ?? "[]");
-    return lists.map((list) => list.map(String)).map(([name, operator, type, ...values]) => {
-      if (!Object.hasOwn(OPERATORS, operator) || !FILTER_TYPES.includes(type)) throw new Error("unknown operator or type");
-      return { name, operator, type, values };
-    });
-  };
-  try {
-    const [index, after] = [parameters.get("index") ?? "", parameters.get("after") ?? ""];
-    const size = PAGE_SIZES.find((it) => String(it) === parameters.get("size")) ?? PAGE_SIZES[0];
-    const page = after ? Math.max(parseInt(parameters.get("page") ?? "") || 2, 2) : 1;
-    return { index, after, size, page, keys: conditions("keys"), filters: conditions("filters"), descending: parameters.has("order") };
-  } catch {
-    throw new Error("The search in this address is damaged. Choose Items to begin another.");
-  }
-}
-
-/**
- * The fields for an operator and its values.
- * @param {string} label
- * @param {string[]} operators
- * @param {Condition | undefined} given
- */
-function comparison(label, operators, given) {
-  const choices = operators.map((it) => /** @type {[string, string]} */ ([it, OPERATORS[it][0]]));
-  const operator = select(choices, given?.operator, { class: "operator", "aria-label": `Operator for ${label}`, disabled: operators.length === 1 });
-  const values = ["Value", "Upper bound"].map((text, position) =>
-    input({ "aria-label": `${text} for ${label}`, placeholder: text.toLowerCase(), value: given?.values[position] }),
-  );
-  const needed = () => OPERATORS[operator.value][1];
-  operator.onchange = () => values.forEach((it, position) => (it.hidden = position >= needed()));
-  operator.dispatchEvent(new Event("change"));
-  return { elements: [operator, ...values], read: () => ({ operator: operator.value, values: values.slice(0, needed()).map((it) => it.value) }) };
+  const [keys, filters] = ["keys", "filters"].map((it) => conditionsOf(parameters.get(it)));
+  const [index, after] = [parameters.get("index") ?? "", parameters.get("after") ?? ""];
+  const size = PAGE_SIZES.find((it) => String(it) === parameters.get("size")) ?? PAGE_SIZES[0];
+  const page = after ? Math.max(parseInt(parameters.get("page") ?? "") || 2, 2) : 1;
+  return { index, after, size, page, keys, filters, descending: parameters.has("order") };
 }
 
 /**
  * @param {{name: string, type: string, isSort: boolean}} key
  * @param {Condition | undefined} given
  */
-function keyRow({ name, type, isSort }, given) {
-  const { elements, read } = comparison(name, Object.keys(OPERATORS).slice(0, isSort ? 7 : 1), given);
-  const label = h("span", { class: "subject" }, h("strong", {}, name), h("span", { class: "hint" }, ` ${isSort ? "sort" : "partition"} key`));
-  return { element: h("div", { class: "row" }, label, elements), read: () => ({ name, type, ...read() }) };
+function keyRow(key, given) {
+  return attributeRow(key, key.isSort ? "sort key" : "partition key", Object.keys(OPERATORS).slice(0, key.isSort ? 7 : 1), given);
 }
 
 /** @param {Condition} [given] */
@@ -121,14 +89,14 @@ function searchForm(table, search) {
   };
   const buttons = [
     h("span", { class: "hint apart" }, "Without a partition key, the search scans all items."),
+    table.VectorIndexes && button("Search by vector", () => go(address(["tables", table.TableName, "similar"]))),
     button("Add filter", addFilter),
     h("button", { class: "primary" }, "Search"),
   ];
   const choices = h("div", { class: "row" }, field("Read from", source), field("Order of a query", order));
   return form([h("div", { class: "halves" }, choices, keyList), filterList], buttons, async () => {
-    const given = keys.map((row) => row.read()).filter((it) => it.values.some((value) => value !== ""));
+    const given = filledIn(keys);
     const kept = filters.filter((row) => filterList.contains(row.element)).map((row) => row.read());
-    if (given.some((it) => it.values.includes(""))) throw new Error("A range needs both of its bounds.");
     const partition = keysOf(table, source.value).filter((key) => !key.isSort);
     // A query needs the whole partition key. A scan takes the keys as filters.
     if (!partition.every((key) => given.some((it) => it.name === key.name))) kept.push(...given.splice(0));

@@ -1,13 +1,14 @@
 // A table's definition, its shards, indexes and backups.
 
-import { call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType } from "../api.js";
+import { allIndexesOf, call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType } from "../api.js";
 import { badge, button, card, dataTable, empty, h, loading, patch } from "../dom.js";
-import { bytes, moment, number } from "../format.js";
+import { bytes, count, moment, number } from "../format.js";
 import { address } from "../page.js";
 import { backupList, createBackup } from "../tables/backups.js";
-import { addIndex, deleteTable } from "../tables/forms.js";
+import { addIndex, addVectorIndex, deleteTable } from "../tables/forms.js";
 import { ShardMap } from "../tables/map.js";
 import { STREAM_VIEWS, changeExpiry, changeProtection, changeStream } from "../tables/settings.js";
+import { DISTANCES, schemaOf } from "../tables/vectors.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {Partial<Record<"expiry" | "recovery" | "tags", string | null>>} Settings Null is what the router could not tell. */
@@ -18,7 +19,14 @@ import { STREAM_VIEWS, changeExpiry, changeProtection, changeStream } from "../t
  * @param {string} role
  */
 function keys(table, schema, role) {
-  const names = schema.filter((it) => it.KeyType === role).map((it) => it.AttributeName);
+  return withTypes(table, schema.filter((it) => it.KeyType === role).map((it) => it.AttributeName));
+}
+
+/**
+ * @param {Table} table
+ * @param {string[]} names
+ */
+function withTypes(table, names) {
   return names.map((name) => `${name} (${keyType(table, name)})`).join(", ") || "–";
 }
 
@@ -87,8 +95,23 @@ function indexes(table) {
     index.Projection.ProjectionType,
     number(index.ItemCount),
   ]);
-  if (rows.length === 0) return empty("No indexes", "Add one to query by other attributes.");
-  return dataTable("Indexes", ["Name", "Kind", "State", "Partition key", "Sort key", "Projection", { number: "Items" }], rows);
+  return rows.length > 0 && dataTable("Indexes", ["Name", "Kind", "State", "Partition key", "Sort key", "Projection", { number: "Items" }], rows);
+}
+
+/** @param {Table} table */
+function vectorIndexes(table) {
+  const rows = (table.VectorIndexes ?? []).map((index) => [
+    h("a", { href: address(["tables", table.TableName, "similar"], { index: index.IndexName }) }, index.IndexName),
+    statusBadge(index.IndexStatus ?? "ACTIVE"),
+    `${index.VectorAttribute.AttributeName} (${count(index.Dimensions, "dimension")})`,
+    DISTANCES[index.DistanceFunction],
+    withTypes(table, schemaOf(index, "HASH")),
+    withTypes(table, schemaOf(index, "INLINE_FILTER")),
+    index.Projection.ProjectionType,
+    number(index.ItemCount),
+  ]);
+  const columns = ["Vector index", "State", "Vector", "Score", "Partition key", "Filters", "Projection", { number: "Items" }];
+  return rows.length > 0 && dataTable("Vector indexes", columns, rows);
 }
 
 /**
@@ -97,7 +120,7 @@ function indexes(table) {
  */
 export function tableView(page, name) {
   const [errors, mapErrors] = [h("div"), h("div")];
-  const [facts, indexList] = [h("div", { class: "stack" }, loading("the definition")), h("div")];
+  const [facts, indexList] = [h("div", { class: "stack" }, loading("the definition")), h("div", { class: "stack" })];
   const map = new ShardMap();
   const backups = backupList(page, name);
   let [shards, more] = [0, {}];
@@ -109,17 +132,18 @@ export function tableView(page, name) {
       { class: "stack live" },
       card("Definition", null, facts),
       card("Shards", map.controls, mapErrors, map.element),
-      card("Indexes", button("Add index", () => addIndex(name, refresh)), indexList),
+      card("Indexes", [button("Add index", () => addIndex(name, refresh)), button("Add vector index", () => addVectorIndex(name, refresh))], indexList),
       card("Backups", button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
     ),
   );
   const refresh = page.poll(errors, async () => {
     const table = await describeTable(name);
     patch(facts, definition(table, more, refresh));
-    patch(indexList, indexes(table));
+    const none = allIndexesOf(table).length === 0 && empty("No indexes", "Add one to query by other attributes, or to find similar items.");
+    patch(indexList, none, indexes(table), vectorIndexes(table));
     more = await settings(table);
     patch(facts, definition(table, more, refresh));
-    const isBusy = table.TableStatus !== "ACTIVE" || indexesOf(table).some((index) => (index.IndexStatus ?? "ACTIVE") !== "ACTIVE");
+    const isBusy = table.TableStatus !== "ACTIVE" || allIndexesOf(table).some((index) => (index.IndexStatus ?? "ACTIVE") !== "ACTIVE");
     return (isBusy ? 1000 : 5000) + 5 * shards;
   });
   page.poll(mapErrors, async () => {

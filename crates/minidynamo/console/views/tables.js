@@ -1,6 +1,6 @@
 // The list of tables.
 
-import { describeTable, indexesOf, listTables } from "../api.js";
+import { allIndexesOf, describeTable, listTables } from "../api.js";
 import { badge, button, dataTable, empty, h, input, loading, patch } from "../dom.js";
 import { age, bytes, count, number } from "../format.js";
 import { address } from "../page.js";
@@ -51,7 +51,7 @@ export function tablesView(page) {
       table ? h("a", { href: address(["tables", name, "items"]), title: "Show the items" }, number(table.ItemCount)) : lacking,
       table ? bytes(table.TableSizeBytes) : "",
       number(shards),
-      table ? indexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "",
+      table ? allIndexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "",
       backup ? age(backup) : table && h("span", { class: "hint" }, backups ? "none on demand" : backups === null ? "not known" : "…"),
     ];
   }

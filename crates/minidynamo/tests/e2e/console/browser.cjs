@@ -216,6 +216,40 @@ async function findsItemsBeyondTheFirstPage() {
   assert.deepEqual(await page.locator("thead th").allTextContents(), ["id", "n", "a"]);
 }
 
+async function findsSimilarItems() {
+  const key = (id, n) => ({ id: { S: id }, n: { N: `${n}` } });
+  const put = (id, n) => dynamodb("PutItem", { Item: { ...key(id, n), age: { N: `${n}` }, taste: { L: [{ N: `${3 * n}` }, { N: `${4 * n}` }] } } });
+  await Promise.all([put("kim", 1), put("kim", 2), put("kim", 4), put("lee", 2)]);
+  await open("#/tables/people");
+  await click("Add vector index");
+  for (const entry of Object.entries({ Name: "by-taste", "Attribute with the vector": "taste", Dimensions: "2", "Partition key": "id" })) await fill(...entry);
+  await page.getByRole("combobox", { name: "Score" }).selectOption("EUCLIDEAN");
+  await click("Add filter");
+  await fill("Filter attribute", "age");
+  await page.getByLabel("Type of the filter attribute").selectOption("N");
+  await click("Add");
+  await page.getByRole("row", { name: "by-taste active taste" }).waitFor();
+
+  const seeScores = async (title, scores) => {
+    await see(title);
+    await see(new RegExp(`^${scores.length} items?, the nearest first`));
+    assert.deepEqual((await page.locator("td.number").allTextContents()).map(Number), scores);
+  };
+  await openItem(key("kim", 2));
+  await click("Find similar items");
+  await seeScores("Items similar to kim, 2", [5, 10]);
+  await page.getByRole("link", { name: "Find similar" }).last().click();
+  await seeScores("Items similar to kim, 4", [10, 15]);
+  await fill("Vector", "[0]");
+  await click("Search");
+  await see("does not match vector index dimension 2");
+  await fill("Vector", "[0, 0]");
+  await page.getByLabel("Operator for age").selectOption("GE");
+  await fill("Value for age", "2");
+  await click("Search");
+  await seeScores("Items near a vector", [10, 20]);
+}
+
 async function changesSettingsAndWatchesTheStream() {
   await open("#/tables/people");
   for (const setting of ["the stream", "the time to live", "deletion protection"]) {
@@ -345,6 +379,7 @@ async function main() {
       runsAStatement,
       restoresABackup,
       findsItemsBeyondTheFirstPage,
+      findsSimilarItems,
       changesSettingsAndWatchesTheStream,
       seesAFailingTrigger,
       checksModules,
