@@ -52,5 +52,6 @@ mod transactions;
 mod triggers;
 mod undecidable;
 mod upgrade;
+mod vectors;
 mod zookeeper_lost;
 mod zookeeper_security;

@@ -8,6 +8,7 @@ const README: &str = include_str!("../../../../README.md");
 const COMMAND_LINE: &str = include_str!("../../../../docs/command-line.md");
 const DYNAMODB: &str = include_str!("../../../../docs/dynamodb.md");
 const BACKUPS: &str = include_str!("../../../../docs/backups.md");
+const VECTORS: &str = include_str!("../../../../docs/vectors.md");
 
 /// A command with its documented output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,6 +163,12 @@ async fn the_readme_shows_what_happens_and_a_killed_cluster_has_lost_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_drill_brings_back_a_deleted_table_and_a_lost_cluster() {
     check_with_dev(BACKUPS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_example_of_vector_search_finds_the_films_that_it_shows() {
+    let examples = concat!(" '", env!("CARGO_MANIFEST_DIR"), "'/../../examples/");
+    check_with_dev(&VECTORS.replace(" examples/", examples)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
