@@ -33,6 +33,8 @@ class Flood(NamedTuple):
     kind: str
     clients: int
     table: str
+    # For searches: a file with a request on each line.
+    bodies: str = os.devnull
 
     def __str__(self) -> str:
         return f"{self.kind} of {self.clients} clients"
@@ -60,7 +62,7 @@ def flooding(flood: Flood) -> Iterator[Served]:
     served, senders = Served(), []
     with ExitStack() as processes:
         for address in DYNAMODB_OF_SERVERS:
-            arguments = [f"http://{address}", "--", flood.kind, flood.table, str(random.getrandbits(31))]
+            arguments = [f"http://{address}", "--", flood.kind, flood.table, str(random.getrandbits(31)), flood.bodies]
             senders.append(processes.enter_context(started(command + arguments)))
         yield served
         for sender in senders:

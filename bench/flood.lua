@@ -1,9 +1,10 @@
--- The requests of a flood, for wrk. Its arguments are the kind of flood, the table and a seed.
+-- The requests of a flood, for wrk. Its arguments are the kind of flood, the table, a seed and a file.
 
 local TEXT_BYTES, LARGE_BYTES = 270, 300000
 -- Gets read the keys from 1 to this. Large puts replace them, so that they don't fill the disk.
 local FIXED_KEYS = 50
 local letters, make_body, table_name
+local prepared = {}
 
 local function item(key, bytes)
   local from = math.random(#letters - bytes)
@@ -28,6 +29,7 @@ local KINDS = {
   ["gets"] = { "GetItem", get },
   ["large puts"] = { "PutItem", function() return on_table('"Item":' .. item(math.random(FIXED_KEYS), LARGE_BYTES)) end },
   ["large gets"] = { "GetItem", get },
+  ["searches"] = { "SearchVectors", function() return prepared[math.random(#prepared)] end },
 }
 
 -- Batches with unprocessed items have the status 200, but count as refused. Global, so that `done` can read it.
@@ -37,6 +39,7 @@ function init(arguments)
   local kind = KINDS[arguments[1]]
   make_body, table_name = kind[2], arguments[2]
   math.randomseed(tonumber(arguments[3]))
+  for body in io.lines(arguments[4]) do prepared[#prepared + 1] = body end
   local each = {}
   local count = arguments[1] == "large puts" and LARGE_BYTES + 50000 or 50000
   for number = 1, count do each[number] = string.char(96 + math.random(26)) end

@@ -1,0 +1,259 @@
+"""Measures vector search, and prints each figure with its aim. Run it on an idle machine.
+
+rows:
+  fashion   one node against pgvector and faiss, on Fashion-MNIST
+  texts     the same on WordNet's definitions, embedded with all-MiniLM-L6-v2
+  dynoxide  one node against Dynoxide, on 3,000 of the texts, because it loads slowly
+  three     three servers on the texts, and a light client beside a flood of searches
+  million   one node on ten noisy copies of the texts, against the texts
+  node      one node on both sets, without peers
+
+A run with fashion and texts at their full size also draws the picture.
+"""
+
+import argparse
+import os
+import shutil
+import subprocess
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import cache
+from pathlib import Path
+from statistics import mean, median
+from typing import NamedTuple
+
+from clients import OPERATIONS, Flood, flooding, light_client, percentile
+from processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report
+from vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
+from vector_plot import Curves, draw
+from vector_systems import TABLE, Connect, Table, code_bytes, dynoxide, flat_index, one_node, postgres, search_body
+
+ROOT = Path(__file__).resolve().parent.parent
+CLIENTS = 8
+RECALL = 0.99
+EF_SEARCH = (10, 14, 20, 28, 40, 56, 80, 112, 160, 224, 320, 450, 640, 1000)
+# Against pgvector, by filter. The picture has these filters.
+AIMS = {None: 1, "hundredth": 3}
+
+parser = argparse.ArgumentParser("bench/vectors", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+parser.add_argument("--binary", default=str(ROOT / "target/dist/minidynamo"), help="(default: that of profile dist)")
+parser.add_argument("--dynoxide", default=str(ROOT / "target/dynoxide/node_modules/@dynoxide/linux-x64/dynoxide"))
+parser.add_argument(
+    "--only", action="extend", type=lambda rows: rows.split(","), metavar="ROWS", help="with commas (default: all)"
+)
+parser.add_argument("--window", type=float, default=1, help="seconds of one round (default: 1)")
+parser.add_argument("--vectors", type=int, default=TEXTS, help="use at most so many vectors of each set")
+parser.add_argument("--picture", type=Path, default=ROOT / "bench/results/vectors.svg", help="the file to write")
+ARGUMENTS = parser.parse_args()
+WINDOW: float = ARGUMENTS.window
+PANELS: dict[str, Curves] = defaultdict(lambda: defaultdict(list))
+
+
+class Point(NamedTuple):
+    """What one client sees."""
+
+    recall: float
+    per_second: float
+    p50_millis: float
+
+    def __str__(self) -> str:
+        return f"recall {self.recall:.4f}, p50 {self.p50_millis:.2f} ms, {self.per_second:.1f} per second"
+
+
+class Ours(NamedTuple):
+    load_seconds: float
+    # Both by filter.
+    points: dict[str | None, Point]
+    rates: dict[str | None, float]
+
+
+def filter_name(by: str | None) -> str:
+    return f"filter of {100 / FILTERS[by]:g} %" if by else "no filter"
+
+
+def one_client(data: Data, by: str | None, connect: Connect, drawn_as: str | None) -> Point:
+    """Asks each query once. A slow system gets only the first ones."""
+    recalls, seconds, answers = [], [], nearest(data, by)
+    with connect(0) as search:
+        # A new process of PostgreSQL is slow until it has mapped the shared buffers.
+        deadline = time.monotonic() + WINDOW / 4
+        for number in reversed(range(len(answers))):
+            if time.monotonic() < deadline:
+                search(number)
+        deadline = time.monotonic() + 2 * WINDOW
+        for number, right in enumerate(answers):
+            begun = time.monotonic()
+            if begun > deadline and number >= 5:
+                break
+            found = search(number)
+            seconds.append(time.monotonic() - begun)
+            recalls.append(len(right.intersection(found)) / len(right))
+    point = Point(mean(recalls), 1 / mean(seconds), 1000 * median(seconds))
+    if drawn_as and by in AIMS:
+        PANELS[f"{data}, {filter_name(by)}"][drawn_as].append((point.recall, point.per_second))
+    return point
+
+
+def rate(data: Data, connect: Connect) -> float:
+    """Searches per second of several clients, after a round that warms up."""
+
+    def ask(client: int) -> int:
+        count, queries = 0, len(data.queries)
+        while time.monotonic() < begun + WINDOW:
+            searches[client]((client * queries // CLIENTS + count) % queries)
+            count += 1
+        return count
+
+    with ExitStack() as connections, ThreadPoolExecutor(CLIENTS) as threads:
+        searches = [connections.enter_context(connect(it)) for it in range(CLIENTS)]
+        for _ in range(2):
+            begun = time.monotonic()
+            count = sum(threads.map(ask, range(CLIENTS)))
+        return count / (time.monotonic() - begun)
+
+
+def load_and_search(data: Data, system: str, addresses: list[str]) -> Ours:
+    # The requests for a million vectors would take 8 GB.
+    table, is_small = Table(data, addresses), len(data.vectors) <= TEXTS
+    ours = Ours(table.load(ahead=is_small), {}, {})
+    report(f"{data}, {system}: all can be searched after {ours.load_seconds:.1f} s")
+    # Lets each replica build its codes, and the stores finish their compactions.
+    for _ in addresses:
+        rate(data, table.searches(None))
+    for by in (None, *FILTERS):
+        connect = table.searches(by)
+        ours.rates[by] = rate(data, connect)
+        ours.points[by] = one_client(data, by, connect, "Mini-DynamoDB" if is_small and len(addresses) == 1 else None)
+        figures = f"{ours.points[by]}; {ours.rates[by]:.0f} with {CLIENTS} clients"
+        report(f"{data.name}, {filter_name(by)}, {system}: {figures} (aim: recall {RECALL})")
+    return ours
+
+
+@cache
+def node(data: Data) -> Ours:
+    with one_node(ARGUMENTS.binary) as pid:
+        ours = load_and_search(data, "one node", [DYNAMODB])
+        each = code_bytes() / len(data.vectors)
+        codes = f"codes take {each:.0f} bytes a vector = {each / data.dimensions / 4:.2f} x f32 (aim: at most 0.3)"
+        process = f"the process with its caches has {megabytes(pid, 'VmRSS'):.0f} MB"
+        report(f"{data.name}, one node: {codes if each else 'it has NO CODES'}; {process}")
+    return ours
+
+
+def against_plans(data: Data, by: str | None, plans: dict[str, tuple[Point, Connect]]) -> None:
+    """Takes pgvector's quickest plan with the recall of the aim, and the quickest with ours, or else with its best."""
+    ours, best = node(data), max(point.recall for point, _ in plans.values())
+    chosen = defaultdict(list)
+    for label, recall in ((f"recall {RECALL}", RECALL), ("our recall", ours.points[by].recall)):
+        enough = (name for name, (point, _) in plans.items() if point.recall >= min(recall, best))
+        chosen[max(enough, key=lambda it: plans[it][0].per_second)].append(label)
+    for name, labels in chosen.items():
+        point, connect = plans[name]
+        row, together = f"{data.name}, {filter_name(by)}, pgvector for {' and '.join(labels)}", rate(data, connect)
+        report(f"{row}: {name}, {point}; {together:.0f} with {CLIENTS} clients")
+        ratios = f"{ours.points[by].per_second / point.per_second:.2f} x; {ours.rates[by] / together:.2f} x"
+        report(f"{row}: one node has {ratios} with {CLIENTS} clients" + (f" (aim: {AIMS[by]})" if by in AIMS else ""))
+
+
+def against_peers(data: Data) -> None:
+    ours, flat = node(data), one_client(data, None, flat_index(data), "faiss, flat")
+    report(f"{data.name}, faiss: {flat}; one node has {ours.points[None].per_second / flat.per_second:.1f} x (aim: 5)")
+    with postgres(data) as server:
+        seconds = server.load()
+        ratio = f"one node takes {ours.load_seconds / seconds:.2f} x (aim: at most 0.5)"
+        report(f"{data.name}, pgvector: all can be searched after {seconds:.1f} s; {ratio}")
+        for by in (None, *FILTERS):
+            plans = {}
+            if by:
+                connect = server.searches(by, None)
+                plans["B-tree"] = one_client(data, by, connect, "pgvector, B-tree"), connect
+            # An iterative scan goes on by itself, so small steps change little.
+            for ef_search in EF_SEARCH[:: 2 if by else 1]:
+                connect = server.searches(by, ef_search)
+                point = one_client(data, by, connect, "pgvector, HNSW")
+                plans[f"ef_search {ef_search}"] = point, connect
+                is_beaten = by and point.per_second < plans["B-tree"][0].per_second
+                if is_beaten or point.recall >= max(RECALL, ours.points[by].recall):
+                    break
+            against_plans(data, by, plans)
+
+
+def against_dynoxide(data: Data) -> None:
+    ours, version = node(data), subprocess.check_output([ARGUMENTS.dynoxide, "--version"], text=True).strip()
+    with dynoxide(ARGUMENTS.dynoxide) as address:
+        table = Table(data, [address])
+        # It indexes an item while it writes it.
+        report(f"{data}, {version}: all can be searched after {table.load(probes=1):.1f} s")
+        for by in AIMS:
+            point = one_client(data, by, table.searches(by), None)
+            ratio = ours.points[by].per_second / point.per_second
+            report(f"{data.name}, {filter_name(by)}, {version}: {point}; one node has {ratio:.0f} x")
+
+
+def beside_flood(flood: Flood) -> None:
+    # The first round wakes the shards and writes the light client's items.
+    for seconds in (WINDOW, 4 * WINDOW):
+        with light_client("light") as alone:
+            time.sleep(seconds)
+    with flooding(flood) as undisturbed:
+        time.sleep(3 * WINDOW)
+    with light_client("light") as samples, flooding(flood) as served:
+        connected = time.monotonic() + WINDOW
+        time.sleep(6 * WINDOW)
+    beside = [it for it in samples if connected <= it.due < connected + 5 * WINDOW]
+    for operation in OPERATIONS:
+        p99, usual = percentile(beside, operation, 99), percentile(alone, operation, 99)
+        figures = f"{p99:.1f} ms = {p99 / usual:.1f} x (median {percentile(beside, operation, 50):.1f})"
+        report(f"{flood}: p99 of a light client's {operation} {figures} (aim: 4 x)")
+    failed = f"{served.failed} searches and {sum(it.failed for it in samples)} light requests fail"
+    report(f"{flood}: the flood keeps {served.per_second:.0f} of {undisturbed.per_second:.0f} per second; {failed}")
+
+
+def three(data: Data) -> None:
+    binary = Binary(ARGUMENTS.binary)
+    with binary.cluster() as cluster:
+        binary.run("create-table", "light", "--key", "id:S")
+        load_and_search(data, "three servers", DYNAMODB_OF_SERVERS)
+        bodies = cluster.directory / "searches"
+        bodies.write_bytes(b"\n".join(map(search_body, data.queries)))
+        beside_flood(Flood("searches", 48, TABLE, str(bodies)))
+
+
+def million(data: Data) -> None:
+    few, many = (node(it).points[None].p50_millis for it in (data, tenfold(data)))
+    report(f"million: p50 is {many / few:.1f} x that of {len(data.vectors):,} vectors (aim: at most 5)")
+
+
+def main() -> None:
+    steps: list[tuple[str, Callable[[Data], object], Callable[[int], Data]]] = [
+        ("node", node, fashion),
+        ("node", node, texts),
+        ("fashion", against_peers, fashion),
+        ("texts", against_peers, texts),
+        ("dynoxide", against_dynoxide, lambda most: texts(min(most, 3000))),
+        ("three", three, texts),
+        ("million", million, texts),
+    ]
+    rows = dict.fromkeys(row for row, _, _ in steps)
+    wanted = set(ARGUMENTS.only or rows)
+    if unknown := wanted - set(rows):
+        parser.error(f"no row is named {min(unknown)!r}: choose from {', '.join(rows)}")
+    if WINDOW < 0.1 or ARGUMENTS.vectors < QUERIES:
+        parser.error(f"--window must be at least 0.1, and --vectors at least {QUERIES}")
+    if not shutil.which(ARGUMENTS.binary):
+        parser.error(f"{ARGUMENTS.binary} is missing: run `cargo build --profile dist`, or give --binary")
+    is_drawn = {"fashion", "texts"} <= wanted and ARGUMENTS.vectors >= TEXTS
+    conditions = f"One client asks one node. Both share {len(os.sched_getaffinity(0))} cores. Up and right is better."
+    for row, measure, data in steps:
+        if row in wanted:
+            measure(data(ARGUMENTS.vectors))
+            if is_drawn and row == "texts":
+                ARGUMENTS.picture.write_text(draw(PANELS, conditions))
+                report(f"picture: {ARGUMENTS.picture}")
+
+
+if __name__ == "__main__":
+    main()
