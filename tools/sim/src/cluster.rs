@@ -143,7 +143,7 @@ impl Cluster {
             is_large: scenario.is_large(),
             split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
             journal,
-            tuning: tuning(scenario),
+            tuning: tuning(seed, scenario),
             timing: timing(scenario),
             now,
             network: SimulatedNetwork::new(seed, trace.clone()),

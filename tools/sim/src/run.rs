@@ -338,7 +338,7 @@ impl<'a> Run<'a> {
             });
             let pulses: Vec<_> = pulses.collect();
             let count = workload.thing_writers;
-            let things = (0..count + 2).filter(|_| count > 0);
+            let things = (0..count + 3).filter(|_| count > 0);
             let things = things.filter_map(|number| worker(5000 + number));
             let things = use_things(things.collect(), &workload);
             let purger = (workload.purged_items > 0).then(|| worker(6000)).flatten();
@@ -421,15 +421,16 @@ impl<'a> Run<'a> {
     }
 }
 
-/// One client reads the stream, one changes the indexes, and the others write.
+/// One client searches, one reads the stream, one changes the indexes, and the others write.
 async fn use_things(mut clients: Vec<Worker>, workload: &Workload) -> Option<Replay> {
-    let (consumer, owner) = (clients.pop()?, clients.pop()?);
+    let (searcher, consumer, owner) = (clients.pop()?, clients.pop()?, clients.pop()?);
     let writers = clients.into_iter().map(|it| it.write_things(workload));
     let writers = futures::future::join_all(writers);
     Some(
         futures::join!(
             consumer.consume_things(workload),
             owner.own_things(),
+            searcher.search_things(5 * workload.thing_millis),
             writers
         )
         .0,

@@ -16,7 +16,8 @@ const BACKLOG_BYTES: usize = 4 << 20;
 
 /// Small logs, so that compaction and snapshots happen within seconds. Groups quiesce and
 /// leadership returns to the preferred leader after about a second, so that both happen often.
-pub(super) fn tuning(scenario: &Scenario) -> Tuning {
+pub(super) fn tuning(seed: u64, scenario: &Scenario) -> Tuning {
+    let has_codes = Rng::new(seed, "codes").chance(0.875);
     Tuning {
         log_budget_bytes: 2 << 20,
         group_log_bytes: scenario.group_log_bytes,
@@ -32,6 +33,8 @@ pub(super) fn tuning(scenario: &Scenario) -> Tuning {
         expiry_delay_millis: 1_000,
         split_step_bytes: 1 << 10,
         split_idle_millis: 10_000,
+        // Without room for codes, searches read the store.
+        vector_code_bytes: if has_codes { 24 << 20 } else { 0 },
         read_mode: scenario.read_mode,
         ..Tuning::default()
     }

@@ -8,7 +8,7 @@ use crate::workload::Workload;
 pub(super) fn indexes() -> Scenario {
     let base = base(
         "indexes",
-        "indexes are fed, created and deleted, and a stream is read, while nodes and routers die",
+        "indexes are fed, searched, created and deleted, and a stream is read, while nodes and routers die",
     );
     Scenario {
         workload: Workload {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | writers | put, update and delete items, also in transactions. Some items expire within seconds, others in half an hour |
 //! | the owner | creates and deletes the index `passing` again and again, and reads it |
+//! | a searcher | searches the vector index (see [`vectors`]) |
 //! | a consumer | reads the stream, parents before their children, and builds its own copy of the table from it |
 //!
 //! | property | meaning |
@@ -16,6 +17,8 @@
 //! | `index-has-old-items` | whenever the index `passing` answers, it has the items that are older than it |
 //! | `index-equals-table` | in the end each index has exactly the entries of the table's items |
 
+mod vectors;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -27,8 +30,8 @@ use super::{Worker, Workload};
 use crate::system::EPOCH_SECONDS;
 
 const TABLE: &str = "things";
-/// The shards of the table and of up to three index tables.
-pub const SHARDS: u64 = 4 * 2;
+/// The shards of the table and of up to four index tables.
+pub const SHARDS: u64 = 5 * 2;
 /// How long the indexes, the stream and the expiry may take once nothing fails any more.
 const PATIENCE: Duration = Duration::from_secs(50);
 
@@ -109,6 +112,7 @@ impl Worker {
             "KeySchema": key_schema(["p", "s"]),
             "LocalSecondaryIndexes": [index("local", ["p", "l"], "ALL")],
             "GlobalSecondaryIndexes": [index("global", ["g", "s"], "ALL")],
+            "VectorIndexes": [vectors::index()],
             "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"},
         });
         let expiry = json!({"AttributeName": "t", "Enabled": true});
@@ -133,6 +137,7 @@ impl Worker {
         let (key, g, l) = (json!({"p": text(5), "s": text(3)}), text(3), text(2));
         let seconds = *self.rng.pick(&[0, 3, 8, 1800, 1800]).unwrap_or(&0);
         let t = json!({"N": (self.true_seconds() + seconds).to_string()});
+        let v = vectors::list(vectors::any_vector(&mut self.rng));
         let update = |expression: &str, value: Value| {
             let values = json!({":v": value});
             (
@@ -146,7 +151,12 @@ impl Worker {
             1 | 2 => return ("Put", json!({"TableName": TABLE, "Item": key})),
             3 => update("SET l = :v REMOVE g", l),
             4 => update("SET l = :v", l),
-            5..=7 => update("SET g = :v", g),
+            5 => update("SET g = :v", g),
+            6 | 7 => {
+                let (action, mut parameters) = update("SET g = :v, v = :w", g);
+                parameters["ExpressionAttributeValues"][":w"] = v;
+                (action, parameters)
+            }
             _ => update("SET t = :v", t),
         };
         parameters["TableName"] = TABLE.into();
@@ -332,6 +342,7 @@ impl Worker {
             }
             sleep(Duration::from_millis(500)).await;
         }
+        self.audit_searches().await;
     }
 
     async fn unlike_things(&self, replay: &mut Replay) -> Option<(&'static str, String)> {
