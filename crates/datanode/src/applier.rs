@@ -336,8 +336,10 @@ impl Applier {
             .and_then(StateMachine::retired)
             .filter(|_| !mutant!(RetiredParentReads));
         for (read, reply) in reads {
+            // A retired shard builds no codes for the moment until its children run.
             if let Some(retired) = retired
-                && read.consistency() == Consistency::Strong
+                && (read.consistency() == Consistency::Strong
+                    || matches!(read, Read::Search { .. }))
                 && !(mutant!(RetiredParentReleasesCommits) && read == Read::Prepared)
             {
                 reply.fail(leader, Error::moved(retired.cut.at));
@@ -359,6 +361,14 @@ impl Applier {
                     Read::Get { key, .. } => replica_readers::get(reader, &key),
                     Read::TransactGet { keys } => replica_readers::transact_get(machine, &keys),
                     Read::Prepared => Ok(Response::PreparedList(Box::new(machine.prepared_list()))),
+                    Read::Search { search, .. } => match self.readers.searches() {
+                        Some(searches) => {
+                            let now = self.clock.now().monotonic_millis;
+                            searches.start(machine, search.into(), (reply, leader), now);
+                            continue;
+                        }
+                        None => Err(not_hosted()),
+                    },
                     read => {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
                         let page = move || {

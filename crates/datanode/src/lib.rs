@@ -18,6 +18,7 @@
 //! | [`node`] | the data directory, the registration, creating and destroying replicas |
 //! | `tasks`, `quarantine`, `settings` | requests to [`node`] from the network, the replicas that it has quarantined, and the settings of its tables |
 //! | `splits` | what these parts share about the split of a shard |
+//! | `searches` | the threads and the memory of vector searches |
 //! | [`metrics`] | numbers for monitoring |
 //! | [`service`], [`peers`], `senders`, [`forward`], [`snapshot`] | the network |
 //!
@@ -45,6 +46,7 @@ mod quarantine;
 pub mod replica_readers;
 pub mod runtime;
 mod scope;
+mod searches;
 mod senders;
 pub mod service;
 mod settings;

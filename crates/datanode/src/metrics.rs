@@ -39,6 +39,8 @@ pub struct Metrics {
     pub index_lag: Duration,
     /// The size of the change logs, in bytes.
     pub change_log_bytes: u64,
+    /// The memory of the codes of vector indexes, in bytes.
+    pub vector_code_bytes: u64,
     /// Whether other nodes contradict this node's wall clock.
     pub wrong_clock: bool,
 }
@@ -76,6 +78,7 @@ pub(crate) struct MetricsSource {
     pub(crate) quarantined: Arc<Quarantine>,
     pub(crate) snapshots: Arc<SnapshotCounters>,
     pub(crate) unknown_messages: Arc<AtomicU64>,
+    pub(crate) codes: Arc<shard::CodeMemory>,
     pub(crate) board: Arc<Board>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) storage: Arc<dyn Storage>,
@@ -101,6 +104,7 @@ impl MetricsSource {
         Metrics {
             index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
+            vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),
             replicas: replicas.ok().map(|replicas| ReplicaMetrics::of(&replicas)),
             quarantined: self.quarantined.count(),

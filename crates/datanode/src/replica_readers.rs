@@ -19,6 +19,7 @@ use raft::Index;
 use storage::Fault;
 
 use crate::operation::ShardResult;
+use crate::searches::Searches;
 use crate::splits::Splits;
 use crate::upkeep::board::Board;
 use crate::worker::{DataAge, not_hosted, stopped};
@@ -45,6 +46,8 @@ struct Shared {
     maybe_retired: Mutex<BTreeSet<ShardId>>,
     board: Arc<Board>,
     splits: Arc<Splits>,
+    /// `None` outside of a node, where there may be no runtime.
+    searches: Option<Arc<Searches>>,
     checkpoints: Mutex<Checkpoints>,
     eventual_reads: AtomicU64,
     /// Problems of the node, by the part that reported them.
@@ -98,10 +101,17 @@ pub struct Checkpoint {
 
 impl ReplicaReaders {
     /// For a node with this many workers.
-    pub(crate) fn of_workers(workers: usize) -> Self {
-        let readers = Self::default();
-        *readers.shared.ages_until_by_worker.lock() = vec![0; workers];
-        readers
+    pub(crate) fn of_workers(workers: usize, searches: Arc<Searches>) -> Self {
+        let shared = Arc::new(Shared {
+            ages_until_by_worker: Mutex::new(vec![0; workers]),
+            searches: Some(searches),
+            ..Shared::default()
+        });
+        Self { shared }
+    }
+
+    pub(crate) fn searches(&self) -> Option<&Arc<Searches>> {
+        self.shared.searches.as_ref()
     }
 
     /// Makes a replica readable. Its data counts as old until its worker says otherwise.
@@ -254,17 +264,19 @@ impl ReplicaReaders {
     /// Makes a read of a global index consistent if this replica may lack a part of the backfill.
     /// The controller configures an index table only after its backfill, so that is the proof.
     pub(crate) fn require_backfill(&self, shard: ShardId, read: &mut Read) {
-        if let Read::IndexScan {
-            source: IndexSource::Items,
-            consistency,
-            ..
-        } = read
-        {
-            let readers = self.readers(&[shard]);
-            let has_backfill = readers.iter().any(|it| it.configured().is_some());
-            if !has_backfill && !mutant!(BackfillNotRequired) {
-                *consistency = Consistency::Strong;
-            }
+        let consistency = match read {
+            Read::Search { .. } if mutant!(SearchIgnoresMark) => return,
+            Read::Search { consistency, .. }
+            | Read::IndexScan {
+                source: IndexSource::Items,
+                consistency,
+                ..
+            } => consistency,
+            _ => return,
+        };
+        let has_backfill = self.get(shard).is_some_and(|it| it.configured().is_some());
+        if !has_backfill && !mutant!(BackfillNotRequired) {
+            *consistency = Consistency::Strong;
         }
     }
 
@@ -449,17 +461,20 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
         Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Commits { after } => items.commits(*after),
-        Read::Get { .. } | Read::TransactGet { .. } | Read::Prepared => {
+        Read::Get { .. } | Read::TransactGet { .. } | Read::Prepared | Read::Search { .. } => {
             return Err(Error::invalid("kind", "this read has no pages"));
         }
     };
     response.map_err(|error| unreadable(&error))
 }
 
-fn unreadable(error: &ReadError) -> Error {
+pub(crate) fn unreadable(error: &ReadError) -> Error {
     match error {
         ReadError::NotThere(_) => not_hosted(),
-        ReadError::NoIndex => Error::new(Reason::NoLeader, format!("{error}: retry")),
+        ReadError::NoVector => Error::invalid("vector", error),
+        ReadError::NoIndex | ReadError::Replaced => {
+            Error::new(Reason::NoLeader, format!("{error}: retry"))
+        }
         ReadError::NoAncestor(_) => Error::invalid("shard", error),
         ReadError::TooLarge => Error::invalid("keys", format!("{error}: ask for fewer keys")),
         ReadError::Filter(error) => Error::invalid("filter", error),
@@ -598,6 +613,13 @@ mod tests {
                 consistency,
             };
             readers.require_backfill(shard(0), &mut read);
+            let search = Box::new(shard::testing::search(&[1.0]));
+            let mut search = Read::Search {
+                search,
+                consistency,
+            };
+            readers.require_backfill(shard(0), &mut search);
+            assert_eq!(search.consistency(), read.consistency());
             read.consistency()
         };
         assert_eq!(eventual.map(required), [Consistency::Strong; 2]);
@@ -614,6 +636,15 @@ mod tests {
             .apply(&[entry(1, 0, vec![Command::from(mark)])])
             .unwrap();
         assert_eq!(eventual.map(required), eventual);
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::SearchIgnoresMark,
+            a_replica_of_an_index_table_answers_alone_only_after_the_mark
+        ));
     }
 
     #[test]

@@ -51,6 +51,8 @@ pub struct Tuning {
     /// Limit for the change logs of all replicas together, in bytes. Each gets an equal share.
     /// `u64::MAX` stands for a quarter of the disk.
     pub change_log_bytes: u64,
+    /// Limit for the codes of all vector indexes, in bytes. The cache of items lends this memory.
+    pub vector_code_bytes: u64,
     /// How long a stream keeps a change, in milliseconds.
     pub stream_millis: u64,
     /// If a global index is further behind than this and can't keep up, writes are throttled. In
@@ -94,6 +96,7 @@ impl Default for Tuning {
             max_operations: limits::MAX_NODE_OPERATIONS,
             max_bytes: limits::MAX_NODE_BYTES,
             change_log_bytes: u64::MAX,
+            vector_code_bytes: 24 << 20,
             stream_millis: limits::STREAM_MILLIS,
             index_lag_millis: 30_000,
             index_comparison_millis: 24 * 3600 * 1000,

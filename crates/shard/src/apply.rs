@@ -76,9 +76,16 @@ impl StateMachine {
             meta,
             applied,
             transactions,
+            changed,
             ..
         } = staged;
         self.meta = meta;
+        if self.lineage.retired.is_some() {
+            self.watch.take();
+        }
+        if let Some(watch) = self.watch.get() {
+            watch.note(changed);
+        }
         self.publish();
         if !transactions.is_empty() {
             self.reader
@@ -136,6 +143,11 @@ impl StateMachine {
             transactions,
             ..
         } = { step };
+        let mut changed = Vec::new();
+        if self.watch.get().is_some() {
+            let items = batch.iter().filter(|(key, _)| keys::is_item(key));
+            changed.extend(items.map(|(key, _)| key.clone()));
+        }
         self.repeat_in_copy(&mut batch)?;
         if mutant!(AppliedIndexApart) {
             self.store.write(std::mem::take(&mut batch))?;
@@ -149,6 +161,7 @@ impl StateMachine {
             meta,
             applied,
             transactions,
+            changed,
         };
         Ok((staged, batch))
     }
@@ -164,6 +177,8 @@ pub struct Staged {
     meta: ShardMeta,
     applied: Vec<Applied>,
     transactions: Vec<(TransactionId, bool)>,
+    /// The stored keys of the changed items, if the replica has had a vector search.
+    changed: Vec<Bytes>,
 }
 
 /// A shard's state during a call of [`StateMachine::stage`].

@@ -82,6 +82,12 @@ pub enum ReadError {
     /// The shard does not continue the change log of a shard with this number.
     #[error("the stream has no shard {0}")]
     NoAncestor(u32),
+    /// The replica was reloaded, retired or closed during a vector search.
+    #[error("the replica's state was replaced during the search")]
+    Replaced,
+    /// The vector of a search is malformed.
+    #[error("must consist of finite 32-bit numbers")]
+    NoVector,
     /// The state store failed or contains unreadable data.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -39,6 +39,7 @@
 //! | `tokens` | makes transactions safe to repeat |
 //! | [`outcome`] | the results of entries |
 //! | [`read`] | reads concurrent with the state machine |
+//! | `search` | vector searches, and the codes that make them quick |
 //! | [`content`] | compares the replicas' content hashes at checkpoints |
 //!
 //! # Crashes
@@ -76,6 +77,7 @@ mod evaluate;
 pub mod outcome;
 pub mod read;
 mod responses;
+mod search;
 mod split;
 pub mod summary;
 #[cfg(any(test, feature = "testing"))]
@@ -90,7 +92,7 @@ mod work;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use model::{NodeId, ShardId, TransactionId};
@@ -107,6 +109,7 @@ pub use content::{ContentComparison, Verdict};
 pub use error::Broken;
 pub use outcome::Applied;
 pub use read::{Expiring, IndexSum, Items, ReadError, ReadHandle};
+pub use search::{CodeMemory, Searcher, Searching, Ticket};
 pub use split::{CHILD_GENERATION, CopyRecords, CopyStep, Halving, Lineage, Retired};
 pub use summary::Summaries;
 pub use window::{RequestWindow, WindowBounds};
@@ -141,6 +144,8 @@ pub struct StateMachine {
     lineage: Lineage,
     copy: Option<Box<SplitCopy>>,
     reader: ReadHandle,
+    /// Set by the first vector search.
+    watch: OnceLock<search::Watch>,
     /// The last known reading of the node's monotonic clock. It never affects the state.
     monotonic_millis: u64,
     /// Set when the state machine has stopped: the reason.
@@ -210,6 +215,7 @@ impl StateMachine {
             life: Summaries::of_one().begin_life(),
             prepared,
             reader,
+            watch: OnceLock::new(),
             monotonic_millis: 0,
             broken: None,
         };
@@ -236,6 +242,9 @@ impl StateMachine {
             self.lineage = Lineage::load(&*view, self.shard, generation)?;
         }
         self.copy = None;
+        if !mutant!(CodesOutliveSnapshot) {
+            self.watch.take();
+        }
         if mutant!(ClosedNotInSnapshot)
             && let Some(archiving) = self
                 .configured

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::{Action, Command, Condition, Key, RequestId, ShardId, Write};
+use items::{EncodedItem, KeyAttribute, Kind, Number};
+use model::{Action, Command, Condition, Distance, Key, RequestId, Search, ShardId, Write};
 use raft::{Entry, EntryKind, Index, Term};
 use storage::snapshot::{SnapshotSink, SnapshotSource};
 use storage::state::{MemoryStore, StateStore as _};
@@ -41,4 +42,50 @@ pub fn transfer(from: &MemoryStore, to: &MemoryStore, shard: ShardId) -> u32 {
         sink.add(chunk).unwrap();
     }
     sink.finish().unwrap().generation
+}
+
+/// Puts an entry of a vector index with a vector and a group, or deletes it. Its partition key is
+/// `id % 4` as text. The request was issued at 1 ms.
+pub fn put_vector(sequence: u64, id: u16, content: Option<(&[f32], u8)>) -> Command {
+    let key = Key {
+        partition: (id % 4).to_string().into(),
+        sort: id.to_string().into(),
+    };
+    let action = content.map_or(Action::Delete, |(vector, group)| {
+        let (group, packed) = (Number::from(u64::from(group)), vectors::pack(vector));
+        let attributes = [
+            ("group", Kind::N, group.as_bytes()),
+            ("vector", Kind::B, &packed[..]),
+        ];
+        Action::Put(
+            EncodedItem::of_scalars(attributes.into_iter())
+                .unwrap()
+                .into_bytes(),
+        )
+    });
+    let request = RequestId {
+        issued_millis: 1,
+        client: 1,
+        sequence,
+    };
+    let write = Write::new(key, action, Condition::Always);
+    Command::Write { request, write }
+}
+
+/// Searches for the ten nearest entries of [`put_vector`].
+pub fn search(vector: &[f32]) -> Search {
+    Search {
+        attribute: "vector".to_owned(),
+        distance: Distance::Euclidean,
+        columns: vec![KeyAttribute {
+            name: "group".to_owned(),
+            kind: Kind::N,
+        }],
+        vector: vectors::pack(vector).into(),
+        partition: None,
+        filter: None,
+        limit: 10,
+        projection: None,
+        max_bytes: 1 << 20,
+    }
 }

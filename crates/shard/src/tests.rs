@@ -13,6 +13,7 @@ mod noticed;
 mod once;
 mod reads;
 mod requests;
+mod searches;
 mod splits;
 mod tokens;
 mod transactions;

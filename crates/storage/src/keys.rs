@@ -377,7 +377,7 @@ pub fn generation_part(encoded: &[u8]) -> &[u8] {
 }
 
 /// Whether the encoded bytes are a [`Key::Item`]. Checks only the tags.
-pub(crate) fn is_item(encoded: &[u8]) -> bool {
+pub fn is_item(encoded: &[u8]) -> bool {
     encoded.get(SHARD_LEN) == Some(&SHARD_GENERATION)
         && encoded.get(GENERATION_LEN) == Some(&KIND_ITEM)
         && !encoded.starts_with(&NODE.to_bytes())

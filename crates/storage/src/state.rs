@@ -128,6 +128,10 @@ pub trait StateStore: Send + Sync + 'static {
         false
     }
 
+    /// Shrinks the cache of items, because other caches have this many bytes of its memory. A later
+    /// call replaces the number.
+    fn lend_cache(&self, _bytes: u64) {}
+
     /// The space that the store uses.
     fn stats(&self) -> StoreStats;
 }

@@ -526,6 +526,12 @@ catalogue! {
         needs: "a scan while a transaction is prepared on an absent key",
         caught_by: Soak("everything"),
     }
+    SearchAsksOnce "search-asks-once" {
+        mistake: "A search takes no more than its share of the hits from each shard.",
+        violates: "a search finds the nearest items",
+        needs: "many shards, one of which has most of the nearest items",
+        caught_by: Test("router"),
+    }
     ScanSkipsShards "scan-skips-shards" {
         mistake: "A scan ends with the first shard that has no further items.",
         violates: "linearizability: a scan misses items that were written",
@@ -1166,6 +1172,30 @@ catalogue! {
         violates: "an index that answers has the items that are older than it",
         needs: "a replica that is cut off or slow while an index is filled, and then an eventual read from it",
         caught_by: Soak("indexes"),
+    }
+    SearchIgnoresMark "search-ignores-mark" {
+        mistake: "A replica of a vector index answers searches although it has missed the backfill.",
+        violates: "a search has no partial result",
+        needs: "a search on a replica without the index's mark",
+        caught_by: Test("datanode"),
+    }
+    CodesOutliveSnapshot "codes-outlive-snapshot" {
+        mistake: "A replica keeps the codes of its vectors when it installs a snapshot.",
+        violates: "a search finds the nearest entries",
+        needs: "searches before and after a snapshot",
+        caught_by: Test("shard"),
+    }
+    BadVectorAccepted "bad-vector-accepted" {
+        mistake: "A shard writes an item that does not fit a vector index.",
+        violates: "a confirmed vector can be found",
+        needs: "a bad vector that the router can't see, as in the result of an update",
+        caught_by: Test("shard"),
+    }
+    StaleCode "stale-code" {
+        mistake: "A replica does not update its codes for the vectors that were put since their build.",
+        violates: "a search finds the nearest entries",
+        needs: "a put between two searches on one replica",
+        caught_by: Ci("indexes", "search-finds-nearest"),
     }
     CursorIgnored "cursor-ignored" {
         mistake: "An index applies changes again that are before its cursor.",

@@ -34,6 +34,7 @@ use crate::options::Options;
 use crate::peers::Peers;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::{Parts, Runtime, Transport, Workers};
+use crate::searches::Searches;
 use crate::senders::Senders;
 use crate::service::Service;
 use crate::snapshot::{Receiver, Sender};
@@ -52,6 +53,7 @@ struct Common {
     store: Arc<dyn StateStore>,
     failed: Failed,
     readers: ReplicaReaders,
+    searches: Arc<Searches>,
     workers: Workers,
     peers: Arc<Peers>,
     forwarder: Forwarder,
@@ -79,6 +81,7 @@ impl Opened {
         )
         .telling(environment.scheduler.clone());
         let ((stop, stopping), (tasks, requests)) = (watch::channel(false), Tasks::new());
+        let searches = Searches::new(environment.offload, options.tuning.vector_code_bytes);
         let common = Common {
             node,
             incarnation,
@@ -86,7 +89,8 @@ impl Opened {
             dir: self.data_dir.path().to_owned(),
             store: self.store,
             failed: self.failed,
-            readers: ReplicaReaders::of_workers(options.tuning.workers),
+            readers: ReplicaReaders::of_workers(options.tuning.workers, searches.clone()),
+            searches,
             workers: Workers::new(&options.tuning),
             peers: Arc::new(peers.with_local(local.clone())),
             forwarder: Forwarder::with_local(environment.clock, environment.network, local.clone()),
@@ -157,6 +161,7 @@ impl Common {
             quarantined: self.tasks.quarantined.clone(),
             snapshots: snapshots.counters.clone(),
             unknown_messages: Arc::default(),
+            codes: self.searches.memory.clone(),
             board: self.readers.board().clone(),
             clock: environment.clock.clone(),
             storage: storage.clone(),
@@ -283,6 +288,7 @@ impl Common {
             unneeded,
             resting: BTreeMap::new(),
         };
+        let sweeping = keep_swept(self.searches.clone(), self.store.clone(), links.clone());
         let mut until = self.stopping.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -293,6 +299,7 @@ impl Common {
                 never = clock_check.run() => match never {},
                 never = parents::run(links, replicas, found) => match never {},
                 never = splitter.run() => match never {},
+                never = sweeping => match never {},
             }
         });
     }
@@ -354,6 +361,33 @@ async fn keep_marked(storage: Arc<dyn Storage>, dir: PathBuf, offload: Offload) 
         let (storage, dir) = (Arc::clone(&storage), dir.clone());
         // If the disk is full, the old mark stays.
         let _ = offload.run(move || storage.renew_mark(&dir)).await;
+    }
+}
+
+/// Frees unneeded codes regularly, and fits the cache of items to the others.
+async fn keep_swept(
+    searches: Arc<Searches>,
+    store: Arc<dyn StateStore>,
+    links: Arc<Links>,
+) -> Infallible {
+    let mut lent = 0;
+    loop {
+        tokio::time::sleep(Searches::SWEEP_INTERVAL).await;
+        let (searches, store) = (searches.clone(), store.clone());
+        let now = links.clock.now().monotonic_millis;
+        let swept = links.offload.run(move || {
+            let trouble = searches.sweep(now);
+            // In whole MiB, because each change locks all of the cache.
+            let used = searches.memory.used() >> 20 << 20;
+            if used != lent {
+                store.lend_cache(used);
+            }
+            (trouble, used)
+        });
+        if let Ok((trouble, used)) = swept.await {
+            links.readers.set_trouble("vectors", trouble);
+            lent = used;
+        }
     }
 }
 

@@ -93,7 +93,9 @@ impl Settings {
     /// The timing of `raft` with the limits of these settings.
     pub fn tuning(&self, raft: &timing::Raft) -> Result<Tuning, Failure> {
         let mut tuning = raft.tuning()?;
-        tuning.workers = Machine::this().workers(self.workers)?;
+        let machine = Machine::this();
+        tuning.workers = machine.workers(self.workers)?;
+        tuning.vector_code_bytes = machine.vector_code_bytes(self.cache_memory);
         if let Some(Size(bytes)) = self.change_log_space {
             tuning.change_log_bytes = bytes;
         }

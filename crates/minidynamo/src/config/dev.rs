@@ -54,7 +54,7 @@ settings! {
         #[arg(value_name = "N", env = "MINIDYNAMO_ROUTERS")]
         #[arg(value_parser = number::within::<u32>(1..=99))]
         routers: u32,
-        #[arg(help = "Memory for cached items and blocks of each data node [default: by its share \
+        #[arg(help = "Memory for the caches of each data node [default: by its share \
             of the machine]")]
         cache_memory,
         #[arg(help = "Number of workers of each data node [default: by its share of the machine]")]

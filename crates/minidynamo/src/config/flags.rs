@@ -62,8 +62,8 @@ macro_rules! settings {
         change_log_space: crate::size::Size
     }};
     (@shared cache_memory $state:tt) => { settings! { @add $state
-        /// Memory for cached items and blocks [default: 40MiB, and an eighth of the machine's
-        /// memory above 1GiB]
+        /// Memory for cached items, blocks and vector codes [default: 40MiB, and an eighth of the
+        /// machine's memory above 1GiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_CACHE_MEMORY")]
         cache_memory: crate::size::Size
     }};

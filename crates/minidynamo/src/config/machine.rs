@@ -53,6 +53,12 @@ impl Machine {
         LEAST_CACHES + self.memory.saturating_sub(BASE_MEMORY) / 8
     }
 
+    /// The part of the caches that the codes of vector indexes may take. Items and blocks each keep
+    /// a fifth.
+    pub(crate) fn vector_code_bytes(self, caches: Option<Size>) -> u64 {
+        caches.map_or_else(|| self.caches(), |Size(bytes)| bytes) / 5 * 3
+    }
+
     pub(crate) fn storage(self, caches: Option<Size>) -> Arc<SizedStorage> {
         let bytes = caches.map_or_else(|| self.caches(), |Size(bytes)| bytes);
         Arc::new(SizedStorage::with_caches(bytes))
@@ -123,6 +129,14 @@ mod tests {
             );
             assert_eq!(machine.workers(Some(3)).unwrap(), 3);
         }
+    }
+
+    #[test]
+    fn three_nodes_in_24_gib_each_have_room_for_the_codes_of_a_million_vectors() {
+        let (cores, memory) = (2, 24 << 30);
+        let machine = Machine { cores, memory }.shared_by(3);
+        assert!(machine.vector_code_bytes(None) > 350_000_000);
+        assert_eq!(machine.vector_code_bytes(Some(Size(100))), 60);
     }
 
     #[test]

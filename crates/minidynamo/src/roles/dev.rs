@@ -240,6 +240,7 @@ impl Plan {
             min_free_bytes: None,
             tuning: datanode::Tuning {
                 workers: machine.workers(settings.workers)?,
+                vector_code_bytes: machine.vector_code_bytes(settings.cache_memory),
                 ..raft.tuning()?
             },
         };

@@ -16,6 +16,7 @@ use super::{directory, ports};
 use crate::config::defaults::FREE_PORT;
 use crate::config::dynamodb;
 use crate::config::local::Args;
+use crate::config::machine::Machine;
 use crate::config::triggers::Sections;
 use crate::failure::Failure;
 
@@ -66,6 +67,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         min_free_bytes: Some(64 * MIB),
         tuning: Tuning {
             group_log_bytes: MIB,
+            // No flag raises it, and only searches take this memory.
+            vector_code_bytes: Machine::this().vector_code_bytes(None).max(512 * MIB),
             store_persist_interval_millis: 250,
             expiry_delay_millis: 0,
             expiry_pause_millis: 200,

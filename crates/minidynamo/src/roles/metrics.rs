@@ -309,6 +309,11 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
         metrics.change_log_bytes,
     );
     text.gauge(
+        "minidynamo_vector_code_bytes",
+        "Memory of the codes with which the replicas search vector indexes.",
+        metrics.vector_code_bytes,
+    );
+    text.gauge(
         "minidynamo_wrong_clock",
         "1 if the node's clock is more than a minute away from those of other data nodes.",
         u32::from(metrics.wrong_clock),

@@ -9,7 +9,8 @@ use std::process::Command;
 
 /// The crate, our crates that it may depend on, and external crates that it must never depend on.
 const RULES: &[(&str, &[&str], &[&str])] = &[
-    ("model", &["items"], &["tokio", "tonic", "futures", "rand"]),
+    ("vectors", &[], &["tokio", "rand"]),
+("model", &["items", "vectors"], &["tokio", "tonic", "futures", "rand"]),
     // All decisions are made without a clock, a network or JSON.
     (
         "items",
@@ -18,7 +19,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "dynamodb",
-        &["items", "model", "stint"],
+        &["items", "model", "stint", "vectors"],
         &["tokio", "tonic", "futures", "rand", "hyper"],
     ),
     (
@@ -52,7 +53,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "shard",
-        &["items", "model", "mutants", "raft", "storage"],
+        &["items", "model", "mutants", "raft", "stint", "storage", "vectors"],
         &["tokio", "tonic", "futures", "rand"],
     ),
     (

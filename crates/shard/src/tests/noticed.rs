@@ -46,6 +46,14 @@ fn each_of_these_tests_fails_with_its_mutant() {
             splits::only_the_upper_child_leaves_the_source_of_its_parent,
         ),
         (
+            Mutant::CodesOutliveSnapshot,
+            super::searches::a_snapshot_ends_the_codes,
+        ),
+        (
+            Mutant::StaleCode,
+            super::searches::searches_agree_with_a_search_by_hand_with_any_room,
+        ),
+        (
             Mutant::BulkMissesOwnWrites,
             archives::a_load_counts_an_item_once_wherever_its_earlier_write_is,
         ),
@@ -226,6 +234,7 @@ fn each_test_of_splits_fails_with_its_mutants() {
             Mutant::ChildWithoutWindow,
             splits::both_children_know_the_parents_requests_and_tokens,
         ),
+        (Mutant::BadVectorAccepted, features::a_shard_refuses_a_bad_vector_also_after_it_has_loaded_its_state),
         (
             Mutant::ChildWithoutTokens,
             splits::both_children_know_the_parents_requests_and_tokens,

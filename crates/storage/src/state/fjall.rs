@@ -404,6 +404,10 @@ impl StateStore for FjallStore {
         has_postponed && self.keyspace.tree.l0_run_count() >= STARVED_TABLES
     }
 
+    fn lend_cache(&self, bytes: u64) {
+        self.recent.lend(bytes);
+    }
+
     fn stats(&self) -> StoreStats {
         let (disk_bytes, journal_bytes) = disk_use(&self.dir);
         StoreStats {

@@ -42,6 +42,8 @@ const STRIPES: usize = 1024;
 /// The cache. See the [module](self).
 pub(super) struct Recent {
     kept: Cache<Bytes, Bytes, InBytes>,
+    /// The capacity while nothing is lent.
+    bytes: u64,
     /// Whether keys that are not items are cached too.
     everything: bool,
     /// The number of changes in each stripe.
@@ -63,9 +65,16 @@ impl Recent {
         let entries = usize::try_from(bytes / TYPICAL_ENTRY_BYTES).unwrap_or(usize::MAX);
         Self {
             kept: Cache::with_weighter(entries, bytes, InBytes),
+            bytes,
             everything,
             stripes: (0..STRIPES).map(|_| Mutex::default()).collect(),
         }
+    }
+
+    /// Leaves this much of its memory unused, but at most three quarters.
+    pub(super) fn lend(&self, bytes: u64) {
+        let rest = self.bytes.saturating_sub(bytes);
+        self.kept.set_capacity(rest.max(self.bytes / 4));
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
@@ -141,6 +150,26 @@ mod tests {
             };
             recent.get_or_fill(key.as_bytes(), overtaken).unwrap();
             assert_eq!(recent.get(key.as_bytes()), written);
+        }
+    }
+
+    #[test]
+    fn lent_memory_is_not_used_until_it_is_given_back() {
+        let recent = Recent::new(1 << 20, true);
+        for (lent, most) in [
+            (0, 1 << 20),
+            (1 << 19, 1 << 19),
+            (u64::MAX, 1 << 18),
+            (0, 1 << 20),
+        ] {
+            recent.lend(lent);
+            for key in 0..5000 {
+                recent.wrote(key.to_string().into(), Some(vec![0; 100].into()));
+            }
+            assert!(
+                (most / 2 + 1..=most).contains(&recent.kept.weight()),
+                "{lent}"
+            );
         }
     }
 

@@ -1,0 +1,146 @@
+//! Finds the nearest entries. Codes only propose candidates: each entry decides by itself whether
+//! it matches, and what it costs.
+
+use std::ops::Bound::Unbounded;
+use std::sync::Arc;
+
+use items::EncodedItem;
+use model::{Hit, Partition, Response, Search};
+use storage::keys::{KeyRange, Ordered};
+use storage::state::Scan;
+use vectors::{Best, Codes, Query};
+
+use super::{Searcher, vector_of};
+use crate::error::ReadError;
+
+/// Further candidates stay out of the cache of items. A search has so many if vectors are equal.
+const CACHED_CANDIDATES: usize = 256;
+
+/// A search in progress.
+pub struct Searching {
+    searcher: Arc<Searcher>,
+    /// The stored keys of the partition, or of all entries.
+    range: KeyRange,
+    ranking: Ranking,
+    /// Only without codes.
+    rest: Option<Scan>,
+}
+
+struct Ranking {
+    search: Arc<Search>,
+    query: Query,
+    best: Best<EncodedItem>,
+    read_bytes: u64,
+    scanned: u64,
+}
+
+impl Searching {
+    /// Begins a search that [is prepared](Searcher::prepare). Cheap.
+    pub fn new(searcher: Arc<Searcher>, search: Arc<Search>) -> Result<Self, ReadError> {
+        let range = match search.partition.clone() {
+            Some(key) => {
+                let sort = (Unbounded, Unbounded);
+                Ordered::items(searcher.shard, searcher.generation)
+                    .partition(&Partition { key, sort })
+            }
+            None => searcher.entries.clone(),
+        };
+        let ranking = Ranking {
+            query: Query::new(search.distance, &search.vector).ok_or(ReadError::NoVector)?,
+            best: Best::new(search.limit as usize),
+            read_bytes: 0,
+            scanned: 0,
+            search,
+        };
+        Ok(Self {
+            searcher,
+            range,
+            ranking,
+            rest: None,
+        })
+    }
+
+    /// Returns the answer after the last step. With codes, that is the first one.
+    pub fn step(&mut self) -> Result<Option<Response>, ReadError> {
+        let searcher = Arc::clone(&self.searcher);
+        if self.rest.is_none() {
+            match searcher.coded.read().as_ref() {
+                Some(coded) if coded.fits(&self.ranking.search) => {
+                    self.read_candidates(&coded.codes)?;
+                }
+                _ => self.rest = Some(searcher.store.view().scan(&self.range)),
+            }
+        }
+        let has_more = match &mut self.rest {
+            Some(rest) => searcher.read_step(rest, |_, entry| self.ranking.offer(entry))?,
+            None => false,
+        };
+        searcher.check_generation()?;
+        Ok((!has_more).then(|| self.ranking.answer()))
+    }
+
+    fn read_candidates(&mut self, codes: &Codes) -> Result<(), ReadError> {
+        let Searcher { store, entries, .. } = &*self.searcher;
+        let ranking = &mut self.ranking;
+        ranking.scanned = codes.len() as u64;
+        let candidates = codes.candidates(&ranking.query, ranking.search.filter.as_ref());
+        let mut at = entries.start.clone();
+        for (number, (bound, key)) in candidates.enumerate() {
+            if !ranking.best.wants(bound) {
+                break;
+            }
+            at.truncate(entries.start.len());
+            at.extend_from_slice(key);
+            // Two partitions may have the same label.
+            if !self.range.contains(&at) {
+                continue;
+            }
+            let stored = if number < CACHED_CANDIDATES {
+                store.get_and_cache(&at)?
+            } else {
+                store.get(&at)?
+            };
+            ranking.offer(self.searcher.decode(stored.as_ref())?);
+            stint::give_way();
+        }
+        Ok(())
+    }
+}
+
+impl Ranking {
+    fn offer(&mut self, entry: EncodedItem) {
+        self.read_bytes += entry.size() as u64;
+        let filter = self.search.filter.as_ref();
+        if filter.is_none_or(|it| it.matches(&self.search.labels(&entry)))
+            && let Some(packed) = vector_of(&self.search, &entry)
+            && let Some(cost) = self.query.cost(packed)
+            && self.best.wants(cost)
+        {
+            self.best.offer(cost, entry);
+        }
+    }
+
+    fn answer(&mut self) -> Response {
+        let best = std::mem::replace(&mut self.best, Best::new(0));
+        let (search, best) = (&self.search, best.into_sorted());
+        let (mut hits, mut bytes) = (Vec::with_capacity(best.len()), 0);
+        for (cost, entry) in &best {
+            let item = match &search.projection {
+                Some(projection) => projection.apply(entry),
+                None => EncodedItem::of_values(entry.iter().filter(|it| it.0 != search.attribute)),
+            };
+            let (cost, item) = (*cost, item.into_bytes());
+            bytes += item.len();
+            hits.push(Hit { cost, item });
+            if bytes >= search.max_bytes as usize {
+                break;
+            }
+        }
+        Response::Nearest {
+            is_cut: hits.len() < best.len(),
+            hits,
+            read_bytes: self.read_bytes,
+            scanned: self.scanned,
+        }
+    }
+}
