@@ -146,7 +146,7 @@ mod with_sections {
 
     pub(super) fn serialize<S: Serializer>(features: &Features, to: S) -> Result<S::Ok, S::Error> {
         Whole {
-            sections: features.sections.clone(),
+            sections: features.encode_sections(),
             features: features.clone(),
         }
         .serialize(to)

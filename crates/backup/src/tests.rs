@@ -467,6 +467,25 @@ fn a_definition_keeps_the_sections_of_its_features() {
         .features
         .sections
         .insert(model::Level(99), "later".into());
+    let vector = model::Vector {
+        attribute: "v".into(),
+        dimensions: 3,
+        distance: model::Distance::Euclidean,
+        filters: Vec::new(),
+    };
+    let index = model::Index {
+        name: "similar".into(),
+        partition: Vec::new(),
+        sort: Vec::new(),
+        projected: model::Projected::All,
+        vector: Some(vector),
+    };
+    written.features.global.push(model::GlobalIndex {
+        index,
+        serving: None,
+        building: None,
+        is_damaged: false,
+    });
     let text = serde_json::to_string(&written).unwrap();
     assert_eq!(serde_json::from_str::<Definition>(&text).unwrap(), written);
 }

@@ -43,9 +43,25 @@ pub(crate) struct ConsumedCapacity<'a> {
     local_secondary_indexes: BTreeMap<&'a str, Units>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     global_secondary_indexes: BTreeMap<&'a str, Units>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    vector_indexes: BTreeMap<&'a str, VectorWrites>,
+}
+
+/// What writes have used of a vector index.
+#[derive(Debug, Default, PartialEq, Serialize)]
+struct VectorWrites {
+    #[serde(rename = "VectorWriteRequestBytes")]
+    bytes: f64,
 }
 
 impl<'a> ConsumedCapacity<'a> {
+    /// Adds the bytes that were written to a vector index. They are no part of the total.
+    pub(crate) fn add_vector_index(&mut self, name: &'a str, bytes: f64) {
+        if self.table.is_some() {
+            self.vector_indexes.entry(name).or_default().bytes += bytes;
+        }
+    }
+
     /// Adds the units that an index has used. A transaction does not double them.
     pub(crate) fn add_index(&mut self, name: &'a str, is_global: bool, units: f64) {
         self.total.add(units);
@@ -96,6 +112,7 @@ impl Detail {
             table: (self == Self::Indexes).then_some(total),
             local_secondary_indexes: BTreeMap::new(),
             global_secondary_indexes: BTreeMap::new(),
+            vector_indexes: BTreeMap::new(),
         })
     }
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use items::EncodedItem;
-use model::{Action, Index, Table, TableName, Write};
+use model::{Action, Key, Table, TableName, Write};
 use serde::Serialize;
 
 use crate::attribute::ItemJson;
@@ -28,7 +28,11 @@ pub struct Wanted {
 pub struct Cost {
     /// The size of the item before or after the write, whichever is larger.
     pub(crate) bytes: usize,
-    /// The indexes whose entries change: name, whether it is global, and write units.
+    /// The same with packed vectors, if the item is in a vector index. Capacity then counts this.
+    packed_bytes: Option<usize>,
+    /// The vector indexes whose entries change, and the bytes written to each.
+    vectors: Vec<(String, f64)>,
+    /// The other indexes whose entries change: name, whether it is global, and write units.
     indexes: Vec<(String, bool, f64)>,
     /// The partition key as an item, and the size of its item collection in bytes.
     collection: Option<(EncodedItem, u64)>,
@@ -80,13 +84,20 @@ impl Wanted {
         named: fn(f64) -> Units,
     ) -> Option<Vec<ConsumedCapacity<'a>>> {
         let units = writes.iter();
-        let units = units.map(|(table, bytes, _)| (*table, capacity::write(*bytes)));
+        let units = units.map(|(table, bytes, cost)| {
+            (*table, capacity::write(cost.packed_bytes.unwrap_or(*bytes)))
+        });
         let mut reports = self.capacity.report_all(units, named)?;
         for report in &mut reports {
             let name = report.table_name;
             let own = writes.iter().filter(|(table, ..)| table.as_str() == name);
-            for (index, is_global, units) in own.flat_map(|(.., cost)| &cost.indexes) {
-                report.add_index(index, *is_global, *units);
+            for (.., cost) in own {
+                for (index, is_global, units) in &cost.indexes {
+                    report.add_index(index, *is_global, *units);
+                }
+                for (index, bytes) in &cost.vectors {
+                    report.add_vector_index(index, *bytes);
+                }
             }
         }
         Some(reports)
@@ -97,6 +108,8 @@ impl Cost {
     /// The cost of a write about which nothing was read.
     pub(crate) const UNKNOWN: &'static Self = &Self {
         bytes: 0,
+        packed_bytes: None,
+        vectors: Vec::new(),
         indexes: Vec::new(),
         collection: None,
     };
@@ -114,11 +127,34 @@ impl Cost {
         self.bytes = sizes.max().unwrap_or(0);
         let local = table.features.local.iter().map(|index| (index, false));
         let global = table.features.global.iter().map(|it| (&it.index, true));
-        let changed = local.chain(global).filter_map(|(index, is_global)| {
-            let units = index_units(table, index, write, images)?;
-            Some((index.name.clone(), is_global, units))
-        });
-        self.indexes = changed.collect();
+        // For each image: the packed size of its indexed vectors, by attribute.
+        let mut packed = [BTreeMap::new(), BTreeMap::new()];
+        for (index, is_global) in local.chain(global) {
+            let projection = index.projection(&table.settings.schema);
+            let entries = images.map(|item| index.entry(projection.as_ref(), &write.key, item?));
+            let name = index.name.clone();
+            let Some(vector) = &index.vector else {
+                let units = index_cost(&entries, capacity::write);
+                self.indexes.extend(units.map(|it| (name, is_global, it)));
+                continue;
+            };
+            let bytes = index_cost(&entries, |bytes| bytes.max(1024) as f64);
+            self.vectors.extend(bytes.map(|it| (name, it)));
+            for (packed, entry) in packed.iter_mut().zip(&entries) {
+                if entry.is_some() {
+                    packed.insert(
+                        vector.attribute.as_str(),
+                        4 * usize::from(vector.dimensions),
+                    );
+                }
+            }
+        }
+        if packed.iter().any(|it| !it.is_empty()) {
+            let images = images.into_iter().zip(&packed);
+            self.packed_bytes = images
+                .filter_map(|(item, packed)| Some(packed_size(item?, packed)))
+                .max();
+        }
     }
 
     /// Records the size of the write's item collection, in bytes.
@@ -142,20 +178,25 @@ impl Cost {
     }
 }
 
-/// The write units of an index. `None` if its entry does not change.
-fn index_units(
-    table: &Table,
-    index: &Index,
-    write: &Write,
-    images: [Option<&EncodedItem>; 2],
+/// The size of an item in which the values of some attributes have other sizes.
+fn packed_size(item: &EncodedItem, packed: &BTreeMap<&str, usize>) -> usize {
+    let lists = packed
+        .keys()
+        .filter_map(|name| Some(item.get(name)?.size()));
+    item.size().saturating_sub(lists.sum()) + packed.values().sum::<usize>()
+}
+
+/// What it costs to replace an index's old entry with the new one, if writing so many bytes has
+/// this `price`. `None` if they are equal.
+fn index_cost(
+    [old, new]: &[Option<(Key, EncodedItem)>; 2],
+    price: fn(usize) -> f64,
 ) -> Option<f64> {
-    let projection = index.projection(&table.settings.schema);
-    let [old, new] = images.map(|item| index.entry(projection.as_ref(), &write.key, item?));
-    let [before, after] = [&old, &new].map(|entry| {
+    let [before, after] = [old, new].map(|entry| {
         let entry = entry.as_ref();
-        entry.map_or(0.0, |(_, entry)| capacity::write(entry.size()))
+        entry.map_or(0.0, |(_, entry)| price(entry.size()))
     });
-    match (&old, &new) {
+    match (old, new) {
         _ if old == new => None,
         (Some((old, _)), Some((new, _))) if old == new => Some(before.max(after)),
         // With another key, one entry is deleted and one is put.

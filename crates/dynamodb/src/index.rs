@@ -1,6 +1,8 @@
 //! What secondary indexes mean for requests on items.
 
-use items::{EncodedItem, Kind, Op};
+use std::collections::BTreeMap;
+
+use items::{EncodedItem, Kind, Op, UpdateError, VectorFault};
 use model::index::InvalidPart;
 use model::{Action, Features, Index, IndexSource, Table, TableId, Write};
 
@@ -57,10 +59,17 @@ pub fn being_replaced() -> Error {
     )
 }
 
-/// Refuses a write that gives an index a key attribute which does not fit it. It sees only
-/// constants. The shard checks what an update computes.
+/// Refuses a write that gives an index a key attribute or a vector which does not fit it. It sees
+/// only constants. The shard checks what an update computes.
 pub fn check(write: &Write, features: &Features) -> Result<(), Error> {
-    check_parts(write, features, |_| true)
+    let Some(item) = constants(write, features) else {
+        return Ok(());
+    };
+    let fault = |index: &Index| vector_error(index, index.vector_faults(&item).next()?.1);
+    match features.indexes().find_map(fault) {
+        Some(error) => Err(error),
+        None => check_parts(write, &item, features, |_| true),
+    }
 }
 
 /// The same for a transaction. An empty value is an error, and other problems are reasons for
@@ -70,35 +79,85 @@ pub fn check_transaction<'a>(
 ) -> Result<(), Error> {
     let mut results = Vec::new();
     for (write, features) in writes {
-        check_parts(write, features, |problem| problem == InvalidPart::Empty)?;
+        if let Some(item) = constants(write, features) {
+            check_parts(write, &item, features, |it| it == InvalidPart::Empty)?;
+        }
         results.push(check(write, features));
     }
     all_or_canceled(results).map(drop)
 }
 
-fn check_parts(
-    write: &Write,
-    features: &Features,
-    counts: fn(InvalidPart) -> bool,
-) -> Result<(), Error> {
-    if features.indexes().next().is_none() {
-        return Ok(());
-    }
-    let (item, is_update) = match &write.action {
-        Action::Put(item) => (EncodedItem::from_bytes(item.clone()), false),
+/// The error for a write that a shard has refused. The table's features give it the names.
+pub fn objection(error: UpdateError, features: &Features) -> Error {
+    let named = features
+        .vector_fault(error)
+        .and_then(|(index, fault)| vector_error(index, fault));
+    named.unwrap_or_else(|| Error::update_failed(error))
+}
+
+/// `None` if the fault can't be one of this index.
+fn vector_error(index: &Index, fault: VectorFault) -> Option<Error> {
+    const FLOAT: &str = "32-bit floating point number";
+    let vector = index.vector.as_ref()?;
+    let name = &vector.attribute;
+    let problem = match fault {
+        VectorFault::NoList => format!("Invalid type for parameter {name}, Expected: {FLOAT} list"),
+        VectorFault::Size(size) => format!(
+            "Invalid size for parameter {name}, Expected: {}, Actual: {size}",
+            vector.dimensions
+        ),
+        VectorFault::Element(at, kind) => format!(
+            "Invalid type for parameter {name}[{at}], Expected: {FLOAT}, Actual: {}.",
+            kind.name()
+        ),
+        VectorFault::Range(at, number) => format!(
+            "Invalid value for parameter {name}[{at}], Value: {number} is outside valid range \
+             [-3.4028235E38, 3.4028235E38]."
+        ),
+        VectorFault::Column(at, kind) => {
+            let column = index.columns().nth(at.into())?;
+            format!(
+                "Attribute '{}' type mismatch. Expected: {}, Actual: {}.",
+                column.name,
+                column.kind.name(),
+                kind.name()
+            )
+        }
+    };
+    Some(Error::validation(format!(
+        "One or more parameter values were invalid. {problem} IndexName: {}",
+        index.name
+    )))
+}
+
+/// The attributes that a write sets to constants. `None` if there is nothing to check.
+fn constants(write: &Write, features: &Features) -> Option<EncodedItem> {
+    features.indexes().next()?;
+    match &write.action {
+        Action::Put(item) => Some(EncodedItem::from_bytes(item.clone())),
         Action::Update(update) => {
             let constants = update.program.0.windows(2).filter_map(|ops| match ops {
                 [Op::Value(value), Op::Set(path)] if path.steps.is_empty() => {
-                    Some((path.attribute.clone(), value.as_value().to_value()))
+                    Some((path.attribute.as_str(), value.as_value()))
                 }
                 _ => None,
             });
-            (EncodedItem::encode(&constants.collect()), true)
+            let sorted: BTreeMap<_, _> = constants.collect();
+            Some(EncodedItem::of_values(sorted.into_iter()))
         }
-        Action::Delete | Action::Keep => return Ok(()),
-    };
+        Action::Delete | Action::Keep => None,
+    }
+}
+
+fn check_parts(
+    write: &Write,
+    item: &EncodedItem,
+    features: &Features,
+    counts: fn(InvalidPart) -> bool,
+) -> Result<(), Error> {
+    let is_update = matches!(write.action, Action::Update(_));
     for index in features.indexes() {
-        let mut invalid = index.invalid_parts(&item).into_iter();
+        let mut invalid = index.invalid_parts(item).into_iter();
         let Some((key, problem)) = invalid.find(|(_, problem)| counts(*problem)) else {
             continue;
         };

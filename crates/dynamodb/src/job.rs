@@ -336,6 +336,12 @@ pub fn new_table(job: &Job) -> Result<CreateTable, Error> {
     CreateTable::parse(member::required(&request, PARAMETERS)?, job.id.millis)
 }
 
+/// The level that the table of an `ImportTable` needs.
+pub fn import_level(request: &Json<'_>) -> Result<model::Level, Error> {
+    let table = CreateTable::parse(member::required(request, PARAMETERS)?, 0)?;
+    Ok(table.features.level())
+}
+
 /// Checks an item of an import as a put does. The error quotes none of its values.
 pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Bytes), String> {
     let too_large = || "the item has more than 400 KB".to_owned();
@@ -365,7 +371,19 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
         condition: Condition::Always,
         returns: None,
     };
-    index::check(&write, &table.features).map_err(|it| it.message)?;
+    index::check(&write, &table.features).map_err(|error| {
+        let mut faults = table
+            .features
+            .indexes()
+            .flat_map(|it| it.vector_faults(&item));
+        match faults.next() {
+            // DynamoDB's text quotes the number.
+            Some((name, items::VectorFault::Range(at, _))) => {
+                format!("{name}[{at}] is beyond the range of 32-bit floating point numbers")
+            }
+            _ => error.message,
+        }
+    })?;
     Ok((write.key, item.into_bytes()))
 }
 

@@ -21,6 +21,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod update;
+mod vector_indexes;
 
 pub use create::CreateTable;
 pub use description::{Sizes, response, response_in};
@@ -29,6 +30,7 @@ pub use list::ListTables;
 pub use restore::{Restore, RestoreSource};
 pub(crate) use settings::{merge, stored};
 pub use update::UpdateTable;
+pub use vector_indexes::vector_index_definition;
 
 /// The `TableName` of a request about a table.
 pub fn name(request: &Json<'_>) -> Result<TableName, Error> {
@@ -89,7 +91,7 @@ pub fn not_found_for_backups(name: &TableName) -> Error {
 }
 
 /// Members of `CreateTable` and `UpdateTable` that ask for something which this server does not do.
-const UNSUPPORTED: [&str; 9] = [
+const UNSUPPORTED: [&str; 7] = [
     "DisassociationProtectionEnabled",
     "GlobalTableSettingsReplicationMode",
     "GlobalTableSourceArn",
@@ -97,8 +99,6 @@ const UNSUPPORTED: [&str; 9] = [
     "MultiRegionConsistency",
     "ReplicaUpdates",
     "ResourcePolicy",
-    "VectorIndexUpdates",
-    "VectorIndexes",
 ];
 
 fn refuse_unsupported(request: &Json<'_>) -> Result<(), Error> {

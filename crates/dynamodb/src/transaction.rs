@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use items::{EncodedItem, KeySchema, Program};
-use model::{Consistency, Key, Rejected, TableName, Write, limits};
+use model::{Consistency, Features, Key, Rejected, TableName, Write, limits};
 use serde::Serialize;
 
 use crate::attribute::ItemJson;
@@ -13,7 +13,7 @@ use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason, to_json};
 use crate::json::Json;
 use crate::read::GetItem;
 use crate::write::{Change, WriteItem};
-use crate::{Error, echo, key, member};
+use crate::{Error, echo, index, key, member};
 
 pub(crate) const DUPLICATES: &str =
     "Transaction request cannot include multiple operations on one item";
@@ -272,7 +272,15 @@ pub(crate) fn all_or_canceled<T>(results: Vec<Result<T, Error>>) -> Result<Vec<T
 
 /// The error for a transaction that the shards have refused.
 pub fn canceled(rejected: Rejected) -> Error {
-    let mut reasons: Vec<_> = rejected.reasons.into_iter().map(describe).collect();
+    canceled_in(rejected, &[])
+}
+
+/// The same with the features of each item's table, so that reasons can name an index.
+pub fn canceled_in(rejected: Rejected, features: &[&Features]) -> Error {
+    let reasons = rejected.reasons.into_iter().enumerate();
+    let mut reasons: Vec<_> = reasons
+        .map(|(at, reason)| describe(reason, features.get(at).copied()))
+        .collect();
     for (position, item) in rejected.items {
         if let Some(reason) = reasons.get_mut(usize::from(position)) {
             reason.item = Some(EncodedItem::from_bytes(item));
@@ -281,7 +289,10 @@ pub fn canceled(rejected: Rejected) -> Error {
     Error::transaction_canceled(reasons)
 }
 
-fn describe(reason: Option<model::CancellationReason>) -> CancellationReason {
+fn describe(
+    reason: Option<model::CancellationReason>,
+    features: Option<&Features>,
+) -> CancellationReason {
     use model::CancellationReason as Reason;
     let (code, message) = match reason {
         None => return CancellationReason::NONE,
@@ -293,7 +304,13 @@ fn describe(reason: Option<model::CancellationReason>) -> CancellationReason {
         Some(Reason::UpdateFailed(error @ items::UpdateError::CollectionTooLarge)) => {
             ("ItemCollectionSizeLimitExceeded", error.to_string())
         }
-        Some(Reason::UpdateFailed(error)) => ("ValidationError", error.to_string()),
+        Some(Reason::UpdateFailed(error)) => {
+            let named = features.map(|it| index::objection(error, it).message);
+            (
+                "ValidationError",
+                named.unwrap_or_else(|| error.to_string()),
+            )
+        }
         Some(Reason::TooLarge) => {
             let message = "The items that this transaction updates exceed 4 MB together";
             ("ValidationError", message.to_owned())

@@ -255,10 +255,12 @@ impl Shape {
             "Size",
             "Factor",
             "Attempts",
+            "Dimensions",
         ]) {
             Self::Number
         } else if ends(&[
             "KeySchema",
+            "SearchSchema",
             "Definitions",
             "Attributes",
             "Tags",

@@ -13,20 +13,24 @@ const GLOBAL: &str = "GlobalSecondaryIndexes";
 const THROUGHPUT: &str = "ProvisionedThroughput";
 
 /// The settings of a table or an index that must be resolved completely.
-const NEEDED: [&str; 14] = [
+const NEEDED: [&str; 18] = [
     "AttributeDefinitions",
     "BillingMode",
     "DeletionProtectionEnabled",
+    "Dimensions",
+    "DistanceFunction",
     "IndexName",
     "KeySchema",
     "OnDemandThroughput",
     "PointInTimeRecoverySpecification",
     "Projection",
     THROUGHPUT,
+    "SearchSchema",
     "StreamViewType",
     "TableClass",
     "Tags",
     "TimeToLiveSpecification",
+    "VectorAttribute",
     "WarmThroughput",
 ];
 
@@ -85,7 +89,7 @@ impl Stack<'_> {
         for (name, member) in &self.copy_members(node)? {
             let value = match name.as_str() {
                 THROUGHPUT if is_on_demand => continue,
-                GLOBAL | "LocalSecondaryIndexes" => self
+                GLOBAL | "LocalSecondaryIndexes" | "VectorIndexes" => self
                     .list(member)?
                     .iter()
                     .map(inner)

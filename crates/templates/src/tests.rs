@@ -326,3 +326,24 @@ functions:
     assert!(found.warnings[0].contains("destination"));
     assert!(found.warnings[1].contains("`typo`"));
 }
+
+#[test]
+fn a_vector_index_is_resolved_completely() {
+    let text = "Parameters:
+  Length: {Type: Number, Default: 384}
+Resources:
+  Birds:
+    Type: AWS::DynamoDB::Table
+    Properties:
+      TableName: birds
+      VectorIndexes:
+        - VectorAttribute: {AttributeName: song}
+          Dimensions: !Ref Length
+";
+    let load = |text: &str| read(&[template("t.yml", text)], &[].into());
+    assert_eq!(
+        load(text).unwrap().tables[0].properties["VectorIndexes"],
+        json!([{"VectorAttribute": {"AttributeName": "song"}, "Dimensions": 384}])
+    );
+    assert!(load(&text.replace("!Ref Length", "many")).is_err());
+}

@@ -104,6 +104,7 @@ fn function_in(table: &Value) -> Option<&str> {
         &table["DeletionProtectionEnabled"],
         &table["GlobalSecondaryIndexes"],
         &table["LocalSecondaryIndexes"],
+        &table["VectorIndexes"],
         &table["Tags"],
     ];
     let names = settings

@@ -119,6 +119,10 @@ impl Backup {
                 features[member] = indexes.iter().map(info).collect();
             }
         }
+        if let Some(indexes) = table["VectorIndexes"].as_array() {
+            let definitions = indexes.iter().map(crate::table::vector_index_definition);
+            features["VectorIndexes"] = definitions.collect();
+        }
         if let Some(stream) = table.get("StreamSpecification") {
             features["StreamDescription"] = stream.clone();
         }

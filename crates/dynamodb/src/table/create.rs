@@ -6,6 +6,7 @@ use super::indexes::{self, NewIndex};
 use super::keys::{Definitions, KeyElements};
 use super::refuse_unsupported;
 use super::settings::Changes;
+use super::vector_indexes::{self, NewVectorIndex};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::stream::StreamSpecification;
@@ -50,6 +51,7 @@ impl CreateTable {
         let keys = KeyElements::parse_of_table(&member, &mut constraints)?;
         let local = NewIndex::parse_all(&member, "LocalSecondaryIndexes", &mut constraints)?;
         let global = NewIndex::parse_all(&member, "GlobalSecondaryIndexes", &mut constraints)?;
+        let vectors = NewVectorIndex::parse_all(&member, "VectorIndexes", &mut constraints)?;
         let stream = StreamSpecification::parse(&member, &mut constraints)?;
         let changes = Changes::parse(&member, &mut constraints)?;
         let new_tags = tags::read(&member, &mut constraints)?;
@@ -66,6 +68,10 @@ impl CreateTable {
         for index in indexes::listed(global, "GlobalSecondaryIndexes")? {
             index.add_global(&definitions, &mut settings, &mut features)?;
         }
+        for index in indexes::listed(vectors, "VectorIndexes")? {
+            index.add(&definitions, &settings, &mut features)?;
+        }
+        vector_indexes::check_attributes(&definitions, &settings.schema, &features)?;
         definitions.check_all_used(&settings.schema, &features)?;
         if let Some(stream) = stream {
             stream.apply_to_new(&name, &mut features, now_millis)?;

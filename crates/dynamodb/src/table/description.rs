@@ -8,7 +8,7 @@ use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState}
 use serde_json::{Value, json};
 
 use super::settings::{ON_DEMAND_SINCE, decreases_today, merge, stored};
-use super::{arn_in, indexes, keys, restore};
+use super::{arn_in, indexes, keys, restore, vector_indexes};
 use crate::operation::OperationName;
 use crate::{Region, stream, tags};
 
@@ -86,6 +86,19 @@ fn count_decreases(described: &mut Value, now_millis: u64) {
     );
 }
 
+/// Completes the description of a global index from its table's `stored` settings.
+fn add_throughputs(described: &mut Value, name: &str, stored: &Value, now_millis: u64) {
+    let mut own = stored[indexes::STORED][name].clone();
+    if stored["ProvisionedThroughput"].is_null() {
+        merge(&mut own, &json!({ "ProvisionedThroughput": null }));
+    }
+    merge(described, &default_throughputs(&own));
+    if own.is_object() {
+        merge(described, &own);
+    }
+    count_decreases(described, now_millis);
+}
+
 pub(crate) fn description(
     table: &Table,
     before: &Features,
@@ -145,15 +158,9 @@ pub(crate) fn description(
 
     let global = |global: &GlobalIndex, status: &str| {
         let mut described = index(table, &global.index, sizes, region);
-        let mut own = stored[indexes::STORED][&global.index.name].clone();
-        if is_on_demand {
-            merge(&mut own, &json!({ "ProvisionedThroughput": null }));
+        if global.index.vector.is_none() {
+            add_throughputs(&mut described, &global.index.name, &stored, now_millis);
         }
-        merge(&mut described, &default_throughputs(&own));
-        if own.is_object() {
-            merge(&mut described, &own);
-        }
-        count_decreases(&mut described, now_millis);
         described["IndexStatus"] = status.into();
         if status == "CREATING" && table.state == TableState::Available {
             let is_fed = global.building.is_some() && table.configured == features.version;
@@ -165,9 +172,9 @@ pub(crate) fn description(
     let stays = |old: &GlobalIndex| features.indexes().any(|index| index.name == old.index.name);
     let deleted = before.global.iter().filter(|old| !stays(old));
     let present = features.global.iter().map(|it| global(it, status(it)));
-    let global: Vec<_> = present
+    let (vectors, global): (Vec<_>, Vec<_>) = present
         .chain(deleted.map(|it| global(it, "DELETING")))
-        .collect();
+        .partition(|it| it.get("VectorAttribute").is_some());
     let local = features
         .local
         .iter()
@@ -179,6 +186,7 @@ pub(crate) fn description(
         ("AttributeDefinitions", definitions.collect()),
         ("GlobalSecondaryIndexes", global),
         ("LocalSecondaryIndexes", local.collect()),
+        ("VectorIndexes", vectors),
     ] {
         if !list.is_empty() {
             description[member] = list.into();
@@ -196,14 +204,18 @@ pub(super) fn index(table: &Table, index: &Index, sizes: &Sizes, region: Region<
         Projected::Only(names) if names.is_empty() => json!({"ProjectionType": "KEYS_ONLY"}),
         Projected::Only(names) => json!({"NonKeyAttributes": names, "ProjectionType": "INCLUDE"}),
     };
-    json!({
+    let mut described = json!({
         "IndexArn": format!("{}/index/{}", arn_in(&table.name, region), index.name),
         "IndexName": index.name,
         "IndexSizeBytes": bytes,
         "ItemCount": items,
-        "KeySchema": key_schema(&index.partition, &index.sort),
         "Projection": projection,
-    })
+    });
+    match &index.vector {
+        Some(vector) => merge(&mut described, &vector_indexes::description(index, vector)),
+        None => described["KeySchema"] = key_schema(&index.partition, &index.sort),
+    }
+    described
 }
 
 /// The member `KeySchema` of a table.

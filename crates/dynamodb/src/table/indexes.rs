@@ -25,9 +25,15 @@ const MAX_LISTED: usize = 20;
 pub(super) struct NewIndex {
     name: String,
     keys: KeyElements,
-    projection: Option<&'static str>,
-    listed: Option<Vec<String>>,
+    projection: NewProjection,
     throughputs: Value,
+}
+
+/// The member `Projection` of an index.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct NewProjection {
+    kind: Option<&'static str>,
+    listed: Option<Vec<String>>,
 }
 
 /// An element of `GlobalSecondaryIndexUpdates`.
@@ -49,7 +55,7 @@ pub(super) fn listed<T>(indexes: Option<Vec<T>>, member: &str) -> Result<Vec<T>,
     }
 }
 
-fn name(index: &Member<'_>, constraints: &mut Constraints) -> Result<String, Error> {
+pub(super) fn name(index: &Member<'_>, constraints: &mut Constraints) -> Result<String, Error> {
     constraints.required(index, &["IndexName"])?;
     let Some(member) = index.get("IndexName")? else {
         return Ok(String::new());
@@ -61,35 +67,33 @@ fn name(index: &Member<'_>, constraints: &mut Constraints) -> Result<String, Err
     Ok(name.to_owned())
 }
 
-impl NewIndex {
-    pub(super) fn parse_all(
-        request: &Member<'_>,
-        list: &str,
-        constraints: &mut Constraints,
-    ) -> Result<Option<Vec<Self>>, Error> {
-        let Some(list) = request.get(list)? else {
-            return Ok(None);
-        };
-        let indexes = list
-            .elements()?
-            .map(|index| Self::parse(&index, constraints));
-        indexes.collect::<Result<_, _>>().map(Some)
-    }
+pub(super) fn already_exists() -> Error {
+    Error::validation("Attempting to create an index which already exists")
+}
 
-    fn parse(index: &Member<'_>, constraints: &mut Constraints) -> Result<Self, Error> {
-        let mut new = Self {
-            name: name(index, constraints)?,
-            keys: KeyElements::parse(index, constraints)?,
-            projection: None,
-            listed: None,
-            throughputs: throughputs(index, constraints)?.into(),
-        };
+pub(super) fn not_found(name: &str, table: &TableName) -> Error {
+    let message = format!("Requested resource not found: Index {name} for table {table}");
+    Error::new(Exception::ResourceNotFound, message)
+}
+
+/// Whether the table can get no further global index. Vector indexes have their own limit.
+fn is_full(features: &Features) -> bool {
+    let keyed = features
+        .global
+        .iter()
+        .filter(|it| it.index.vector.is_none());
+    keyed.count() >= limits::MAX_GLOBAL_INDEXES
+}
+
+impl NewProjection {
+    pub(super) fn parse(index: &Member<'_>, constraints: &mut Constraints) -> Result<Self, Error> {
+        let mut new = Self::default();
         constraints.required(index, &["Projection"])?;
         let Some(projection) = index.get("Projection")? else {
             return Ok(new);
         };
         let types = ["ALL", "INCLUDE", "KEYS_ONLY"];
-        new.projection = constraints.choice(&projection, "ProjectionType", &types)?;
+        new.kind = constraints.choice(&projection, "ProjectionType", &types)?;
         if let Some(list) = projection.get("NonKeyAttributes")? {
             let mut names = Vec::new();
             for element in list.elements()? {
@@ -107,8 +111,8 @@ impl NewIndex {
         Ok(new)
     }
 
-    /// Checks the name and the projection against the table's other indexes.
-    fn projected(&self, features: &Features) -> Result<Projected, Error> {
+    /// Checks the index's name and the projection against the table's other indexes.
+    pub(super) fn checked(&self, name: &str, features: &Features) -> Result<Projected, Error> {
         let count = |index: &Index| match &index.projected {
             Projected::All => 0,
             Projected::Only(names) => names.len(),
@@ -116,9 +120,9 @@ impl NewIndex {
         let listed = self.listed.clone().unwrap_or_default();
         let total = features.indexes().map(count).sum::<usize>() + listed.len();
         let is_twice = |(at, name)| listed[..at].contains(name);
-        let problem = match (self.projection, listed.is_empty()) {
-            _ if features.indexes().any(|index| index.name == self.name) => {
-                format!("Duplicate index name: {}", self.name)
+        let problem = match (self.kind, listed.is_empty()) {
+            _ if features.indexes().any(|index| index.name == name) => {
+                format!("Duplicate index name: {name}")
             }
             (None, _) => "Unknown ProjectionType: null".to_owned(),
             (Some("INCLUDE"), true) => {
@@ -139,6 +143,31 @@ impl NewIndex {
             _ => return Ok(Projected::Only(listed)),
         };
         Err(Error::invalid_value(&problem))
+    }
+}
+
+impl NewIndex {
+    pub(super) fn parse_all(
+        request: &Member<'_>,
+        list: &str,
+        constraints: &mut Constraints,
+    ) -> Result<Option<Vec<Self>>, Error> {
+        let Some(list) = request.get(list)? else {
+            return Ok(None);
+        };
+        let indexes = list
+            .elements()?
+            .map(|index| Self::parse(&index, constraints));
+        indexes.collect::<Result<_, _>>().map(Some)
+    }
+
+    fn parse(index: &Member<'_>, constraints: &mut Constraints) -> Result<Self, Error> {
+        Ok(Self {
+            name: name(index, constraints)?,
+            keys: KeyElements::parse(index, constraints)?,
+            throughputs: throughputs(index, constraints)?.into(),
+            projection: NewProjection::parse(index, constraints)?,
+        })
     }
 
     pub(super) fn add_local(
@@ -167,10 +196,11 @@ impl NewIndex {
             )
         } else {
             features.local.push(Index {
-                projected: self.projected(features)?,
+                projected: self.projection.checked(&self.name, features)?,
                 name: self.name,
                 partition: vec![keys.partition],
                 sort: keys.sort.into_iter().collect(),
+                vector: None,
             });
             return Ok(());
         };
@@ -188,9 +218,10 @@ impl NewIndex {
             name: self.name.clone(),
             partition,
             sort,
-            projected: self.projected(features)?,
+            vector: None,
+            projected: self.projection.checked(&self.name, features)?,
         };
-        if features.global.len() == limits::MAX_GLOBAL_INDEXES {
+        if is_full(features) {
             return Err(Error::invalid_value(&format!(
                 "GlobalSecondaryIndex count exceeds the per-table limit of {}",
                 limits::MAX_GLOBAL_INDEXES
@@ -296,30 +327,25 @@ impl IndexUpdate {
     ) -> Result<(), Error> {
         let name = self.name();
         let position = features.global.iter().position(|it| it.index.name == *name);
+        let is_vector = position.is_some_and(|at| features.global[at].index.vector.is_some());
         match (self, position) {
-            (Self::Create(_), Some(_)) => Err(Error::validation(
-                "Attempting to create an index which already exists",
-            )),
-            (Self::Create(_), None) if features.global.len() == limits::MAX_GLOBAL_INDEXES => {
+            (Self::Create(_), Some(_)) => Err(already_exists()),
+            (Self::Create(_), None) if is_full(features) => {
                 let message = "Subscriber limit exceeded: Number of global secondary indexes \
                                exceeds per-table limit of 20";
                 Err(Error::new(Exception::LimitExceeded, message))
             }
             (Self::Create(index), None) => index.add_global(definitions, settings, features),
-            (Self::Update(_, throughputs), Some(_)) => {
+            (Self::Update(_, throughputs), Some(_)) if !is_vector => {
                 let mut changed = throughputs.clone();
                 note_change(&stored(settings)[STORED][name], &mut changed, now_millis);
                 store(settings, name, &changed)
             }
-            (Self::Delete(_), Some(position)) => {
+            (Self::Delete(_), Some(position)) if !is_vector => {
                 features.global.remove(position);
                 store(settings, name, &Value::Null)
             }
-            (_, None) => {
-                let message =
-                    format!("Requested resource not found: Index {name} for table {table}");
-                Err(Error::new(Exception::ResourceNotFound, message))
-            }
+            _ => Err(not_found(name, table)),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::Error;
 use crate::constraints::{Constraints, Member, outside};
 
 /// The names of attributes, each with a second member: its type or its role in the key.
-type Pairs = Vec<(String, &'static str)>;
+pub(super) type Pairs = Vec<(String, &'static str)>;
 
 /// `AttributeDefinitions`: the types of key attributes.
 #[derive(Debug, Clone, PartialEq)]
@@ -20,7 +20,7 @@ pub(super) struct Definitions(Pairs);
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct KeyElements(Pairs);
 
-fn pairs(
+pub(super) fn pairs(
     request: &Member<'_>,
     constraints: &mut Constraints,
     [list, second]: [&str; 2],
@@ -47,12 +47,13 @@ fn names(pairs: &Pairs) -> String {
     names.join(", ")
 }
 
-/// The key attributes of a table and its indexes, each once.
+/// The key attributes of a table and its indexes, and the filters of vector indexes, each once.
 pub(super) fn all<'a>(schema: &'a KeySchema, features: &'a Features) -> Vec<&'a KeyAttribute> {
     let mut all = Vec::new();
     for key in schema
         .attributes()
         .chain(features.indexes().flat_map(Index::attributes))
+        .chain(features.indexes().flat_map(Index::columns))
     {
         if !all.contains(&key) {
             all.push(key);
@@ -70,12 +71,21 @@ impl Definitions {
         pairs(request, constraints, members, &["B", "N", "S"]).map(Self)
     }
 
+    /// These definitions, and then those that a table has.
+    pub(super) fn with_existing(&self, schema: &KeySchema, features: &Features) -> Self {
+        let existing = all(schema, features).into_iter();
+        let existing = existing.map(|key| (key.name.clone(), key.kind.name()));
+        Self(self.0.iter().cloned().chain(existing).collect())
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<KeyAttribute> {
+        let (name, kind) = self.0.iter().find(|(defined, _)| defined == name)?;
+        let (name, kind) = (name.clone(), Kind::from_name(kind)?);
+        Some(KeyAttribute { name, kind })
+    }
+
     fn of(&self, keys: &KeyElements) -> Result<Vec<KeyAttribute>, Error> {
-        let attribute = |(name, _): &(String, &str)| {
-            let (name, kind) = self.0.iter().find(|(defined, _)| defined == name)?;
-            let (name, kind) = (name.clone(), Kind::from_name(kind)?);
-            Some(KeyAttribute { name, kind })
-        };
+        let attribute = |(name, _): &(String, &str)| self.get(name);
         keys.0.iter().map(attribute).collect::<Option<_>>().ok_or_else(|| {
             Error::invalid_value(&format!(
                 "Some index key attributes are not defined in AttributeDefinitions. Keys: [{}], \

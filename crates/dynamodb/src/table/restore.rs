@@ -7,6 +7,7 @@ use super::arn_in;
 use super::description::{self, Sizes, description};
 use super::indexes::{self, NewIndex};
 use super::settings::{Changes, merge, stored, throughputs};
+use super::vector_indexes::{self, NewVectorIndex};
 use crate::backup::{BackupArn, about_source, millis, seconds};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
@@ -16,6 +17,7 @@ use crate::{Error, Region};
 pub(super) const SUMMARY: &str = "RestoreSummary";
 const GLOBAL: &str = "GlobalSecondaryIndexOverride";
 const LOCAL: &str = "LocalSecondaryIndexOverride";
+const VECTOR: &str = "VectorIndexOverride";
 
 /// A table to restore.
 #[derive(Debug, Clone, PartialEq)]
@@ -105,9 +107,16 @@ impl<'a> Restore<'a> {
             ..TableSettings::default()
         };
         self.override_billing(&mut settings)?;
+        let global = source.features.global.iter().cloned();
+        let (mut vectors, global): (Vec<_>, Vec<_>) =
+            global.partition(|it| it.index.vector.is_some());
+        let existing: Vec<_> = vectors.iter().map(|it| &it.index).collect();
+        if let Some(chosen) = self.chosen(VECTOR, source, &existing)? {
+            vectors.retain(|it| chosen.iter().any(|(name, _)| *name == it.index.name));
+        }
         let mut features = Features {
             local: source.features.local.clone(),
-            global: source.features.global.clone(),
+            global,
             ..Features::default()
         };
         if let Some(chosen) =
@@ -156,6 +165,8 @@ impl<'a> Restore<'a> {
                 "ProvisionedThroughput must be specified for index: {name}"
             )));
         }
+        features.global.extend(vectors);
+        vector_indexes::check_billing(&settings, &features)?;
         let mut summary = json!({"RestoreDateTime": seconds(millis), "SourceTableArn": arn_in(&source.name, region)});
         if let RestoreSource::Backup(arn) = &self.source {
             summary["SourceBackupArn"] = arn.as_str().into();
@@ -264,43 +275,27 @@ fn target(request: &Json<'_>, mut constraints: Constraints) -> Result<TableName,
     for list in [GLOBAL, LOCAL] {
         NewIndex::parse_all(&member, list, &mut constraints)?;
     }
+    NewVectorIndex::parse_all(&member, VECTOR, &mut constraints)?;
     constraints.check()?;
-    // An empty list asks for no vector index.
-    let vectors = request.get("VectorIndexOverride").map(Json::as_array);
-    if vectors.transpose()?.is_some_and(|it| !it.is_empty()) {
-        return Err(Error::invalid_value(
-            "this server does not support VectorIndexOverride: leave it out",
-        ));
-    }
     target.ok_or_else(|| Error::constraint("TargetTableName", "Member must not be null"))
 }
 
-/// What makes an index: its keys and its projection.
-fn shape(index: &Value) -> (&Value, &Value, Vec<Option<&str>>) {
+/// What makes an index: its keys or its vector, and its projection.
+fn shape(index: &Value) -> ([&Value; 5], [Vec<String>; 2]) {
     let projection = &index["Projection"];
-    let listed = projection["NonKeyAttributes"]
-        .as_array()
-        .into_iter()
-        .flatten();
-    let mut listed: Vec<_> = listed.map(Value::as_str).collect();
-    listed.sort_unstable();
-    (&index["KeySchema"], &projection["ProjectionType"], listed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn vector_indexes_are_refused() {
-        for (indexes, is_refused) in [(json!([]), false), (json!([{}]), true)] {
-            let request = json!({"TargetTableName": "copy", "VectorIndexOverride": indexes});
-            let request = request.to_string();
-            let request = Json::parse(request.as_bytes()).unwrap();
-            assert_eq!(
-                target(&request, Constraints::default()).is_err(),
-                is_refused
-            );
-        }
-    }
+    let exact = [
+        &index["KeySchema"],
+        &index["VectorAttribute"],
+        &index["Dimensions"],
+        &index["DistanceFunction"],
+        &projection["ProjectionType"],
+    ];
+    let sorted = |list: &Value, text: fn(&Value) -> String| {
+        let mut texts: Vec<_> = list.as_array().into_iter().flatten().map(text).collect();
+        texts.sort_unstable();
+        texts
+    };
+    let element = |it: &Value| format!("{}{}", it["AttributeName"], it["SearchSchemaElementType"]);
+    let listed = sorted(&projection["NonKeyAttributes"], Value::to_string);
+    (exact, [listed, sorted(&index["SearchSchema"], element)])
 }

@@ -9,6 +9,9 @@ use super::*;
 use crate::operation::OperationName;
 use crate::tags;
 
+mod vector_indexes;
+mod vector_writes;
+
 fn parse<T>(
     parse: impl for<'a> Fn(&'a Json<'a>) -> Result<T, Error>,
     request: &Value,
@@ -276,14 +279,14 @@ fn the_settings_of_a_new_table() {
 
 #[test]
 fn what_would_silently_not_work_is_refused_by_name() {
-    for member in ["GlobalTableSourceArn", "ResourcePolicy", "VectorIndexes"] {
+    for member in ["GlobalTableSourceArn", "ResourcePolicy"] {
         let error = create_error(&json!({ member: [] }));
         assert!(
             error.ends_with(&format!("does not support {member}")),
             "{error}"
         );
     }
-    for member in ["ReplicaUpdates", "VectorIndexUpdates"] {
+    for member in ["ReplicaUpdates", "MultiRegionConsistency"] {
         let request = json!({"TableName": "people", "TableClass": "STANDARD", member: {}});
         let error = update(&request).unwrap_err().message;
         assert!(

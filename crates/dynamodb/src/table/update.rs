@@ -6,6 +6,7 @@ use super::indexes::IndexUpdate;
 use super::keys::Definitions;
 use super::refuse_unsupported;
 use super::settings::Changes;
+use super::vector_indexes::{self, VectorIndexUpdate};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::stream::StreamSpecification;
@@ -31,6 +32,7 @@ pub struct UpdateTable {
     changes: Changes,
     definitions: Definitions,
     indexes: Vec<IndexUpdate>,
+    vectors: Vec<VectorIndexUpdate>,
     stream: Option<StreamSpecification>,
 }
 
@@ -42,12 +44,13 @@ impl UpdateTable {
         let changes = Changes::parse(&member, &mut constraints)?;
         let definitions = Definitions::parse(&member, &mut constraints)?;
         let indexes = IndexUpdate::parse_all(&member, &mut constraints)?;
+        let vectors = VectorIndexUpdate::parse_all(&member, &mut constraints)?;
         let stream = StreamSpecification::parse(&member, &mut constraints)?;
         let name = constraints.table_name(&member)?;
 
         refuse_unsupported(request)?;
         IndexUpdate::refuse_duplicates(&indexes)?;
-        let online = indexes.iter().filter(|it| it.changes_features()).count();
+        let online = indexes.iter().filter(|it| it.changes_features()).count() + vectors.len();
         if online > 0 && stream.is_some() {
             return Err(Error::validation(
                 "You cannot create or delete index while changing stream status",
@@ -62,7 +65,8 @@ impl UpdateTable {
             .iter()
             .filter(|member| request.get(member).is_some())
             .count()
-            + indexes.len();
+            + indexes.len()
+            + vectors.len();
         if count == 0 {
             return Err(Error::validation(
                 "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, \
@@ -84,6 +88,7 @@ impl UpdateTable {
             changes,
             definitions,
             indexes,
+            vectors,
             stream,
         })
     }
@@ -101,6 +106,11 @@ impl UpdateTable {
                 now_millis,
             )?;
         }
+        for index in &self.vectors {
+            index.apply(&table.name, &self.definitions, &table.settings, features)?;
+        }
+        vector_indexes::check_billing(&table.settings, features)?;
+        vector_indexes::check_attributes(&self.definitions, &table.settings.schema, features)?;
         self.definitions
             .check_kinds(&table.settings.schema, features)?;
         if let Some(stream) = &self.stream {

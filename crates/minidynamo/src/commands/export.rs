@@ -127,6 +127,10 @@ fn definition(table: &Value) -> Option<Value> {
             definition[list] = indexes.iter().map(index).collect();
         }
     }
+    if let Some(indexes) = table["VectorIndexes"].as_array() {
+        let indexes = indexes.iter().map(dynamodb::table::vector_index_definition);
+        definition["VectorIndexes"] = indexes.collect();
+    }
     (definition != plain).then_some(definition)
 }
 

@@ -10,6 +10,7 @@ pub(crate) fn text(definition: &Value) -> String {
     for (label, member) in [
         ("global index", "GlobalSecondaryIndexes"),
         ("local index", "LocalSecondaryIndexes"),
+        ("vector index", "VectorIndexes"),
     ] {
         lines.extend(list(&table[member]).map(|it| line(label, &index(it, table))));
     }
@@ -47,20 +48,38 @@ fn word(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
+/// The name and the type of an attribute in a key or a search schema.
+fn typed(part: &Value, table: &Value) -> String {
+    let name = &part["AttributeName"];
+    let defined = list(&table["AttributeDefinitions"]).find(|it| it["AttributeName"] == *name);
+    let kind = defined.map_or("", |it| word(&it["AttributeType"]));
+    format!("{}:{kind}", word(name))
+}
+
+/// The vector and the search schema of a vector index.
+fn vector(index: &Value, table: &Value) -> String {
+    let mut parts = vec![format!(
+        "vector {}[{}] by {}",
+        word(&index["VectorAttribute"]["AttributeName"]),
+        index["Dimensions"],
+        word(&index["DistanceFunction"])
+    )];
+    parts.extend(list(&index["SearchSchema"]).map(|part| {
+        let is_key = part["SearchSchemaElementType"] == "HASH";
+        let role = if is_key { "key" } else { "filter" };
+        format!("{role} {}", typed(part, table))
+    }));
+    parts.join(", ")
+}
+
 /// The key of a table or of an index.
 fn key(owner: &Value, table: &Value) -> String {
-    let typed = |part: &Value| {
-        let name = &part["AttributeName"];
-        let defined = list(&table["AttributeDefinitions"]).find(|it| it["AttributeName"] == *name);
-        format!(
-            "{}:{}",
-            word(name),
-            defined.map_or("", |it| word(&it["AttributeType"]))
-        )
-    };
     let [partition, sort] = ["HASH", "RANGE"].map(|kind| {
         let parts = list(&owner["KeySchema"]).filter(|part| part["KeyType"] == kind);
-        parts.map(typed).collect::<Vec<_>>().join(" + ")
+        parts
+            .map(|it| typed(it, table))
+            .collect::<Vec<_>>()
+            .join(" + ")
     });
     if sort.is_empty() {
         partition
@@ -84,10 +103,14 @@ fn index(index: &Value, table: &Value) -> String {
         "" | "ACTIVE" => String::new(),
         state => format!(" ({})", state.to_lowercase()),
     };
+    let shape = if index["VectorAttribute"].is_null() {
+        format!("key {}", key(index, table))
+    } else {
+        vector(index, table)
+    };
     format!(
-        "{}{state}: key {}; has {content}",
-        word(&index["IndexName"]),
-        key(index, table)
+        "{}{state}: {shape}; has {content}",
+        word(&index["IndexName"])
     )
 }
 
@@ -111,6 +134,14 @@ mod tests {
                     "KeySchema": [part("at", "HASH"), part("id", "HASH")],
                     "Projection": { "ProjectionType": "INCLUDE", "NonKeyAttributes": ["a\nb"] },
                 }],
+                "VectorIndexes": [{
+                    "IndexName": "similar",
+                    "VectorAttribute": { "AttributeName": "v" },
+                    "Dimensions": 3,
+                    "DistanceFunction": "COSINE",
+                    "SearchSchema": [{ "AttributeName": "at", "SearchSchemaElementType": "INLINE_FILTER" }],
+                    "Projection": { "ProjectionType": "ALL" },
+                }],
                 "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_IMAGE" },
             },
             "TimeToLiveDescription": { "TimeToLiveStatus": "ENABLED", "AttributeName": "until" },
@@ -120,6 +151,7 @@ mod tests {
             "\
 key           id:S, sort key at:N
 global index  by-time (creating): key at:N + id:S; has the keys, a\\nb
+vector index  similar: vector v[3] by COSINE, filter at:N; has all attributes
 stream        NEW_IMAGE
 expiry        by attribute until
 protection    off

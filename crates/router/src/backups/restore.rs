@@ -336,7 +336,8 @@ pub(crate) async fn create_loading(
     from: LoadFrom,
     deadline: Instant,
 ) -> Result<Table, Error> {
-    admin.check_level(Level::BACKUPS, deadline).await?;
+    let level = table.features.level().max(Level::BACKUPS);
+    admin.check_level(level, deadline).await?;
     let empty = |global: GlobalIndex| GlobalIndex {
         index: global.index,
         serving: None,

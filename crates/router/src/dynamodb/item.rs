@@ -4,7 +4,7 @@ use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::read::GetItem;
 use ::dynamodb::write::WriteItem;
-use ::dynamodb::{Error, OperationName};
+use ::dynamodb::{Error, OperationName, index};
 use items::EncodedItem;
 use model::{Consistency, Key, RequestId, Response, Write, Written};
 use tokio::time::Instant;
@@ -103,7 +103,9 @@ impl Service {
             Response::FailedFor(item) => {
                 Err(Error::condition_failed(Some(EncodedItem::from_bytes(item))).into())
             }
-            Response::UpdateFailed(error) => Err(Error::update_failed(error).into()),
+            Response::UpdateFailed(error) => {
+                Err(index::objection(error, &table.value.features).into())
+            }
             _ => Err(unexpected_response("write").into()),
         }
     }

@@ -60,7 +60,11 @@ impl Service {
         let admin = self
             .database
             .admin(call, Some(&new.table), Right::Operator)?;
-        admin.check_level(Level::BACKUPS, call.deadline).await?;
+        let level = match new.kind {
+            Kind::Import => protocol::import_level(request)?.max(Level::BACKUPS),
+            Kind::Export => Level::BACKUPS,
+        };
+        admin.check_level(level, call.deadline).await?;
         if new.is_wide {
             match admin.check_level(Level::LASTING_CLOSE, call.deadline).await {
                 Err(older) if older.reason == Reason::InvalidRequest && !new.is_csv => {

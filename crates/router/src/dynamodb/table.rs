@@ -9,7 +9,7 @@ use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, respo
 use ::dynamodb::tags::{self, Resource, TagResource, Tags, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, Region};
 use api::Reason;
-use model::{Features, Level, Table, TableName, TableState};
+use model::{Features, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -110,7 +110,7 @@ impl Service {
         }
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
         if features.version > 0 {
-            admin.check_level(Level::FEATURES, call.deadline).await?;
+            admin.check_level(features.level(), call.deadline).await?;
         }
         let options = self.database.options.dynamodb.as_ref();
         let new = NewTable {
@@ -283,7 +283,9 @@ impl Service {
             }
             let has_new_features = next.features != entry.value.features;
             if has_new_features {
-                admin.check_level(Level::FEATURES, call.deadline).await?;
+                admin
+                    .check_level(next.features.level(), call.deadline)
+                    .await?;
                 if admin.has_lost_features(&entry.value, call.deadline).await? {
                     let message = "The table's indexes, stream or expiry are changing: try again";
                     return Err(Error::new(Exception::InternalServer, message).into());

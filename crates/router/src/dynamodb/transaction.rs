@@ -5,7 +5,7 @@ use std::time::Duration;
 use ::dynamodb::access::Right;
 use ::dynamodb::cost::Cost;
 use ::dynamodb::json::Json;
-use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled};
+use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled, canceled_in};
 use ::dynamodb::{Exception, index};
 use api::Reason;
 use items::EncodedItem;
@@ -97,6 +97,7 @@ impl Service {
         writes: &[(&OpenTable, &Write)],
         token: &str,
     ) -> Result<bool, Failure> {
+        let tables = writes;
         let writes = writes.iter();
         let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
         let writes: Vec<_> = writes.collect();
@@ -116,7 +117,8 @@ impl Service {
             }
             // Without a reason, a shard was not reached, and nothing was applied.
             return Err(if rejected.reasons.iter().any(Option::is_some) {
-                canceled(rejected).into()
+                let features: Vec<_> = tables.iter().map(|(it, _)| &it.value.features).collect();
+                canceled_in(rejected, &features).into()
             } else {
                 not_refused(failure.error)
             });

@@ -3,11 +3,13 @@
 use serde_json::Value;
 
 /// The members of a table and its indexes that an import sets.
-const APPLIED: [&str; 18] = [
+const APPLIED: [&str; 23] = [
     "AttributeDefinitions",
     "BillingMode",
     "BillingModeSummary",
     "DeletionProtectionEnabled",
+    "Dimensions",
+    "DistanceFunction",
     "GlobalSecondaryIndexes",
     "IndexName",
     "KeySchema",
@@ -15,12 +17,15 @@ const APPLIED: [&str; 18] = [
     "OnDemandThroughput",
     "Projection",
     "ProvisionedThroughput",
+    "SearchSchema",
     "StreamSpecification",
     "TableClass",
     "TableClassSummary",
     "TableName",
     "Tags",
     "TimeToLiveSpecification",
+    "VectorAttribute",
+    "VectorIndexes",
     "WarmThroughput",
 ];
 
@@ -44,8 +49,12 @@ const STATE: [&str; 14] = [
 
 /// The names of these settings, sorted and each once.
 pub(super) fn settings(table: &Value) -> Vec<String> {
-    let indexes =
-        ["GlobalSecondaryIndexes", "LocalSecondaryIndexes"].map(|list| table[list].as_array());
+    let indexes = [
+        "GlobalSecondaryIndexes",
+        "LocalSecondaryIndexes",
+        "VectorIndexes",
+    ]
+    .map(|list| table[list].as_array());
     let parts = indexes.into_iter().flatten().flatten().chain([table]);
     let others = parts
         .flat_map(chosen)
@@ -85,13 +94,13 @@ mod tests {
     fn only_settings_that_are_on_and_not_applied_are_named() {
         let table = serde_json::json!({
             "TableName": "t", "ItemCount": 1, "Replicas": [], "SSESpecification": {"SSEEnabled": false},
-            "VectorIndexes": [{}],
+            "VectorIndexes": [{"Dimensions": 3, "Tuning": 1}],
             "StreamSpecification": {"StreamViewType": "KEYS_ONLY", "Tags": [{}]},
             "GlobalSecondaryIndexes": [{"IndexName": "i", "Insights": {"Enabled": true}}],
         });
         assert_eq!(
             settings(&table),
-            ["Insights", "StreamSpecification.Tags", "VectorIndexes"]
+            ["Insights", "StreamSpecification.Tags", "Tuning"]
         );
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use client::{Client, Reason};
 use dynamodb::expiry::UpdateTimeToLive;
 use dynamodb::json::Json;
-use dynamodb::table::CreateTable;
+use dynamodb::table::{CreateTable, vector_index_definition};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use transfer::{Definition, Schema};
@@ -15,6 +15,7 @@ use crate::failure::Failure;
 
 const GLOBAL: &str = "GlobalSecondaryIndexes";
 const LOCAL: &str = "LocalSecondaryIndexes";
+const VECTOR: &str = "VectorIndexes";
 const THROUGHPUT: &str = "ProvisionedThroughput";
 const PROTECTION: &str = "DeletionProtectionEnabled";
 const RECOVERY: &str = "PointInTimeRecoverySpecification";
@@ -47,7 +48,7 @@ pub(super) async fn describe(client: &Client, table: &str) -> Result<Value, Fail
     }
 }
 
-/// Creates the table without its global indexes. Returns `false` if it exists.
+/// Creates the table without its global and vector indexes. Returns `false` if it exists.
 pub(super) async fn create(
     client: &Client,
     table: &str,
@@ -108,6 +109,14 @@ fn global_index_of(index: &Value, table: &Value) -> Value {
     create
 }
 
+fn vector_index_of(index: &Value) -> Value {
+    let mut create = vector_index_definition(index);
+    if let Some(dimensions) = units(&index["Dimensions"]) {
+        create["Dimensions"] = dimensions.into();
+    }
+    create
+}
+
 /// Checks a table with its indexes and its expiry as a router would.
 pub(super) fn check(name: &str, definition: &Definition) -> Result<(), dynamodb::Error> {
     let (table, mut request) = (&definition.table, creation(name, definition));
@@ -115,6 +124,9 @@ pub(super) fn check(name: &str, definition: &Definition) -> Result<(), dynamodb:
         request[GLOBAL] = elements(&table[GLOBAL])
             .map(|it| global_index_of(it, table))
             .collect();
+    }
+    if elements(&table[VECTOR]).next().is_some() {
+        request[VECTOR] = elements(&table[VECTOR]).map(vector_index_of).collect();
     }
     request["AttributeDefinitions"] = table["AttributeDefinitions"].clone();
     CreateTable::parse(&Json::parse(request.to_string().as_bytes())?, 1)?;
@@ -239,29 +251,37 @@ fn has_index(table: &Value, list: &str, index: &Value) -> bool {
     elements(&table[list]).any(|other| other["IndexName"] == index["IndexName"])
 }
 
-/// Adds the global indexes that the table lacks, and waits until they are filled. They come after
-/// the items, because an index refuses items whose attributes don't fit its key, and a table that
-/// got the index later may have such items.
+/// An index that the table lacks: the member of `UpdateTable` that creates it, and its definition.
+fn missing_index(table: &Value, definition: &Value) -> Option<(&'static str, Value)> {
+    let missing = |list: &str| elements(&definition[list]).find(|it| !has_index(table, list, it));
+    match missing(GLOBAL) {
+        Some(index) => Some(("GlobalSecondaryIndexUpdates", global_index_of(index, table))),
+        None => Some(("VectorIndexUpdates", vector_index_of(missing(VECTOR)?))),
+    }
+}
+
+/// Adds the global and vector indexes that the table lacks, and waits until they are filled. They
+/// come after the items, because an index refuses items whose attributes don't fit it, and a table
+/// that got the index later may have such items.
 pub(super) async fn add_global_indexes(
     client: &Client,
     name: &str,
     definition: &Value,
 ) -> Result<(), Failure> {
-    let wanted = elements(&definition[GLOBAL]);
     loop {
         let table = describe(client, name).await?;
-        let is_done = |index: &Value| {
-            index["IndexStatus"] == "ACTIVE" || !has_index(definition, GLOBAL, index)
+        let is_done = |list: &str| {
+            elements(&table[list])
+                .all(|it| it["IndexStatus"] == "ACTIVE" || !has_index(definition, list, it))
         };
-        if let Some(index) = wanted.clone().find(|it| !has_index(&table, GLOBAL, it)) {
-            let create = global_index_of(index, &table);
+        if let Some((updates, create)) = missing_index(&table, definition) {
             let request = json!({
                 "TableName": name,
                 "AttributeDefinitions": definition["AttributeDefinitions"],
-                "GlobalSecondaryIndexUpdates": [{ "Create": create }],
+                updates: [{ "Create": create }],
             });
             execute(client, "UpdateTable", &request).await?;
-        } else if elements(&table[GLOBAL]).all(is_done) {
+        } else if is_done(GLOBAL) && is_done(VECTOR) {
             return Ok(());
         } else {
             sleep(POLL).await;
@@ -281,6 +301,33 @@ pub(super) async fn delete(client: &Client, table: &str) -> Result<(), Failure> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_vector_index_is_checked_first_and_added_after_the_items() {
+        let typed = |name| json!({"AttributeName": name, "AttributeType": "S"});
+        let index = json!({
+            "IndexName": "similar", "VectorAttribute": {"AttributeName": "v"}, "Dimensions": 3,
+            "DistanceFunction": "COSINE", "Projection": {"ProjectionType": "ALL"},
+            "SearchSchema": [{"AttributeName": "shop", "SearchSchemaElementType": "HASH"}],
+        });
+        let mut table = json!({
+            "AttributeDefinitions": [typed("id"), typed("shop")],
+            "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+            VECTOR: [index],
+        });
+        table[VECTOR][0]["Dimensions"] = "3".into();
+        table[VECTOR][0]["IndexStatus"] = "ACTIVE".into();
+        assert_eq!(missing_index(&table, &table), None);
+        let mut definition = Definition {
+            table,
+            ..Definition::default()
+        };
+        check("new", &definition).unwrap();
+        let missing = missing_index(&creation("new", &definition), &definition.table);
+        assert_eq!(missing, Some(("VectorIndexUpdates", index)));
+        definition.table[VECTOR][0]["Dimensions"] = 5000.into();
+        assert!(check("new", &definition).is_err());
+    }
 
     #[test]
     fn a_new_table_gets_the_class_and_the_limits_of_its_definition() {

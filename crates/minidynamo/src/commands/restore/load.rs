@@ -157,12 +157,10 @@ pub(super) async fn all(
     Ok(failures)
 }
 
-/// A restore has ended when the table serves and its global indexes are filled.
+/// A restore has ended when the table serves and its indexes are filled.
 fn progress(table: &Value, total: u64) -> Progress {
-    let mut indexes = table["GlobalSecondaryIndexes"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let lists = ["GlobalSecondaryIndexes", "VectorIndexes"].map(|list| table[list].as_array());
+    let mut indexes = lists.into_iter().flatten().flatten();
     let is_loading = table["TableStatus"] == "CREATING";
     let is_busy = is_loading || indexes.any(|it| it["IndexStatus"] == "CREATING");
     let loaded = table["ItemCount"].as_u64().unwrap_or_default();
