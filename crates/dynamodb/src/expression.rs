@@ -1,4 +1,4 @@
-//! DynamoDB's five expression languages, compiled to programs, projections and key conditions.
+//! DynamoDB's expression languages, compiled to programs, projections, and key and search conditions.
 //!
 //! A syntax error anywhere in an expression takes precedence over all other errors, as in DynamoDB.
 
@@ -15,6 +15,7 @@ mod key_condition;
 mod parser;
 mod paths;
 mod reserved;
+mod search_condition;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -25,6 +26,7 @@ pub(crate) use key_condition::{KeyCondition, KeyTest};
 use parser::Parser;
 pub(crate) use parser::too_large;
 pub(crate) use paths::check as check_paths;
+pub(crate) use search_condition::SearchCondition;
 
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
@@ -121,6 +123,11 @@ impl Substitutions {
             return Err(key_condition::invalid_operator("NOT"));
         }
         KeyCondition::from_program(program)
+    }
+
+    /// Compiles a `SearchConditionExpression`.
+    pub(crate) fn search_condition(&mut self, text: &str) -> Result<SearchCondition, Error> {
+        SearchCondition::from_program(self.condition(search_condition::MEMBER, text)?)
     }
 
     /// Refuses names and values that no expression referred to.

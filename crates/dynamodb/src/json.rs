@@ -3,10 +3,14 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::{Error, Exception};
+
+/// The member of a request that holds a vector. Each of its elements `{"N": "1.5"}` becomes a
+/// [`Json::Float`] with the nearest f32, which needs no allocation. Invalid elements never do.
+pub(crate) const SEARCH_VECTOR: &str = "SearchVector";
 
 /// A JSON value. Strings without escapes are slices of the request.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,7 +34,10 @@ pub enum Json<'a> {
 impl<'a> Json<'a> {
     /// Parses a request. serde_json refuses more than 128 levels of nesting.
     pub fn parse(body: &'a [u8]) -> Result<Self, Error> {
-        let request = serde_json::from_slice(body).map_err(|error| unreadable(&error))?;
+        // One check of the whole text is much quicker than one for each short string.
+        let parsed = str::from_utf8(body)
+            .map_or_else(|_| serde_json::from_slice(body), serde_json::from_str);
+        let request = parsed.map_err(|error| unreadable(&error))?;
         match request {
             Self::Object(_) => Ok(request),
             _ => Err(Error::malformed_json()),
@@ -168,11 +175,56 @@ impl Serialize for Json<'_> {
 
 impl<'de> Deserialize<'de> for Json<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Tree)
+        deserializer.deserialize_any(Tree::Request)
     }
 }
 
-struct Tree;
+/// Reads the value at this place of a request.
+#[derive(Clone, Copy, PartialEq)]
+enum Tree {
+    Request,
+    Vector,
+    VectorElement,
+    Other,
+}
+
+impl<'de> DeserializeSeed<'de> for Tree {
+    type Value = Json<'de>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Json<'de>, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl Tree {
+    fn float<'a>(self, value: f64) -> Json<'a> {
+        match self {
+            Self::VectorElement => Json::Null,
+            _ => Json::Float(value),
+        }
+    }
+}
+
+/// Gives way after some parts of an array or object. Reading the clock takes as long as a part.
+fn give_way_after(parts: usize) {
+    if parts % 32 == 2 {
+        stint::give_way();
+    }
+}
+
+/// See [`SEARCH_VECTOR`].
+fn vector_element<'de, A: MapAccess<'de>>(mut map: A) -> Result<Json<'de>, A::Error> {
+    let (mut number, mut has_others) = (None, false);
+    while let Some(Name(name)) = map.next_key()? {
+        match map.next_value_seed(Tree::Other)? {
+            Json::String(text) if name == "N" => number = text.parse::<f32>().ok(),
+            Json::Null => {}
+            _ => has_others = true,
+        }
+    }
+    let number = number.filter(|number| number.is_finite() && !has_others);
+    Ok(number.map_or(Json::Null, |number| Json::Float(number.into())))
+}
 
 impl<'de> Visitor<'de> for Tree {
     type Value = Json<'de>;
@@ -194,11 +246,11 @@ impl<'de> Visitor<'de> for Tree {
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<Json<'de>, E> {
-        Ok(i64::try_from(value).map_or(Json::Float(value as f64), Json::Integer))
+        Ok(i64::try_from(value).map_or(self.float(value as f64), Json::Integer))
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Json<'de>, E> {
-        Ok(Json::Float(value))
+        Ok(self.float(value))
     }
 
     fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Json<'de>, E> {
@@ -211,22 +263,34 @@ impl<'de> Visitor<'de> for Tree {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Json<'de>, A::Error> {
         let mut elements = Vec::new();
-        while let Some(element) = sequence.next_element()? {
+        let inner = match self {
+            Self::Vector => Self::VectorElement,
+            _ => Self::Other,
+        };
+        while let Some(element) = sequence.next_element_seed(inner)? {
             elements.push(element);
+            give_way_after(elements.len());
         }
         elements.shrink_to_fit();
         Ok(Json::Array(elements))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Json<'de>, A::Error> {
-        stint::give_way();
+        if self == Self::VectorElement {
+            return vector_element(map);
+        }
         let mut members = Vec::new();
-        while let Some((Name(name), value)) = map.next_entry()? {
+        while let Some(Name(name)) = map.next_key()? {
+            let value = map.next_value_seed(match self {
+                Self::Request if name == SEARCH_VECTOR => Self::Vector,
+                _ => Self::Other,
+            })?;
             if members.is_empty() {
                 // Most objects are attribute values, which have one member.
-                members.reserve_exact(1);
+                members = Vec::with_capacity(1);
             }
             members.push((name, value));
+            give_way_after(members.len());
         }
         Ok(Json::Object(members))
     }
@@ -237,7 +301,7 @@ struct Name<'a>(Cow<'a, str>);
 
 impl<'de> Deserialize<'de> for Name<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match deserializer.deserialize_str(Tree)? {
+        match deserializer.deserialize_str(Tree::Other)? {
             Json::String(name) => Ok(Self(name)),
             _ => Err(serde::de::Error::custom("a name is not a string")),
         }
@@ -287,6 +351,16 @@ mod tests {
         let error = Json::parse(b"{").unwrap_err();
         assert_eq!(error.exception, Exception::MalformedJson);
         assert!(error.message.contains("line 1"), "{error}");
+    }
+
+    #[test]
+    fn only_the_vector_of_a_search_becomes_floats() {
+        let body = br#"{"SearchVector":[{"N":"1"}],"a":{"SearchVector":[{"N":"1"}]}}"#;
+        let tree = serde_json::to_string(&Json::parse(body).unwrap()).unwrap();
+        assert_eq!(
+            tree,
+            r#"{"SearchVector":[1.0],"a":{"SearchVector":[{"N":"1"}]}}"#
+        );
     }
 
     #[test]

@@ -30,6 +30,7 @@ pub mod page;
 pub mod partiql;
 pub mod read;
 mod region;
+pub mod search;
 pub mod signature;
 pub mod stream;
 pub mod table;

@@ -74,6 +74,7 @@ operations! {
     RestoreTableFromBackup,
     RestoreTableToPointInTime,
     Scan,
+    SearchVectors,
     TagResource,
     TransactGetItems,
     TransactWriteItems,
@@ -147,6 +148,7 @@ impl OperationName {
             | Self::ListTagsOfResource
             | Self::Query
             | Self::Scan
+            | Self::SearchVectors
             | Self::TransactGetItems => Right::Read,
             Self::BatchWriteItem
             | Self::DeleteItem

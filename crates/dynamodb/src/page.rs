@@ -141,6 +141,9 @@ impl ReadPage {
     /// What to read from this table.
     pub fn read(&self, table: &Table) -> Result<Plan, Error> {
         let schema = &table.settings.schema;
+        if let Some(name) = &self.index {
+            refuse_vector_index(table, name, self.condition.is_some())?;
+        }
         let found = self.index.as_ref().map(|name| index::find(table, name));
         let found = found.transpose()?;
         let source = found.map(|found| self.source(found, schema)).transpose()?;
@@ -353,7 +356,20 @@ fn parse_select(request: &Json<'_>, projection: Option<Projection>) -> Result<Se
     Err(Error::validation(message))
 }
 
-fn index_name(name: &str) -> Result<String, Error> {
+/// Only `SearchVectors` reads a vector index.
+pub(crate) fn refuse_vector_index(table: &Table, name: &str, is_query: bool) -> Result<(), Error> {
+    let mut indexes = table.features.indexes();
+    if !indexes.any(|index| index.name == name && index.vector.is_some()) {
+        return Ok(());
+    }
+    Err(Error::validation(if is_query {
+        "Query operation not supported on this index type."
+    } else {
+        "Scan operation not supported on this index type"
+    }))
+}
+
+pub(crate) fn index_name(name: &str) -> Result<String, Error> {
     let checked = table_name::plain(name);
     Ok(checked
         .map_err(|rule| Error::constraint("IndexName", rule))?

@@ -10,6 +10,7 @@
 //! | [`measure`] | counts each operation for its table and its access key |
 //! | [`pages`] | reads pages of tables and indexes |
 //! | [`route`] | sends an operation to its shard |
+//! | [`searches`] | searches vector indexes |
 //! | [`streams`] | reads the shards of streams |
 //! | [`turn`] | lets a request wait for its turn |
 //!
@@ -26,6 +27,7 @@ mod items;
 mod measure;
 mod pages;
 mod route;
+mod searches;
 mod streams;
 pub(crate) mod turn;
 

@@ -21,6 +21,7 @@ mod lambda;
 mod page;
 mod partiql;
 mod retries;
+mod search;
 pub(crate) mod server;
 mod stream;
 mod table;
@@ -160,6 +161,7 @@ impl Service {
             OperationName::TransactGetItems => self.transact_get(request, call).await,
             OperationName::TransactWriteItems => self.transact_write(request, call).await,
             // In boxes, so that the futures of all other operations stay small.
+            OperationName::SearchVectors => Box::pin(self.search(request, call)).await,
             OperationName::ExecuteStatement => {
                 Box::pin(self.execute_statement(request, context)).await
             }

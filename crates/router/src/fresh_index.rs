@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use api::Error;
 use futures::{StreamExt as _, stream};
-use model::{HashRange, KeyHash, Page, Progress, Table, TableId};
+use model::{HashRange, KeyHash, Progress, Table, TableId};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::background::backoff::Backoff;
@@ -29,16 +29,16 @@ const AT_ONCE: usize = 64;
 /// Waits until the index table has all changes of `owner`, then reads it. `progress` asks the shard of
 /// `owner` that has a hash, and also returns its range. `page` reads the index table. Both read
 /// consistently. `None` if that takes too long.
-pub(crate) async fn read<P, R>(
+pub(crate) async fn read<T, P, R>(
     owner: &Table,
     index: TableId,
     progress: impl Fn(KeyHash, Instant) -> P,
     page: impl Fn(Instant) -> R,
     deadline: Instant,
-) -> Option<Page>
+) -> Option<T>
 where
     P: Future<Output = Result<(Progress, HashRange), Error>>,
-    R: Future<Output = Result<Page, Error>>,
+    R: Future<Output = Result<T, Error>>,
 {
     let deadline = deadline.min(Instant::now() + LONGEST_WAIT);
     let progress = &progress;
@@ -80,7 +80,7 @@ mod tests {
     use std::cell::RefCell;
     use std::future::ready;
 
-    use model::NodeId;
+    use model::{NodeId, Page};
 
     use super::*;
 

@@ -69,6 +69,7 @@ mod grpc;
 mod health;
 mod jobs;
 mod metrics;
+mod nearest;
 mod options;
 mod own_writes;
 pub mod placement;

@@ -70,6 +70,7 @@ pub(crate) enum Kind {
     Delete,
     Query,
     Scan,
+    Search,
     ReadStream,
     TransactGet,
     TransactWrite,
@@ -78,13 +79,14 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const NAMES: [&str; 10] = [
+    const NAMES: [&str; 11] = [
         "get",
         "put",
         "update",
         "delete",
         "query",
         "scan",
+        "search",
         "read_stream",
         "transact_get",
         "transact_write",

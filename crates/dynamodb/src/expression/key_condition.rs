@@ -208,7 +208,7 @@ impl KeyTest {
 }
 
 /// The bytes of a value that is compared with a key attribute. It must be valid as a key.
-fn key_bytes(attribute: &KeyAttribute, value: &Value) -> Result<Bytes, Error> {
+pub(super) fn key_bytes(attribute: &KeyAttribute, value: &Value) -> Result<Bytes, Error> {
     if value.kind() != attribute.kind {
         let message = "Condition parameter type does not match schema type";
         return Err(Error::invalid_value(message));

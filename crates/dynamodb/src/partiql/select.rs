@@ -93,6 +93,7 @@ impl<'s> Selection<'s> {
             let message = "The table does not have the specified index";
             return Err(Error::validation(message));
         }
+        page::refuse_vector_index(table, name, false)?;
         let mut found = index::find(table, name)?;
         let index = found.index;
         let lacks = |name: &&String| {

@@ -168,7 +168,7 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             (true, 1..) => wave,
             // They get quicker with every further item in an entry.
             _ if is_alone && self.queues.flooded.contains(&Lane::BulkWrite) => widest,
-            // A few pages of a scan fill a machine.
+            // A few pages of a scan fill a machine. Searches are shorter, and need the room.
             _ if is_alone && !self.queues.flooded.contains(&Lane::Scan) => LONE_WAVES * wave,
             _ => usual,
         };

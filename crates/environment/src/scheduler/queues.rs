@@ -42,6 +42,8 @@ pub enum Lane {
     Transaction,
     Stream,
     Scan,
+    /// Searches of vector indexes.
+    Search,
     BatchGet,
     /// Batches and large items.
     BulkWrite,

@@ -19,6 +19,9 @@
 //!
 //! So an eventual read returns old data only if no replica that can answer has newer data.
 //!
+//! A search may take seconds, while a replica builds its codes. So the router waits for it until the
+//! deadline, and sends no second one to a replica that has not answered.
+//!
 //! An answer from the shard's log ends the request: a success, a failed condition, or the
 //! cancellation reasons of a transaction. Shards remember such a refusal under the request id, so
 //! it is final whatever happened to earlier attempts. `TRANSACTION_CONFLICT` is the exception: the
@@ -93,6 +96,8 @@ pub(crate) struct Limits {
     pub(crate) backoff: (Duration, Duration),
     /// How long to retry while no replica can be reached.
     pub(crate) unreachable_patience: Duration,
+    /// A healthy replica may work on the request for seconds.
+    pub(crate) may_take_long: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -100,6 +105,8 @@ struct Candidate {
     node: NodeId,
     /// The connection has ended, or the node has not answered anything lately.
     suspect: bool,
+    /// It has not answered since it was last asked.
+    owes_answer: bool,
     verdict: Option<Verdict>,
 }
 
@@ -199,6 +206,7 @@ impl Policy {
         let candidate = |(node, suspect)| Candidate {
             node,
             suspect,
+            owes_answer: false,
             verdict: None,
         };
         Self {
@@ -262,6 +270,7 @@ impl Policy {
             self.current = None;
         }
         self.outstanding = self.outstanding.saturating_sub(1);
+        self.set_owes_answer(node, false);
         let verdict = match outcome {
             Outcome::NotSent(NotSent::Unreachable | NotSent::TooLate) => Verdict::OutOfReach,
             Outcome::NotSent(NotSent::Overloaded) => {
@@ -369,7 +378,8 @@ impl Policy {
             self.rounds += 1;
             self.takes_old = false;
             for candidate in &mut self.candidates {
-                candidate.verdict = None;
+                let is_working = self.limits.may_take_long && candidate.owes_answer;
+                candidate.verdict = is_working.then_some(Verdict::Asked);
             }
             self.wake_at = (now + self.backoff()).min(self.limits.deadline);
             return Step::Wait(self.wake_at);
@@ -397,6 +407,7 @@ impl Policy {
         self.set_verdict(node, Verdict::Asked);
         self.current = Some(node);
         self.outstanding += 1;
+        self.set_owes_answer(node, true);
         let mut patience = self.patience();
         if suspect && self.kind == Kind::EventualRead {
             // It is only asked because the others could not answer. If it is reachable, it answers
@@ -450,7 +461,9 @@ impl Policy {
             self.ask(now, node, false);
             return Some(Step::SendEvenIfBehind(node, self.wake_at));
         }
-        if self.may_be_applied() || some(Verdict::NoLeader) || some(Verdict::Unknown) {
+        let is_working = self.limits.may_take_long && self.outstanding > 0;
+        if is_working || self.may_be_applied() || some(Verdict::NoLeader) || some(Verdict::Unknown)
+        {
             return None;
         }
         if some(Verdict::NoQuorum) && !is_starting {
@@ -548,6 +561,12 @@ impl Policy {
     fn set_verdict(&mut self, node: NodeId, verdict: Verdict) {
         if let Some(candidate) = self.candidates.iter_mut().find(|c| c.node == node) {
             candidate.verdict = Some(verdict);
+        }
+    }
+
+    fn set_owes_answer(&mut self, node: NodeId, owes: bool) {
+        if let Some(candidate) = self.candidates.iter_mut().find(|c| c.node == node) {
+            candidate.owes_answer = owes;
         }
     }
 

@@ -25,6 +25,7 @@ fn limits() -> Limits {
         attempt_timeout: millis(1000),
         backoff: (millis(10), millis(200)),
         unreachable_patience: millis(1000),
+        may_take_long: false,
     }
 }
 
@@ -797,4 +798,18 @@ fn a_child_gets_time_to_start_before_zookeeper_is_asked() {
     };
     let script = round(begin_at_child(false)).waits(10);
     round(script.at(1000).time_up()).reads_table();
+}
+
+#[test]
+fn a_slow_search_is_awaited_and_only_repeated_where_it_was_lost() {
+    for kind in [EventualRead, ConsistentRead] {
+        let mut script = begin(kind).sends(A, 1000);
+        script.policy.limits.may_take_long = true;
+        let script = script.at(1000).time_up().sends(B, 2000);
+        let script = script.at(2000).time_up().sends(C, 3000);
+        let script = script.at(3000).time_up().waits(3010);
+        let script = script.at(4500).time_up().waits(4520);
+        let script = script.lost(B).at(4520).time_up().waits(4560);
+        script.at(4560).time_up().sends(B, 5000).succeeds(A).done();
+    }
 }

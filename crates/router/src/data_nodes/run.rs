@@ -7,7 +7,7 @@ use api::Error;
 use api::internal;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use model::{NodeId, Operation, Response, ShardId};
+use model::{NodeId, Operation, Read, Response, ShardId};
 use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep_until};
 
@@ -30,6 +30,10 @@ pub(crate) struct Request<'a> {
 impl Request<'_> {
     pub(crate) fn kind(&self) -> Kind {
         Kind::from(&self.operation)
+    }
+
+    fn may_take_long(&self) -> bool {
+        matches!(self.operation, Operation::Read(Read::Search { .. }))
     }
 }
 
@@ -140,11 +144,15 @@ impl DataNodes {
         Limits {
             deadline: request.deadline.saturating_duration_since(begin),
             attempt_timeout: match request.kind() {
-                Kind::EventualRead => self.timing.eventual_attempt_timeout,
-                Kind::ConsistentRead | Kind::Write => self.timing.attempt_timeout,
+                // A further replica may have to build its codes for a search.
+                Kind::EventualRead if !request.may_take_long() => {
+                    self.timing.eventual_attempt_timeout
+                }
+                _ => self.timing.attempt_timeout,
             },
             backoff: ROUND_BACKOFF,
             unreachable_patience: self.timing.unreachable_patience,
+            may_take_long: request.may_take_long(),
         }
     }
 
@@ -154,8 +162,10 @@ impl DataNodes {
     pub(crate) fn in_order(&self, request: &Request<'_>) -> Vec<(NodeId, bool)> {
         let patience = match request.kind() {
             // Another replica can answer as well, so a silent node moves to the end sooner.
-            Kind::EventualRead => self.timing.eventual_attempt_timeout / 2,
-            Kind::ConsistentRead | Kind::Write => self.timing.connections.patience,
+            Kind::EventualRead if !request.may_take_long() => {
+                self.timing.eventual_attempt_timeout / 2
+            }
+            _ => self.timing.connections.patience,
         };
         let suspected = |&node: &NodeId| (node, self.pool.is_suspect(node, patience));
         let mut replicas: Vec<_> = request.replicas.iter().map(suspected).collect();

@@ -1,6 +1,6 @@
 //! Reports each operation of a client to the router's [`Activity`].
 
-use model::{Key, KeyHash, Scan, TableId, Write};
+use model::{Key, KeyHash, Scan, Search, TableId, Write};
 use tokio::time::Instant;
 
 use super::Database;
@@ -19,6 +19,7 @@ pub(super) enum Subject<'a> {
     Page(&'a str, &'a Scan),
     /// With the table that has the index's entries.
     IndexPage(&'a OpenTable, TableId, &'a Scan),
+    Search(&'a OpenTable, TableId, &'a Search),
     Changes((&'a OpenTable, u32)),
     TransactGet(&'a [(TableRef<'a>, Key)]),
     TransactWrite(&'a [(TableRef<'a>, Write)]),
@@ -83,6 +84,15 @@ impl Drop for Measure<'_> {
             Subject::Write(_, write) => count_write(table, write),
             Subject::Page(_, scan) => count_read(None, start(scan)),
             Subject::IndexPage(_, entries, scan) => count_read(Some(entries), start(scan)),
+            Subject::Search(_, entries, search) => {
+                // A search of all shards counts for a random one, so each gets its part of the load.
+                let any = || Part::Hash(KeyHash(rand::random()));
+                let partition = search.partition.as_deref();
+                count_read(
+                    Some(entries),
+                    partition.map_or_else(any, Part::PartitionKey),
+                );
+            }
             Subject::Changes((_, shard)) => count_read(None, Part::Shard(shard)),
             Subject::TransactGet(keys) => {
                 for (table, key) in keys {
@@ -107,7 +117,9 @@ impl<'a> Subject<'a> {
     fn table(self) -> &'a str {
         match self {
             Self::Get(table, _) | Self::Write(table, _) | Self::Page(table, _) => table,
-            Self::IndexPage(table, ..) | Self::Changes((table, _)) => table.value.name.as_str(),
+            Self::IndexPage(table, ..) | Self::Search(table, ..) | Self::Changes((table, _)) => {
+                table.value.name.as_str()
+            }
             Self::TransactGet(keys) => first_table(keys),
             Self::TransactWrite(writes) => first_table(writes),
         }

@@ -1,7 +1,10 @@
 //! Reads pages of tables and indexes.
 
 use api::Error;
-use model::{Consistency, IndexSource, KeyHash, Operation, Page, Read, Response, Scan, TableId};
+use model::{
+    Consistency, HashRange, IndexSource, KeyHash, Operation, Page, Progress, Read, Response, Scan,
+    TableId,
+};
 use tokio::time::Instant;
 
 use super::call::Call;
@@ -122,18 +125,31 @@ impl Database {
         let Scanned::Index(entries, _) = index else {
             return None;
         };
-        if !self.options.fresh_index_reads || !self.own_writes.touch(owner.value.id, None) {
+        if !self.waits_for_indexes(owner) {
             return None;
         }
         let owner = &self.routes(owner);
-        let progress = |hash, deadline| async move {
-            let consistency = Consistency::Strong;
-            let read = Operation::Read(Read::Progress { consistency });
-            let (response, place) = self.operate_in(owner, hash, read, deadline).await?;
-            Ok((progress_in(response)?.1, place.hashes))
-        };
+        let progress = |hash, deadline| self.progress_at(owner, hash, deadline);
         let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
         fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
+    }
+
+    /// Whether a read of a global index must wait for recent writes to its table.
+    pub(super) fn waits_for_indexes(&self, owner: &OpenTable) -> bool {
+        self.options.fresh_index_reads && self.own_writes.touch(owner.value.id, None)
+    }
+
+    /// The state of the change log in the shard that has a hash, and that shard's range.
+    pub(super) async fn progress_at(
+        &self,
+        table: &Routes,
+        hash: KeyHash,
+        deadline: Instant,
+    ) -> Result<(Progress, HashRange), Error> {
+        let consistency = Consistency::Strong;
+        let read = Operation::Read(Read::Progress { consistency });
+        let (response, place) = self.operate_in(table, hash, read, deadline).await?;
+        Ok((progress_in(response)?.1, place.hashes))
     }
 
     async fn scan_page(

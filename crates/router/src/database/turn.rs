@@ -9,7 +9,7 @@ use std::time::Duration;
 use api::{Error, Reason};
 use environment::{Cost, Flow, Lane, Scheduler, Turn};
 use futures::FutureExt as _;
-use model::{Key, Response, Scan, Write};
+use model::{Key, Response, Scan, Search, Write};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -33,6 +33,25 @@ const WRITTEN_BYTES_PER_UNIT: u64 = 32;
 const TRANSACTION_FACTOR: u64 = 4;
 /// The guess for the first pages of a scan.
 const FIRST_SCAN: u64 = 4000;
+/// The guess for the first searches.
+const FIRST_SEARCH: u64 = 1000;
+/// The numbers of a vector that the router parses, or that a shard prepares for its scan.
+const PREPARED_NUMBERS_PER_UNIT: u64 = 16;
+/// The dimensions of codes that a shard scans.
+const SCANNED_NUMBERS_PER_UNIT: u64 = 150_000;
+/// The entries that a shard reads to rank them.
+const RANKED_BYTES_PER_UNIT: u64 = 512;
+
+/// What all shards have done for one search.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Effort {
+    pub(super) answers: u64,
+    /// A number of vectors.
+    pub(super) scanned: u64,
+    pub(super) read_bytes: u64,
+    /// A shard has stopped because its hits were too large.
+    pub(super) is_cut: bool,
+}
 
 /// What a client asks for.
 #[derive(Clone, Copy)]
@@ -40,6 +59,7 @@ pub(super) enum Work<'a> {
     Get(&'a Key),
     Write(&'a Write),
     Page(&'a Scan),
+    Search,
     Changes,
     TransactGet,
     Transaction { items: usize, bytes: usize },
@@ -67,6 +87,7 @@ impl Work<'_> {
             }
             Self::Page(scan) if scan.partition.is_some() => (Lane::Query, Cost::Usual(PAGE)),
             Self::Page(_) => (Lane::Scan, Cost::Usual(FIRST_SCAN)),
+            Self::Search => (Lane::Search, Cost::Usual(FIRST_SEARCH)),
             Self::Changes => (Lane::Stream, Cost::Usual(PAGE)),
             Self::Transaction { items, bytes } => {
                 let cost = items as u64 * WRITE_IN_BATCH + bytes as u64 / WRITTEN_BYTES_PER_UNIT;
@@ -82,6 +103,20 @@ pub(super) struct Admitted<'a>(Option<(&'a Visit, Lane, Turn)>);
 impl Admitted<'_> {
     /// Ends a read of so many bytes. A large one keeps its turn while its answer is encoded.
     pub(super) fn has_read(self, bytes: usize) {
+        self.end_read(bytes, 0);
+    }
+
+    /// The same for a search, whose hits have so many bytes.
+    pub(super) fn has_searched(self, search: &Search, effort: Effort, bytes: usize) {
+        let dimensions = (search.vector.len() / size_of::<f32>()) as u64;
+        let work = effort.answers * GET_IN_BATCH
+            + (1 + effort.answers) * dimensions / PREPARED_NUMBERS_PER_UNIT
+            + effort.scanned * dimensions / SCANNED_NUMBERS_PER_UNIT
+            + effort.read_bytes / RANKED_BYTES_PER_UNIT;
+        self.end_read(bytes, work);
+    }
+
+    fn end_read(self, bytes: usize, other_work: u64) {
         let Some((visit, lane, mut turn)) = self.0 else {
             return;
         };
@@ -90,7 +125,7 @@ impl Admitted<'_> {
             Lane::Get | Lane::BatchGet => GET_IN_BATCH,
             _ => PAGE,
         };
-        turn.charge(base + bytes as u64 / READ_BYTES_PER_UNIT);
+        turn.charge(base + other_work + bytes as u64 / READ_BYTES_PER_UNIT);
         let mut reads = visit.reads.lock();
         reads.bytes += bytes;
         // The other reads of a batch would wait for it.

@@ -7,6 +7,7 @@ mod expiry;
 mod fresh_indexes;
 mod indexes;
 mod repairs;
+mod searches;
 mod splits;
 mod streams;
 

@@ -69,6 +69,10 @@ fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
                 ],
             );
         }
+        "SearchVectors" => {
+            let request = |name| json!({"TableName": name, "IndexName": "near", "SearchVector": [{"N": "1"}], "TopK": 1});
+            return (Read, [table, arn.as_str()].map(request).into());
+        }
         "GetItem" => (Read, keyed(table)),
         "Query" => (
             Read,
