@@ -61,11 +61,7 @@ fn parse_value(json: &Json<'_>, depth: usize) -> Result<Value, Error> {
                 }
                 Value::Null
             }
-            ("L", values) => {
-                let values = values.as_array()?.iter();
-                let values = values.map(|value| parse_value(value, depth + 1));
-                Value::L(values.collect::<Result<_, _>>()?)
-            }
+            ("L", values) => Value::L(parse_list(values.as_array()?, depth + 1)?),
             ("M", attributes) => Value::M(parse_attributes(attributes, depth + 1)?),
             _ => continue,
         };
@@ -81,6 +77,24 @@ fn parse_value(json: &Json<'_>, depth: usize) -> Result<Value, Error> {
             "Supplied AttributeValue is empty, must contain exactly one of the supported datatypes",
         )
     })
+}
+
+fn parse_list(elements: &[Json<'_>], depth: usize) -> Result<Vec<Value>, Error> {
+    let mut values = Vec::with_capacity(elements.len());
+    for element in elements {
+        // A shortcut for the many numbers of a vector.
+        if let Json::Object(members) = element
+            && let [(kind, Json::String(text))] = &members[..]
+            && kind == "N"
+            && depth <= MAX_DEPTH
+            && let Ok(number) = text.parse()
+        {
+            values.push(Value::N(number));
+        } else {
+            values.push(parse_value(element, depth)?);
+        }
+    }
+    Ok(values)
 }
 
 fn parse_attributes(json: &Json<'_>, depth: usize) -> Result<Attributes, Error> {

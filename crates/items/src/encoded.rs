@@ -143,6 +143,17 @@ impl EncodedItem {
         Some(Self::finish(out, size))
     }
 
+    /// An item of these attributes, whose names must be in ascending order.
+    pub fn of_values<'a>(attributes: impl Iterator<Item = (&'a str, ValueRef<'a>)>) -> Self {
+        let (mut out, mut size) = (Self::start(0), 0);
+        for (name, value) in attributes {
+            write_bytes(&mut out, name.as_bytes());
+            out.extend_from_slice(value.as_bytes());
+            size += name.len() + value.size();
+        }
+        Self::finish(out, size)
+    }
+
     /// A buffer to which the attributes of a new item can be written, in ascending order.
     pub(crate) fn start(capacity: usize) -> Vec<u8> {
         let mut out = Vec::with_capacity(SIZE_BYTES + capacity);

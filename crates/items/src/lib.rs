@@ -5,10 +5,11 @@
 //! * [`key`]: key attributes as bytes that sort like their values
 //! * [`program`]: conditions, filters and updates. Replicas evaluate them when they apply a write.
 //! * [`projection`]: selects parts of an item
+//! * [`vector`]: lists of numbers as 32-bit floats
 //! * [`limits`]
 //!
-//! This crate does no I/O and uses no floats, no clock and no hash order: equal input gives equal
-//! bytes on every replica.
+//! This crate does no I/O and uses no clock and no hash order. Floats occur only as correctly rounded
+//! numbers. So equal input gives equal bytes on every replica.
 
 #![warn(missing_docs)]
 
@@ -19,6 +20,7 @@ pub mod number;
 pub mod program;
 pub mod projection;
 pub mod value;
+pub mod vector;
 
 pub use encoded::{Encoded, EncodedItem, Malformed, ValueRef, View};
 pub use key::{KeyAttribute, KeySchema};
@@ -26,6 +28,7 @@ pub use number::{InvalidNumber, Number};
 pub use program::{InvalidProgram, Op, Path, Program, Step, UpdateError};
 pub use projection::Projection;
 pub use value::{Attributes, Kind, Value};
+pub use vector::VectorFault;
 
 #[cfg(test)]
 mod testing;

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+pub(crate) mod float;
 #[cfg(test)]
 mod tests;
 
@@ -256,33 +259,59 @@ impl FromStr for Number {
 
     fn from_str(text: &str) -> Result<Self, InvalidNumber> {
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
-            Some((mantissa, exponent)) => {
-                let exponent = exponent.parse().map_err(|_| InvalidNumber::Malformed)?;
-                (mantissa, exponent)
-            }
-            None => (unsigned, 0_i64),
+        let bytes = unsigned.as_bytes();
+        let digits_from = |at: usize| bytes[at..].iter().take_while(|it| it.is_ascii_digit());
+        let point = digits_from(0).count();
+        let fraction = point + usize::from(bytes.get(point) == Some(&b'.'));
+        let end = fraction + digits_from(fraction).count();
+        let exponent = match bytes.get(end) {
+            _ if point == 0 && end == fraction => None,
+            None => Some(0_i64),
+            Some(b'e' | b'E') => unsigned[end + 1..].parse().ok(),
+            Some(_) => None,
         };
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let digits = [whole, fraction].concat();
-        if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
-            return Err(InvalidNumber::Malformed);
-        }
-        let significant = digits.trim_matches('0');
-        if significant.is_empty() {
+        let exponent = exponent.ok_or(InvalidNumber::Malformed)?;
+        let is_nonzero = |byte: &u8| matches!(byte, b'1'..=b'9');
+        let Some(first) = bytes[..end].iter().position(is_nonzero) else {
             // DynamoDB checks the exponent with which a zero is written.
             return check_exponent(exponent).map(|()| Self::ZERO);
+        };
+        let last = bytes[..end].iter().rposition(is_nonzero).unwrap_or(first);
+        let place = |at: usize| point.cast_signed() - at.cast_signed() - isize::from(at < point);
+        if place(first) - place(last) >= 38 {
+            return Err(InvalidNumber::TooManyDigits);
         }
-        let zeros = digits.len() - digits.trim_end_matches('0').len();
-        let shift = zeros.cast_signed() - fraction.len().cast_signed();
-        Decimal {
-            negative: text.starts_with('-'),
-            digits: significant
-                .parse()
-                .map_err(|_| InvalidNumber::TooManyDigits)?,
-            exponent: exponent.saturating_add(shift as i64),
+        let exponent = exponent.saturating_add(place(first) as i64);
+        check_exponent(exponent)?;
+
+        // With an even exponent, the first pair has only one digit.
+        let (mut digits, mut count) = ([0; 2 * MAX_BYTES], usize::from(exponent % 2 == 0));
+        for digit in bytes[first..=last].iter().filter(|it| **it != b'.') {
+            digits[count] = digit - b'0';
+            count += 1;
         }
-        .pack()
+        let invert = if text.starts_with('-') { 0xFF } else { 0 };
+        let (mut number, pairs) = ([0; MAX_BYTES], count.div_ceil(2));
+        number[0] = (UNITS + exponent.div_euclid(2)) as u8 ^ invert;
+        for (byte, [tens, ones]) in number[1..=pairs].iter_mut().zip(digits.as_chunks::<2>().0) {
+            *byte = (tens * 20 + ones * 2 + 1) ^ invert;
+        }
+        // No pair follows the last one.
+        number[pairs] ^= 1;
+        Ok(Self(number))
+    }
+}
+
+impl Serialize for Number {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.as_bytes().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Number {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let bytes = Vec::<u8>::deserialize(deserializer)?;
+        Self::from_bytes(&bytes).ok_or_else(|| de::Error::custom(InvalidNumber::Malformed))
     }
 }
 

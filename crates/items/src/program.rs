@@ -179,6 +179,17 @@ pub enum UpdateError {
     /// Also for puts.
     #[error("Collection size exceeded.")]
     CollectionTooLarge,
+    /// The item would not fit a vector index. Also for puts.
+    #[error(
+        "One or more parameter values were invalid. A vector or an attribute of its search schema \
+         does not fit the vector index"
+    )]
+    Vector {
+        /// A hash of the index's name.
+        index: u32,
+        /// What does not fit.
+        fault: crate::VectorFault,
+    },
 }
 
 impl Program {

@@ -31,6 +31,7 @@ fn table() -> Table {
         partition: vec![key(&partition)],
         sort: sort.iter().map(key).collect(),
         projected: Projected::Only(Vec::new()),
+        vector: None,
     };
     let mut table = Table::new(TableId(1), "abc".parse().unwrap(), Vec::new());
     table.settings.schema = hash_range(Kind::S);

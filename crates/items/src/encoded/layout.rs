@@ -64,6 +64,7 @@ pub(crate) fn write_header(out: &mut Vec<u8>, kind: Kind, length: usize) {
 }
 
 /// The type of a value and the length of its body.
+#[inline]
 pub(crate) fn read_header(input: &mut &[u8]) -> Option<(Kind, usize)> {
     let first = *input.split_off_first()?;
     let kind = Kind::from_tag(first >> 4)?;

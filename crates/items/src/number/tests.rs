@@ -236,3 +236,50 @@ proptest! {
         }
     }
 }
+
+fn assert_rounds_like_its_text(text: &str) {
+    let number: Number = text.parse().unwrap();
+    let expected: (f32, f64) = (text.parse().unwrap(), text.parse().unwrap());
+    assert_eq!((number.to_f32(), number.to_f64()), expected, "{text}");
+    assert_eq!(float::fits_f32(number.as_bytes()), expected.0.is_finite());
+}
+
+#[test]
+fn floats_are_rounded_correctly_at_their_limits() {
+    for text in [
+        "0",
+        "1e-130",
+        "7e-46",
+        "7.1e-46",
+        "1.17549435e-38",
+        "16777217",
+        "16777217.000000000000000000001",
+        "9007199254740993",
+        "3.4028235e38",
+        "-3.4028236e38",
+        "9.9e125",
+    ] {
+        assert_rounds_like_its_text(text);
+    }
+}
+
+proptest! {
+    #[test]
+    fn texts_give_the_same_numbers_as_calculations_and_the_nearest_floats(
+        negative: bool, whole in "[0-9]{0,19}", fraction in "[0-9]{1,19}", exponent in -70..70_i64,
+    ) {
+        let text = format!("{}{whole}.{fraction}e{exponent}", if negative { "-" } else { "" });
+        let digits = format!("{whole}{fraction}").parse().unwrap();
+        let exponent = exponent - i64::try_from(fraction.len()).unwrap();
+        prop_assert_eq!(text.parse::<Number>(), Decimal { negative, digits, exponent }.pack());
+        assert_rounds_like_its_text(&text);
+    }
+
+    #[test]
+    fn numbers_between_two_floats_are_rounded_once(bits in 0..f32::MAX.to_bits()) {
+        let [low, high] = [bits, bits + 1].map(|bits| f64::from(f32::from_bits(bits)));
+        for digits in 0..38 {
+            assert_rounds_like_its_text(&format!("{:.digits$e}", low.midpoint(high)));
+        }
+    }
+}
