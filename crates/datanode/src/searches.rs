@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
+use crate::admission::overloaded;
 use crate::operation::{Reply, ShardResult};
 use crate::replica_readers::unreadable;
 use crate::worker::cancelled;
@@ -153,6 +154,9 @@ impl Searches {
                 .step(move || Ok((searching.step()?, searching)))
                 .await?
             {
+                _ if reply.is_crowded() => {
+                    return Err(overloaded("too many answers wait to be sent"));
+                }
                 (Some(response), _) => return Ok(response),
                 (None, rest) => searching = rest,
             }

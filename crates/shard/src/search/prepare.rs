@@ -166,7 +166,8 @@ impl Searcher {
         let Some(reservation) = reservation else {
             return Ok(Preparation::Idle);
         };
-        let (batches, _) = self.changes.take(Some(room_for_changes(bytes)));
+        // Writes at full speed must not fill this during the build, or no build would ever serve.
+        let (batches, _) = self.changes.take(Some(4 * room_for_changes(bytes)));
         // The view may have a part of a batch. All keys of that batch will be noted.
         let view = self.store.view();
         let sample = self.sample(&*view, search)?;

@@ -15,6 +15,8 @@ use crate::error::ReadError;
 
 /// Further candidates stay out of the cache of items. A search has so many if vectors are equal.
 const CACHED_CANDIDATES: usize = 256;
+/// With more candidates, a search reads all entries in steps, so that it does not hold others up.
+const MOST_CANDIDATES: usize = 8192;
 
 /// A search in progress.
 pub struct Searching {
@@ -22,7 +24,7 @@ pub struct Searching {
     /// The stored keys of the partition, or of all entries.
     range: KeyRange,
     ranking: Ranking,
-    /// Only without codes.
+    /// Only without codes, or if they leave too many candidates.
     rest: Option<Scan>,
 }
 
@@ -60,15 +62,19 @@ impl Searching {
         })
     }
 
-    /// Returns the answer after the last step. With codes, that is the first one.
+    /// Returns the answer after the last step. With codes, that is usually the first one.
     pub fn step(&mut self) -> Result<Option<Response>, ReadError> {
         let searcher = Arc::clone(&self.searcher);
         if self.rest.is_none() {
-            match searcher.coded.read().as_ref() {
+            let is_done = match searcher.coded.read().as_ref() {
                 Some(coded) if coded.fits(&self.ranking.search) => {
-                    self.read_candidates(&coded.codes)?;
+                    self.read_candidates(&coded.codes)?
                 }
-                _ => self.rest = Some(searcher.store.view().scan(&self.range)),
+                _ => false,
+            };
+            if !is_done {
+                self.ranking.best = Best::new(self.ranking.search.limit as usize);
+                self.rest = Some(searcher.store.view().scan(&self.range));
             }
         }
         let has_more = match &mut self.rest {
@@ -79,7 +85,8 @@ impl Searching {
         Ok((!has_more).then(|| self.ranking.answer()))
     }
 
-    fn read_candidates(&mut self, codes: &Codes) -> Result<(), ReadError> {
+    /// Returns false if there are too many.
+    fn read_candidates(&mut self, codes: &Codes) -> Result<bool, ReadError> {
         let Searcher { store, entries, .. } = &*self.searcher;
         let ranking = &mut self.ranking;
         ranking.scanned = codes.len() as u64;
@@ -88,6 +95,9 @@ impl Searching {
         for (number, (bound, key)) in candidates.enumerate() {
             if !ranking.best.wants(bound) {
                 break;
+            }
+            if number == MOST_CANDIDATES {
+                return Ok(false);
             }
             at.truncate(entries.start.len());
             at.extend_from_slice(key);
@@ -103,7 +113,7 @@ impl Searching {
             ranking.offer(self.searcher.decode(stored.as_ref())?);
             stint::give_way();
         }
-        Ok(())
+        Ok(true)
     }
 }
 
@@ -116,7 +126,12 @@ impl Ranking {
             && let Some(cost) = self.query.cost(packed)
             && self.best.wants(cost)
         {
-            self.best.offer(cost, entry);
+            let search = &self.search;
+            let item = match &search.projection {
+                Some(projection) => projection.apply(&entry),
+                None => EncodedItem::of_values(entry.iter().filter(|it| it.0 != search.attribute)),
+            };
+            self.best.offer(cost, item);
         }
     }
 
@@ -124,17 +139,13 @@ impl Ranking {
         let best = std::mem::replace(&mut self.best, Best::new(0));
         let (search, best) = (&self.search, best.into_sorted());
         let (mut hits, mut bytes) = (Vec::with_capacity(best.len()), 0);
-        for (cost, entry) in &best {
-            let item = match &search.projection {
-                Some(projection) => projection.apply(entry),
-                None => EncodedItem::of_values(entry.iter().filter(|it| it.0 != search.attribute)),
-            };
-            let (cost, item) = (*cost, item.into_bytes());
+        for (cost, item) in &best {
+            let (cost, item) = (*cost, item.as_bytes().clone());
             bytes += item.len();
-            hits.push(Hit { cost, item });
-            if bytes >= search.max_bytes as usize {
+            if bytes > search.max_bytes as usize && !hits.is_empty() {
                 break;
             }
+            hits.push(Hit { cost, item });
         }
         Response::Nearest {
             is_cut: hits.len() < best.len(),

@@ -179,6 +179,9 @@ fn an_entry_that_changes_during_a_search_must_still_match() {
 fn codes_are_built_again_after_too_many_changes_and_when_they_are_worn() {
     let mut index = Indexed::new(1, u64::MAX);
     index.check_group(1);
+    // The larger room of a build ends with the next search after a write.
+    index.write([0], Some(0));
+    index.check_group(1);
     index.write(0..4000, Some(0));
     index.write(4000..4003, Some(1));
     index.check_group(1);
@@ -239,4 +242,18 @@ fn hits_lack_the_vector_and_end_when_the_answer_is_full() {
         let item = ::items::EncodedItem::from_bytes(hits[0].item.clone());
         assert!(item.iter().map(|(name, _)| name).eq(["group"]));
     }
+}
+
+#[test]
+fn a_search_among_many_equal_vectors_goes_on_in_steps_and_doubles_no_hit() {
+    let mut index = Indexed::new(1, u64::MAX);
+    let vector = |id| [if id == 0 { 0.0 } else { 1e20 }; 6];
+    let puts = (0..8200).map(|id| put_vector(id.into(), id, Some((&vector(id), 0))));
+    index.replica.step(puts.collect());
+    let search = search(&[0.0; 6]);
+    while !index.prepare_step(&search) {}
+    let mut searching = Searching::new(index.searcher.clone(), Arc::new(search.clone())).unwrap();
+    assert!(searching.step().unwrap().is_none());
+    let (scores, _) = index.rank(&search).unwrap();
+    assert!(scores[0] < 1.0 && scores[1] > 1.0);
 }
