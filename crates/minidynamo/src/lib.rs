@@ -66,6 +66,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) 
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "one short arm for each command")]
 fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Dev(args) => roles::dev::run(&args),

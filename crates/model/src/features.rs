@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use items::{EncodedItem, KeySchema, View};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
-use crate::{Archive, Backups, Feed, Index, Level, TableId, limits};
+use crate::{Archive, Backups, Feed, Index, Level, TableId, Vector, codec, limits};
 
 /// The indexes, streams and expiry of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +18,9 @@ pub struct Features {
     pub version: u64,
     /// The local indexes. Their entries are in the item's shard. They never change.
     pub local: Vec<Index>,
-    /// The global indexes.
+    /// The global indexes. The vector indexes among them are encoded only in their section, so
+    /// that an older version never takes them for plain ones.
+    #[serde(serialize_with = "without_vector_indexes")]
     pub global: Vec<GlobalIndex>,
     /// The streams, oldest first. Only the last one can be enabled.
     pub streams: Vec<Stream>,
@@ -28,7 +30,8 @@ pub struct Features {
     /// stored and sent beside it.
     #[serde(skip)]
     pub backups: Backups,
-    /// All further features. They are stored and sent beside this type too.
+    /// The sections that this version can't read. Store and send [`Features::encode_sections`],
+    /// which includes them.
     #[serde(skip)]
     pub sections: Sections,
 }
@@ -36,6 +39,14 @@ pub struct Features {
 /// Encoded features, each tagged with the level that has introduced it. Records, commands and
 /// shards carry them unread, so a new feature needs only a level and a type of its own.
 pub type Sections = BTreeMap<Level, Bytes>;
+
+/// The section of [`Level::VECTORS`]: each vector index with its position in [`Features::global`].
+type VectorSection = Vec<(usize, GlobalIndex, Vector)>;
+
+fn without_vector_indexes<S: Serializer>(all: &[GlobalIndex], to: S) -> Result<S::Ok, S::Error> {
+    let plain: Vec<_> = all.iter().filter(|it| it.index.vector.is_none()).collect();
+    plain.serialize(to)
+}
 
 /// For whom a change log keeps changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,16 +105,57 @@ impl Features {
 
     /// The same for the sections.
     #[must_use]
-    pub fn with_sections(self, sections: Sections) -> Self {
+    pub fn with_sections(mut self, mut sections: Sections) -> Self {
+        let section = sections.get(&Level::VECTORS);
+        if let Some(Ok(indexes)) = section.map(codec::decode::<VectorSection>) {
+            sections.remove(&Level::VECTORS);
+            for (position, mut global, vector) in indexes {
+                global.index.vector = Some(vector);
+                self.global.insert(position.min(self.global.len()), global);
+            }
+        }
         Self { sections, ..self }
+    }
+
+    /// Whether [`Features::with_sections`] could not decode a section that this version knows.
+    pub fn has_damaged_section(&self) -> bool {
+        self.sections.contains_key(&Level::VECTORS)
+    }
+
+    /// The sections to store or send beside the features.
+    pub fn encode_sections(&self) -> Sections {
+        let global = self.global.iter().enumerate();
+        let indexes: VectorSection = global
+            .filter_map(|(at, it)| {
+                it.index
+                    .vector
+                    .clone()
+                    .map(|vector| (at, it.clone(), vector))
+            })
+            .collect();
+        let mut sections = self.sections.clone();
+        if !indexes.is_empty() {
+            sections.insert(
+                Level::VECTORS,
+                codec::encode_to(&indexes, Vec::new()).into(),
+            );
+        }
+        sections
+    }
+
+    /// The level that all processes need before a table gets these features, apart from backups.
+    pub fn level(&self) -> Level {
+        self.encode_sections()
+            .into_keys()
+            .fold(Level::FEATURES, Level::max)
     }
 
     /// Removes and returns the parts that are encoded beside the features.
     pub(crate) fn take_additions(&mut self) -> (Backups, Sections) {
-        (
-            std::mem::take(&mut self.backups),
-            std::mem::take(&mut self.sections),
-        )
+        let sections = self.encode_sections();
+        self.sections.clear();
+        self.global.retain(|it| it.index.vector.is_none());
+        (std::mem::take(&mut self.backups), sections)
     }
 
     /// Whom a feed serves.

@@ -9,7 +9,7 @@
 //! | sort key | the sort attributes and the item's partition key as parts, then the item's sort key |
 //!
 //! In a part, each zero byte is followed by `ff`, and `00 00` ends it. Parts sort like their bytes.
-//! This encoding is on disk and must never change.
+//! This encoding is on disk and must never change. [Vector indexes](crate::vector) differ a little.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use items::{EncodedItem, KeyAttribute, KeySchema, Kind, Path, Projection, ValueRef};
 use serde::{Deserialize, Serialize};
 
-use crate::{Key, Partition, limits};
+use crate::{Key, Partition, Vector, limits};
 
 /// A local or global secondary index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,10 @@ pub struct Index {
     pub sort: Vec<KeyAttribute>,
     /// What an entry contains besides the keys of the index and the table.
     pub projected: Projected,
+    /// Makes a global index a vector index. It then has at most one partition attribute, and no sort
+    /// attributes. This part is encoded in a [section](crate::Features::encode_sections).
+    #[serde(skip)]
+    pub vector: Option<Vector>,
 }
 
 /// The attributes of an index's entries, besides the keys.
@@ -81,9 +85,17 @@ impl Index {
         invalid
     }
 
-    /// The key of the entry for the item under `own`. `None` if a key attribute is missing or
-    /// invalid: such an item is not in the index.
+    /// The key of the entry for the item under `own`. `None` if a key attribute or the vector is
+    /// missing or invalid: such an item is not in the index.
     pub fn key(&self, own: &Key, item: &EncodedItem) -> Option<Key> {
+        if let Some(vector) = &self.vector
+            && (item.get(&vector.attribute).is_none() || self.vector_faults(item).next().is_some())
+        {
+            return None;
+        }
+        if self.has_item_keys() {
+            return Some(own.clone());
+        }
         let bytes = |key: &KeyAttribute| item.get(&key.name).and_then(ValueRef::key_bytes);
         let partition: Vec<_> = self.partition.iter().map(bytes).collect::<Option<_>>()?;
         let mut sort = Vec::new();
@@ -108,11 +120,16 @@ impl Index {
     ) -> Option<(Key, EncodedItem)> {
         let key = self.key(own, item)?;
         let entry = projection.map_or_else(|| item.clone(), |parts| parts.apply(item));
-        Some((key, entry))
+        let vector = self.vector.as_ref();
+        let packed = vector.map(|it| entry.with_packed(&it.attribute, it.dimensions));
+        Some((key, packed.unwrap_or(entry)))
     }
 
     /// The key of the item that has this entry. `None` if it is not a key of this index.
     pub fn item_key(&self, entry: &Key) -> Option<Key> {
+        if self.has_item_keys() {
+            return Some(entry.clone());
+        }
         let (mut parts, rest) = split(&entry.sort, self.sort.len() + 1)?;
         Some(Key {
             partition: parts.pop()?.into(),
@@ -130,6 +147,9 @@ impl Index {
 
     /// The key attributes of the index and the table, with their values in this entry's key.
     pub fn key_attributes(&self, table: &KeySchema, entry: &Key) -> Option<EncodedItem> {
+        if self.has_item_keys() {
+            return table.item(&entry.partition, &entry.sort);
+        }
         let mut values = self.partition_values(&entry.partition)?;
         let (parts, rest) = split(&entry.sort, self.sort.len() + 1)?;
         values.extend(parts);
@@ -143,14 +163,16 @@ impl Index {
         EncodedItem::of_scalars(scalars.map(|(name, (kind, value))| (*name, *kind, *value)))
     }
 
-    /// The names of the keys and of the listed attributes. Some may occur twice.
+    /// The names of the keys, the listed attributes, the vector and its filters. Some may occur twice.
     pub fn names<'a>(&'a self, table: &'a KeySchema) -> impl Iterator<Item = &'a String> {
         let listed = match &self.projected {
             Projected::All => &[][..],
             Projected::Only(names) => names,
         };
         let keys = self.attributes().chain(table.attributes());
-        keys.map(|key| &key.name).chain(listed)
+        let vector = self.vector.iter().map(|vector| &vector.attribute);
+        let typed = keys.chain(self.columns()).map(|key| &key.name);
+        typed.chain(listed).chain(vector)
     }
 
     /// What an entry contains. `None`: the whole item.
@@ -266,6 +288,7 @@ mod tests {
             partition: vec![binary("a"), binary("b")],
             sort: vec![binary("c"), binary("d")],
             projected: Projected::All,
+            vector: None,
         }
     }
 

@@ -34,8 +34,10 @@ impl Level {
     pub const SHARING: Self = Self(9);
     /// Routers run triggers. Data nodes tell them which shards have new changes.
     pub const TRIGGERS: Self = Self(10);
+    /// Tables can have vector indexes, and replicas search them.
+    pub const VECTORS: Self = Self(11);
     /// The level of this version.
-    pub const CURRENT: Self = Self::TRIGGERS;
+    pub const CURRENT: Self = Self::VECTORS;
 }
 
 impl Default for Level {

@@ -5,6 +5,7 @@
 //! * stored [items](item) and [timestamps](timestamp)
 //! * [tables](table) with their placement, their [splits](split), and [addresses](address)
 //! * a table's [features], its [indexes](index), and the [changes](change) of its items
+//! * [vector] indexes, and a [search] in them
 //! * the [archives](archive) of its backups
 //! * [operations](operation) on a shard and their [responses](response)
 //! * the parts of [transactions](transaction), and [request identities](request)
@@ -30,11 +31,13 @@ pub mod limits;
 pub mod operation;
 pub mod request;
 pub mod response;
+pub mod search;
 pub mod shard_map;
 pub mod split;
 pub mod table;
 pub mod timestamp;
 pub mod transaction;
+pub mod vector;
 
 pub use archive::{
     Archive, ArchiveId, Backups, Bounds, Breakage, Closed, LoadFrom, Loading, RoundId, Rounds,
@@ -57,6 +60,7 @@ pub use request::RequestId;
 pub use response::{
     Content, ItemState, Page, Refusal, Rejected, Response, VersionedValue, Written,
 };
+pub use search::{Hit, Search};
 pub use shard_map::HashRange;
 pub use split::{Cut, Fate};
 pub use table::{Shard, Table, TableName, TableSettings, TableState};
@@ -65,3 +69,5 @@ pub use transaction::{
     CancellationReason, CommitId, Decision, KeptCommit, Participant, PreparedList, Token, TokenUse,
     TransactionState, Undecided,
 };
+pub use vector::Vector;
+pub use vectors::Distance;

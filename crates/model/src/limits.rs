@@ -55,6 +55,12 @@ pub const MAX_GLOBAL_INDEXES: usize = 20;
 pub const MAX_INDEX_KEY_ATTRIBUTES: usize = 4;
 /// The maximum number of attributes that all indexes of a table list for their entries.
 pub const MAX_PROJECTED_NAMES: usize = 100;
+/// The maximum number of dimensions of a vector (DynamoDB's limit).
+pub const MAX_DIMENSIONS: u16 = 4096;
+/// The maximum number of inline filters of a vector index (DynamoDB's limit).
+pub const MAX_VECTOR_FILTERS: usize = 18;
+/// The maximum number of results of a search (DynamoDB's limit).
+pub const MAX_SEARCH_HITS: u32 = 100;
 /// The longest key of an index's entry: two keys, of which each byte may be escaped.
 pub const MAX_INDEX_KEY_BYTES: usize = 4 * (MAX_KEY_BYTES + MAX_SORT_KEY_BYTES);
 /// In a table with local indexes: the size at which the items of one partition key stop growing.

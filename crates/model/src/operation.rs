@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Malformed};
 use crate::key::InvalidKey;
 use crate::{
-    CommitId, Decision, HashRange, Key, Level, Participant, RequestId, Timestamp, Token,
+    CommitId, Decision, HashRange, Key, Level, Participant, RequestId, Search, Timestamp, Token,
     TransactionId, limits,
 };
 
@@ -124,6 +124,13 @@ pub enum Read {
     ProgressOf {
         /// The number of this shard, or of an ancestor with the same source.
         shard: u32,
+        /// How recent the result must be.
+        consistency: Consistency,
+    },
+    /// Finds the nearest entries in a shard of a vector index's table.
+    Search {
+        /// Which entries.
+        search: Box<Search>,
         /// How recent the result must be.
         consistency: Consistency,
     },
@@ -379,7 +386,7 @@ pub enum InvalidOperation {
     /// An item larger than [`limits::MAX_PLAIN_ITEM_BYTES`].
     #[error("an item has at most {max} bytes with its key, this one has {0}", max = limits::MAX_PLAIN_ITEM_BYTES)]
     ItemTooLarge(usize),
-    /// An item or a program that breaks a rule of its encoding.
+    /// An item, a program or a search that breaks a rule of its encoding.
     #[error("{0}")]
     Program(String),
     /// A transaction without items, or with more than [`limits::MAX_BATCH_ITEMS`].
@@ -540,6 +547,7 @@ impl Read {
             }
             Self::Scan { scan, .. } => scan.check(Key::check)?,
             Self::IndexScan { scan, .. } => scan.check(Key::check_entry)?,
+            Self::Search { search, .. } => search.check()?,
             Self::Changes { .. }
             | Self::ChangesOf { .. }
             | Self::ProgressOf { .. }
@@ -557,6 +565,7 @@ impl Read {
             Self::Get { consistency, .. }
             | Self::Scan { consistency, .. }
             | Self::IndexScan { consistency, .. }
+            | Self::Search { consistency, .. }
             | Self::Changes { consistency, .. }
             | Self::ChangesOf { consistency, .. }
             | Self::ProgressOf { consistency, .. }
@@ -580,6 +589,7 @@ impl Read {
         if let Self::Get { consistency, .. }
         | Self::Scan { consistency, .. }
         | Self::IndexScan { consistency, .. }
+        | Self::Search { consistency, .. }
         | Self::Changes { consistency, .. }
         | Self::ChangesOf { consistency, .. }
         | Self::ProgressOf { consistency, .. }
@@ -592,6 +602,7 @@ impl Read {
     }
 
     /// The size of the largest page that it may return, in bytes. 0 if it returns no page.
+    /// For a search, it is an estimate.
     pub fn page_bytes(&self) -> usize {
         match self {
             Self::Get { .. }
@@ -600,6 +611,7 @@ impl Read {
             | Self::ProgressOf { .. }
             | Self::Collection { .. }
             | Self::Prepared => 0,
+            Self::Search { search, .. } => search.usual_bytes(),
             Self::Scan { .. }
             | Self::IndexScan { .. }
             | Self::Changes { .. }

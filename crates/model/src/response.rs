@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Malformed};
 use crate::{
-    Backups, CancellationReason, ChangePage, Closed, Cursor, KeptCommit, Key, Lsn, PreparedList,
-    Progress, Rounds, Schema, Sections, TokenUse, TransactionId, TransactionState,
+    Backups, CancellationReason, ChangePage, Closed, Cursor, Hit, KeptCommit, Key, Lsn,
+    PreparedList, Progress, Rounds, Schema, Sections, TokenUse, TransactionId, TransactionState,
 };
 
 /// A response from a shard's log or state. If a node can't reach the shard, it reports an error of
@@ -71,6 +71,17 @@ pub enum Response {
     /// The shard was split at this hash. Its node sends that as an error, which older routers can
     /// read.
     Moved(u64),
+    /// Answers [`Read::Search`](crate::Read::Search).
+    Nearest {
+        /// The nearest entries, best first.
+        hits: Vec<Hit>,
+        /// The total size of the entries that were read from the store, in bytes.
+        read_bytes: u64,
+        /// How many codes in memory were scanned.
+        scanned: u64,
+        /// Further hits were left out because of [`Search::max_bytes`](crate::Search::max_bytes).
+        is_cut: bool,
+    },
 }
 
 /// The result of a write that asked for more than a version.

@@ -64,7 +64,13 @@ impl Configured {
             schema.features.backups = decode(shard, &backups)?;
         }
         if let Some(sections) = get(Derived::Sections)? {
-            schema.features.sections = decode(shard, &sections)?;
+            schema.features = schema.features.with_sections(decode(shard, &sections)?);
+            if schema.features.has_damaged_section() {
+                return Err(damaged(
+                    shard,
+                    &"a section of its features can't be decoded",
+                ));
+            }
         }
         let archiving = get(Derived::Archiving)?
             .map(|it| decode(shard, &it))

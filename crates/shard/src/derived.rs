@@ -49,10 +49,15 @@ impl Step<'_> {
         };
         let schema = Arc::clone(&configured.schema);
         let new = EncodedItem::from_bytes(new.clone());
-        let indexes = schema.features.indexes();
-        let invalid: Vec<_> = indexes
-            .flat_map(|index| index.invalid_parts(&new))
-            .collect();
+        let mut invalid = Vec::new();
+        for index in schema.features.indexes() {
+            let faults = index
+                .vector_faults(&new)
+                .filter(|_| !mutant!(BadVectorAccepted));
+            invalid.extend(faults.map(|(name, fault)| (name, index.vector_error(fault))));
+            let parts = index.invalid_parts(&new).into_iter();
+            invalid.extend(parts.map(|(key, _)| (key.name.as_str(), UpdateError::IndexKey)));
+        }
         let is_full = !schema.features.local.is_empty()
             && self.collection_bytes(&write.key)? >= schema.max_collection_bytes;
         if invalid.is_empty() && !is_full {
@@ -63,8 +68,8 @@ impl Step<'_> {
         // An item that is older than an index may keep a value that does not fit the index.
         let is_update = matches!(write.action, Action::Update(_));
         let is_written = |name: &str| !is_update || old.get(name) != new.get(name);
-        let error = if invalid.iter().any(|(key, _)| is_written(&key.name)) {
-            Some(UpdateError::IndexKey)
+        let error = if let Some((_, error)) = invalid.iter().find(|(name, _)| is_written(name)) {
+            Some(*error)
         } else {
             (is_full && new.size() > old.size()).then_some(UpdateError::CollectionTooLarge)
         };

@@ -214,7 +214,7 @@ impl Step<'_> {
         self.set(&Derived::Backups, Some(backups).filter(|it| !it.is_empty()))?;
         self.set(
             &Derived::Sections,
-            Some(&features.sections).filter(|it| !it.is_empty()),
+            Some(&features.encode_sections()).filter(|it| !it.is_empty()),
         )?;
         self.set(&Derived::Archiving, archiving.as_ref())?;
         *self.configured = Some(Configured::new(schema, progress, archiving));

@@ -19,7 +19,7 @@
 //! | `settings_version` | only if the settings were changed |
 //! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
 //! | `backups` | only with an archive, or while the table is loading. The record then has format 2 |
-//! | `sections` | only if the features have some. The record then has format 3 |
+//! | `sections` | only if the features have some. The record then has format 3, or 4 with a vector index |
 //! | `starts` | only if the ranges are uneven: the first hash of each shard |
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |
@@ -45,6 +45,9 @@ use crate::tree::Node;
 const FORMAT_WITH_BACKUPS: u32 = 2;
 /// The same for `sections`.
 const FORMAT_WITH_SECTIONS: u32 = 3;
+/// The format of a record with a vector index. An older controller would not see the index, and
+/// would delete its index table.
+const FORMAT_WITH_VECTORS: u32 = 4;
 
 #[derive(Serialize, Deserialize)]
 struct Encoded {
@@ -94,7 +97,12 @@ impl Record for Table {
     }
 
     fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_SECTIONS, data)?)?;
+        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_VECTORS, data)?)?;
+        if table.features.has_damaged_section() {
+            return Err(RecordFault::Malformed(
+                "a section can't be decoded".to_owned(),
+            ));
+        }
         table.validate().map_err(RecordFault::Table)?;
         Ok(table)
     }
@@ -145,9 +153,11 @@ impl From<&Table> for Encoded {
             .iter()
             .filter(|shard| !shard.given_up.is_empty());
         let backups = table.features.backups.clone();
+        let sections = table.features.encode_sections();
         Self {
-            sections: table.features.sections.clone(),
-            format: if !table.features.sections.is_empty() {
+            format: if sections.contains_key(&model::Level::VECTORS) {
+                FORMAT_WITH_VECTORS
+            } else if !sections.is_empty() {
                 FORMAT_WITH_SECTIONS
             } else if backups.is_empty() {
                 FORMAT
@@ -155,6 +165,7 @@ impl From<&Table> for Encoded {
                 FORMAT_WITH_BACKUPS
             },
             backups,
+            sections,
             id: table.id,
             name: table.name.clone(),
             state: table.state,

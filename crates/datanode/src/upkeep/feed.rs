@@ -9,6 +9,7 @@ mod backfill;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -49,8 +50,7 @@ pub(super) struct Feeder<'a> {
     pub(super) table: TableId,
     links: &'a Links,
     reader: &'a ReadHandle,
-    index: Index,
-    projection: Option<Projection>,
+    translation: Arc<Translation>,
     /// All shards of the index table have applied the changes up to this position.
     sent: watch::Sender<u64>,
     /// A step of the [`backfill`] holds the changes after this position back.
@@ -61,6 +61,43 @@ pub(super) struct Feeder<'a> {
     waiting_since: Mutex<Option<Instant>>,
     /// The average size of the last round's changes, in bytes.
     change_bytes: AtomicU64,
+}
+
+/// Turns changes into writes to an index table.
+struct Translation {
+    table: TableId,
+    index: Index,
+    projection: Option<Projection>,
+}
+
+impl Translation {
+    /// What a change means for the index: at most the removal of an entry, and a new entry.
+    fn writes(&self, position: u64, change: &Change) -> Vec<IndexWrite> {
+        if matches!(change.cause, Cause::Backfill(table) if table != self.table) {
+            return Vec::new();
+        }
+        let [old, new] = [&change.old, &change.new].map(|image| {
+            let item = EncodedItem::from_bytes(image.clone()?);
+            let (key, entry) = self
+                .index
+                .entry(self.projection.as_ref(), &change.key, &item)?;
+            Some((key, entry.into_bytes()))
+        });
+        // Without a projection the old image may be incomplete, and the item has certainly changed.
+        if old == new && self.projection.is_some() {
+            return Vec::new();
+        }
+        let moved = old.filter(|(old, _)| new.as_ref().is_none_or(|(new, _)| old != new));
+        let removal = moved.filter(|_| !mutant!(OldEntryStays));
+        let removal = removal.map(|(key, _)| (key, bytes::Bytes::new()));
+        let writes = removal.into_iter().chain(new);
+        let writes = writes.map(|(key, entry)| IndexWrite {
+            position,
+            key,
+            entry,
+        });
+        writes.collect()
+    }
 }
 
 impl<'a> Feeder<'a> {
@@ -79,8 +116,11 @@ impl<'a> Feeder<'a> {
             table,
             links,
             reader,
-            index: index.clone(),
-            projection: index.projection(&schema.keys),
+            translation: Arc::new(Translation {
+                table,
+                index: index.clone(),
+                projection: index.projection(&schema.keys),
+            }),
             sent: watch::Sender::new(configured.progress.feed(table)?.settled),
             held: watch::Sender::new(None),
             leaders: Mutex::default(),
@@ -190,7 +230,7 @@ impl<'a> Feeder<'a> {
         // Another leader may have been further, and its changes may be trimmed.
         let after = self.sent().max(self.state()?.0.settled);
         self.sent.send_replace(after);
-        let reader = self.reader.clone();
+        let (reader, translation) = (self.reader.clone(), self.translation.clone());
         let read = move || {
             let items = reader.items()?;
             // A round has only one source.
@@ -198,9 +238,14 @@ impl<'a> Feeder<'a> {
             let (source, end) = lineage.source_at(own, after + 1);
             let most = usize::try_from(last.min(end).saturating_sub(after)).unwrap_or(usize::MAX);
             let changes = items.changes(after, most.min(ROUND_CHANGES))?;
-            Ok((source, lineage.sources_left(own, after), changes))
+            // Packing vectors takes too long for the runtime's threads.
+            let writes = changes
+                .iter()
+                .flat_map(|(at, it)| translation.writes(*at, it));
+            let writes: Vec<_> = writes.collect();
+            Ok((source, lineage.sources_left(own, after), changes, writes))
         };
-        let (source, left, changes) = self.links.read(read).await?;
+        let (source, left, changes, writes) = self.links.read(read).await?;
         let (_, first) = changes
             .first()
             .filter(|(position, _)| *position == after + 1)?;
@@ -226,11 +271,9 @@ impl<'a> Feeder<'a> {
         let each = bytes / changes.len();
         self.change_bytes.store(each as u64, Ordering::Relaxed);
         let mut by_shard: BTreeMap<ShardId, Vec<IndexWrite>> = BTreeMap::new();
-        for (position, change) in changes {
-            for write in self.writes(position, change) {
-                let (shard, _) = table.shard_of(write.key.hash())?;
-                by_shard.entry(shard).or_default().push(write);
-            }
+        for write in writes {
+            let (shard, _) = table.shard_of(write.key.hash())?;
+            by_shard.entry(shard).or_default().push(write);
         }
         let sends = by_shard
             .into_iter()
@@ -242,34 +285,6 @@ impl<'a> Feeder<'a> {
         *self.waiting_since.lock() = None;
         board.set_sent(self.reader.shard(), self.table, last);
         Some(oldest_millis)
-    }
-
-    /// What a change means for the index: at most the removal of an entry, and a new entry.
-    fn writes(&self, position: u64, change: Change) -> Vec<IndexWrite> {
-        if matches!(change.cause, Cause::Backfill(table) if table != self.table) {
-            return Vec::new();
-        }
-        let [old, new] = [change.old, change.new].map(|image| {
-            let item = EncodedItem::from_bytes(image?);
-            let (key, entry) = self
-                .index
-                .entry(self.projection.as_ref(), &change.key, &item)?;
-            Some((key, entry.into_bytes()))
-        });
-        // Without a projection the old image may be incomplete, and the item has certainly changed.
-        if old == new && self.projection.is_some() {
-            return Vec::new();
-        }
-        let moved = old.filter(|(old, _)| new.as_ref().is_none_or(|(new, _)| old != new));
-        let removal = moved.filter(|_| !mutant!(OldEntryStays));
-        let removal = removal.map(|(key, _)| (key, bytes::Bytes::new()));
-        let writes = removal.into_iter().chain(new);
-        let writes = writes.map(|(key, entry)| IndexWrite {
-            position,
-            key,
-            entry,
-        });
-        writes.collect()
     }
 
     async fn send(

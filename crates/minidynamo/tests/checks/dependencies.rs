@@ -10,7 +10,11 @@ use std::process::Command;
 /// The crate, our crates that it may depend on, and external crates that it must never depend on.
 const RULES: &[(&str, &[&str], &[&str])] = &[
     ("vectors", &[], &["tokio", "rand"]),
-("model", &["items", "vectors"], &["tokio", "tonic", "futures", "rand"]),
+    (
+        "model",
+        &["items", "vectors"],
+        &["tokio", "tonic", "futures", "rand"],
+    ),
     // All decisions are made without a clock, a network or JSON.
     (
         "items",
@@ -53,7 +57,9 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "shard",
-        &["items", "model", "mutants", "raft", "stint", "storage", "vectors"],
+        &[
+            "items", "model", "mutants", "raft", "stint", "storage", "vectors",
+        ],
         &["tokio", "tonic", "futures", "rand"],
     ),
     (

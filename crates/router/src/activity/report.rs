@@ -150,6 +150,7 @@ mod tests {
             partition: vec![attribute(Kind::S), attribute(Kind::N)],
             sort: Vec::new(),
             projected: Projected::All,
+            vector: None,
         };
         let number = Bytes::copy_from_slice("-12.5".parse::<Number>().unwrap().as_bytes());
         let both = entries(&["eu".into(), number.clone()], &[], &(Unbounded, Unbounded)).key;

@@ -293,7 +293,7 @@ async fn provide_index_tables(
         }
         if index.building.is_none() && (index.serving.is_none() || index.is_damaged) {
             // There may be too few nodes for a long time. The table's other changes must not wait.
-            match create_index_table(database, table, &index.index.name).await {
+            match create_index_table(database, table, &index.index).await {
                 Ok(id) => index.building = Some(id),
                 Err(error) => failure = Some(error),
             }
@@ -322,14 +322,14 @@ async fn exists(database: &Database, session: &Session, id: TableId) -> Result<b
 async fn create_index_table(
     database: &Database,
     table: &Table,
-    index: &str,
+    index: &model::Index,
 ) -> Result<TableId, Error> {
     let id = TableId(rand::random());
-    let name = table.index_table_name(index, id);
+    let name = table.index_table_name(&index.name, id);
     let new = NewTable {
         id: Some(id),
         name: name.map_err(|error| Error::invalid("index", error))?,
-        shards: Some(table.shards.len() as u32),
+        shards: Some(index.initial_shards(table.shards.len() as u32)),
         replicas: Some(table.replicas),
         settings: TableSettings::default(),
         features: Features::default(),
@@ -409,6 +409,7 @@ mod tests {
                 partition: Vec::new(),
                 sort: Vec::new(),
                 projected: Projected::All,
+                vector: None,
             },
             serving: serving.then_some(id),
             building: building.then_some(id),

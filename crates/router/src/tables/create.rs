@@ -135,7 +135,7 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     let shards = table.shards.unwrap_or(default.0);
     let replicas = table.replicas.unwrap_or(default.1);
     let mut random = StdRng::seed_from_u64(rand::random());
-    let mut place = |id, name| {
+    let mut place = |id, name, shards| {
         let placed =
             placement::place_with_down(&nodes.live, &nodes.down, shards, replicas, &mut random);
         let placed = placed.map_err(|error| {
@@ -148,7 +148,7 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
         })
     };
     let id = table.id.unwrap_or_else(|| TableId(rand::random()));
-    let mut record = place(id, table.name.clone())?;
+    let mut record = place(id, table.name.clone(), shards)?;
     let (mut features, mut index_tables) = (table.features.clone(), Vec::new());
     let fits = (features.global.len() + 1) * shards as usize <= MAX_SHARDS as usize / 2;
     if fits && features.backups.loading.is_none() {
@@ -158,6 +158,7 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
             index_tables.push(place(
                 id,
                 name.map_err(|error| Error::invalid("index", error))?,
+                global.index.initial_shards(shards),
             )?);
             global.building = Some(id);
         }

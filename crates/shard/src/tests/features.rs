@@ -21,6 +21,7 @@ pub(super) fn by_g() -> model::Index {
         partition: vec![text("p")],
         sort: vec![text("g")],
         projected: Projected::Only(Vec::new()),
+        vector: None,
     }
 }
 
@@ -58,7 +59,7 @@ impl Replica {
     /// The next version has these features. Collections are full at 1000 bytes.
     pub(super) fn configure(&mut self, features: Features) {
         let version = self.machine.meta().applied_index + 1;
-        self.upkeep(Upkeep::Configure(Schema {
+        self.upkeep(Upkeep::configure(Schema {
             keys: KeySchema {
                 partition: text("p"),
                 sort: None,
@@ -490,4 +491,25 @@ fn expiry_deletes_only_what_has_expired_when_the_command_is_applied() {
     assert_eq!(expire(5), (true, 5), "the features have changed since");
     assert_eq!(expire(6), (false, 4));
     assert_eq!(replica.changes(), [(Cause::Expiry, true, false)]);
+}
+
+#[test]
+pub(super) fn a_shard_refuses_a_bad_vector_also_after_it_has_loaded_its_state() {
+    let mut features = global();
+    let index = &mut features.global[0].index;
+    index.sort.clear();
+    index.vector = Some(model::Vector {
+        attribute: "v".to_owned(),
+        dimensions: 2,
+        distance: model::Distance::Cosine,
+        filters: Vec::new(),
+    });
+    let error = index.vector_error(::items::VectorFault::Size(1));
+    let mut replica = Replica::new();
+    replica.configure(features);
+    replica.machine.reload().unwrap();
+    let refused = replica.put_item("a", &[("v", Value::L(vec![n(1)]))]);
+    assert_eq!(refused, Response::UpdateFailed(error));
+    replica.put_item("a", &[("v", Value::L(vec![n(1), n(2)]))]);
+    assert_eq!(replica.changes().len(), 1);
 }

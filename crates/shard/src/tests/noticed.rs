@@ -234,7 +234,10 @@ fn each_test_of_splits_fails_with_its_mutants() {
             Mutant::ChildWithoutWindow,
             splits::both_children_know_the_parents_requests_and_tokens,
         ),
-        (Mutant::BadVectorAccepted, features::a_shard_refuses_a_bad_vector_also_after_it_has_loaded_its_state),
+        (
+            Mutant::BadVectorAccepted,
+            features::a_shard_refuses_a_bad_vector_also_after_it_has_loaded_its_state,
+        ),
         (
             Mutant::ChildWithoutTokens,
             splits::both_children_know_the_parents_requests_and_tokens,
