@@ -88,7 +88,7 @@ impl Codes {
         segment.blocks[block].used |= 1 << lane;
         for column in 0..self.columns {
             let label = labels.get(column).unwrap_or(&label::MISSING);
-            segment.labels[block * self.columns + column][lane] = *label;
+            segment.labels[column][block][lane] = *label;
         }
         segment.slots[at].key = key.into();
         self.key_bytes += key.len();

@@ -34,12 +34,12 @@ impl Filter {
     }
 
     /// The same for a block of vectors. `among` and the result have a bit for each.
-    pub(crate) fn select(&self, columns: &[[u64; BLOCK]], among: u64) -> u64 {
-        let of = |column: &u8| {
-            columns
-                .get(usize::from(*column))
-                .unwrap_or(&[MISSING; BLOCK])
-        };
+    pub(crate) fn select<'a>(
+        &self,
+        columns: &impl Fn(usize) -> Option<&'a [u64; BLOCK]>,
+        among: u64,
+    ) -> u64 {
+        let of = |column: &u8| columns(usize::from(*column)).unwrap_or(&[MISSING; BLOCK]);
         match self {
             _ if among == 0 => 0,
             Self::Between { column, low, high } => {

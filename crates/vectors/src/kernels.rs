@@ -7,7 +7,7 @@
 )]
 
 use fearless_simd::prelude::*;
-use fearless_simd::{Level, dispatch, f32x16, u8x16, u8x64, u16x32, u32x16};
+use fearless_simd::{Level, dispatch, f32x16, u8x16, u8x64, u16x32, u32x16, u64x8};
 
 /// The number of vectors that are scanned together.
 pub(crate) const BLOCK: usize = 64;
@@ -81,12 +81,17 @@ pub(crate) fn dot_with_nibbles<S: Simd>(simd: S, vector: &[f32], nibbles: &[u8])
 
 /// A bit for each label that is in a range, which includes both ends.
 pub(crate) fn between(labels: &[u64; BLOCK], low: u64, high: u64) -> u64 {
-    dispatch!(Level::new(), _simd => {
-        let mut found = 0;
-        for (lane, &label) in labels.iter().enumerate() {
-            found |= u64::from((low..=high).contains(&label)) << lane;
+    let Some(width) = high.checked_sub(low) else {
+        return 0;
+    };
+    dispatch!(Level::new(), simd => {
+        let mut beyond = 0;
+        for (part, labels) in labels.as_chunks::<8>().0.iter().enumerate() {
+            // A label below the range wraps around.
+            let distances = u64x8::from_slice(simd, labels) - low;
+            beyond |= distances.simd_gt(width).to_bitmask() << (8 * part);
         }
-        found
+        !beyond
     })
 }
 

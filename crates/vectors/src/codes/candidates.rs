@@ -6,6 +6,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
+use std::hint::black_box;
 
 use fearless_simd::{Level, dispatch};
 
@@ -25,6 +26,8 @@ const SAFE_MARGIN: f32 = 8.0;
 const SIGNS_DEVIATION: f32 = 0.61;
 /// With so few matches in a block, their fine codes are quicker to read than its signs.
 const FEW: u32 = 2;
+/// So many fine codes are fetched at once.
+const TOGETHER: usize = 16;
 /// Covers the rounding of a base.
 const ROUNDING: f32 = 1e-6;
 
@@ -72,7 +75,7 @@ impl<'a> Candidates<'a> {
     }
 
     fn scan_signs(&mut self, filter: Option<&Filter>) {
-        let (rows, columns) = (self.codes.space.width / 8, self.codes.columns);
+        let rows = self.codes.space.width / 8;
         let estimator = self
             .ranking
             .as_ref()
@@ -81,12 +84,15 @@ impl<'a> Candidates<'a> {
         let (level, mut lone) = (Level::new(), Vec::new());
         for (number, segment) in self.codes.segments.iter().enumerate() {
             for (at, block) in segment.blocks.iter().enumerate() {
-                let labels = &segment.labels[at * columns..][..columns];
+                let labels = &|column: usize| Some(&segment.labels.get(column)?[at]);
                 let mut matching = filter.map_or(block.used, |it| it.select(labels, block.used));
                 let first = number * SEGMENT + at * BLOCK;
                 if matching.count_ones() <= FEW {
                     while matching != 0 {
-                        lone.push(first + matching.trailing_zeros() as usize);
+                        lone.push((
+                            first + matching.trailing_zeros() as usize,
+                            f32::NEG_INFINITY,
+                        ));
                         matching &= matching - 1;
                     }
                     continue;
@@ -113,11 +119,28 @@ impl<'a> Candidates<'a> {
                 self.rough.push((first, bounds));
             }
         }
-        waiting.extend(lone.into_iter().map(|slot| Waiting {
-            bound: self.fine_bound(slot),
-            what: What::Slot(slot as u32),
-        }));
         self.heap = waiting.into();
+        lone.chunks(TOGETHER).for_each(|slots| self.refine(slots));
+    }
+
+    /// Puts slots with rough bounds into the heap, under their fine bounds.
+    fn refine(&mut self, slots: &[(usize, f32)]) {
+        // Their memory is rarely cached. In a loop this short, the waits for it overlap.
+        let bytes = self.codes.space.width / 2;
+        for (slot, _) in slots {
+            let (segment, at) = (&self.codes.segments[slot / SEGMENT], slot % SEGMENT);
+            black_box((
+                segment.slots[at].scale,
+                segment.blocks[at / BLOCK].bases[at % BLOCK],
+            ));
+            for line in segment.fine[at * bytes..][..bytes].chunks(64) {
+                black_box(line[0]);
+            }
+        }
+        for &(slot, rough) in slots {
+            let (bound, what) = (self.fine_bound(slot).max(rough), What::Slot(slot as u32));
+            self.heap.push(Waiting { bound, what });
+        }
     }
 
     /// Takes the vector with this bound out of its block.
@@ -158,19 +181,27 @@ impl<'a> Iterator for Candidates<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let Waiting { bound, what } = self.heap.pop()?;
-            match what {
-                What::Slot(slot) => {
-                    let ranking = self.ranking.as_ref();
-                    let cost = ranking.map_or(f64::NEG_INFINITY, |it| it.cost(bound));
-                    return Some((cost, super::key_of(&self.codes.segments, slot)));
-                }
-                What::Block(position) => {
-                    let slot = self.take_from_block(position, bound)?;
-                    let bound = self.fine_bound(slot).max(bound);
-                    let what = What::Slot(slot as u32);
-                    self.heap.push(Waiting { bound, what });
-                }
+            let (mut slots, mut count) = ([(0, 0.0); TOGETHER], 0);
+            while count < TOGETHER
+                && let Some(&Waiting {
+                    bound,
+                    what: What::Block(position),
+                }) = self.heap.peek()
+            {
+                self.heap.pop();
+                slots[count] = (self.take_from_block(position, bound)?, bound);
+                count += 1;
+            }
+            self.refine(&slots[..count]);
+            if let &Waiting {
+                bound,
+                what: What::Slot(slot),
+            } = self.heap.peek()?
+            {
+                self.heap.pop();
+                let ranking = self.ranking.as_ref();
+                let cost = ranking.map_or(f64::NEG_INFINITY, |it| it.cost(bound));
+                return Some((cost, super::key_of(&self.codes.segments, slot)));
             }
         }
     }

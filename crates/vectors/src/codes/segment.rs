@@ -19,8 +19,8 @@ pub(super) struct Segment {
     pub(super) blocks: Vec<Block>,
     /// For each block, a row for every eight dimensions.
     pub(super) signs: Vec<Row>,
-    /// For each block, its columns.
-    pub(super) labels: Vec<[u64; BLOCK]>,
+    /// For each column, its blocks.
+    pub(super) labels: Vec<Vec<[u64; BLOCK]>>,
     pub(super) fine: Vec<u8>,
     pub(super) slots: Vec<Slot>,
 }
@@ -57,7 +57,10 @@ impl Segment {
         });
         let count = self.blocks.len();
         self.signs.resize(count * width / 8, [0; BLOCK]);
-        self.labels.resize(count * columns, [0; BLOCK]);
+        self.labels.resize(columns, Vec::new());
+        for column in &mut self.labels {
+            column.push([0; BLOCK]);
+        }
         self.fine.resize(count * BLOCK * width / 2, 0);
         self.slots.resize(count * BLOCK, Slot::default());
     }
