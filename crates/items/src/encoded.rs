@@ -400,7 +400,7 @@ impl<'a> ValueRef<'a> {
 fn measure_scalar(kind: Kind, bytes: &[u8]) -> Option<usize> {
     match kind {
         Kind::S => str::from_utf8(bytes).ok().map(str::len),
-        Kind::N => Number::from_bytes(bytes).map(|number| number.size()),
+        Kind::N => Number::measure(bytes),
         Kind::B => Some(bytes.len()),
         _ => None,
     }

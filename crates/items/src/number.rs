@@ -71,22 +71,36 @@ impl Number {
 
     /// The inverse of [`Self::as_bytes`].
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        Self::measure(bytes)?;
         let mut number = Self([0; MAX_BYTES]);
         number.0.get_mut(..bytes.len())?.copy_from_slice(bytes);
-        let invert = number.invert();
-        let pairs = bytes.get(1..)?;
+        Some(number)
+    }
+
+    /// The [size](Self::size) of the number with these bytes, if they are valid.
+    #[inline]
+    pub(crate) fn measure(bytes: &[u8]) -> Option<usize> {
+        if bytes == [0x80, 0] {
+            return Some(1);
+        }
+        let (&head, pairs) = bytes.split_first()?;
+        let invert = if head < 0x80 { 0xFF } else { 0 };
         let (last, others) = pairs.split_last()?;
         let pair = |byte: &u8| (byte ^ invert) / 2;
         let more = |byte: &u8| (byte ^ invert) & 1 == 1;
         let (first_pair, last_pair) = (pair(&pairs[0]), pair(last));
         let zeros = usize::from(first_pair < 10) + usize::from(last_pair.is_multiple_of(10));
         let valid = first_pair > 0
-            && last_pair > 0
+            && (1..100).contains(&last_pair)
             && 2 * pairs.len() - zeros <= 38
-            && pairs.iter().all(|byte| pair(byte) < 100)
-            && others.iter().all(more)
+            && others.iter().all(|byte| pair(byte) < 100 && more(byte))
             && !more(last);
-        (valid || bytes == Self::ZERO.as_bytes()).then_some(number)
+        let position = i64::from(head ^ invert) - UNITS;
+        let pairs_left = usize::try_from(position + 1).unwrap_or(0).min(pairs.len());
+        // One digit of the first pair and one of the last can be zeros that don't count. A half of
+        // a pair counts as a whole one, unless both are on the same side.
+        let shorter = usize::from(zeros == 2 && (pairs_left == 0 || pairs_left == pairs.len()));
+        valid.then_some(1 + pairs.len() - shorter + usize::from(invert != 0))
     }
 
     /// The exact sum.
@@ -104,21 +118,7 @@ impl Number {
     /// The size that DynamoDB counts: one byte, one for each two digits on either side of the
     /// decimal point, and one for a minus sign. Zeros at both ends don't count.
     pub fn size(&self) -> usize {
-        let invert = self.invert();
-        let pairs = &self.as_bytes()[1..];
-        let pair = |byte: u8| (byte ^ invert) / 2;
-        let (first, last) = (pair(pairs[0]), pair(pairs[pairs.len() - 1]));
-        if first == 0 {
-            return 1;
-        }
-        let position = i64::from(self.0[0] ^ invert) - UNITS;
-        let pairs_left = usize::try_from(position + 1).unwrap_or(0).min(pairs.len());
-        let pairs_right = pairs.len() - pairs_left;
-        // One digit of the first pair and one of the last can be zeros that don't count. A half of
-        // a pair counts as a whole one, unless both are on the same side.
-        let zeros = usize::from(first < 10) + usize::from(last.is_multiple_of(10));
-        let shorter = usize::from(zeros == 2 && (pairs_left == 0 || pairs_right == 0));
-        1 + pairs.len() - shorter + usize::from(invert != 0)
+        Self::measure(self.as_bytes()).unwrap_or(1)
     }
 
     /// What to combine each byte with to get that of the positive number.
