@@ -16,8 +16,7 @@ use crate::expression::{SearchCondition, Substitutions};
 use crate::json::{Json, SEARCH_VECTOR};
 use crate::{Error, member, page, table_name};
 
-/// The size of all items in a response: almost 16 MB. A shard's last hit may exceed it, and must
-/// still fit into the message.
+/// The size of all items in a response: almost 16 MB. A shard's answer must fit into a message.
 const MAX_RESULT_BYTES: u32 = 15 << 20;
 const _: () = assert!(MAX_RESULT_BYTES as usize + MAX_ENCODED_ITEM_BYTES < MAX_MESSAGE_BYTES);
 const LEAST_CAPACITY_BYTES: u64 = 1024;
