@@ -2,6 +2,7 @@
 
 mod candidates;
 mod segment;
+mod signs;
 mod space;
 #[cfg(test)]
 mod tests;

@@ -182,3 +182,17 @@ fn codes_wear_by_deletes_and_by_writes_far_from_their_centre() {
         assert!(codes.is_worn());
     }
 }
+
+#[test]
+fn a_scan_in_several_parts_lists_each_vector_once() {
+    let mut random = Random(5);
+    let vectors: Vec<_> = (0..263_000).map(|_| random.clustered(4)).collect();
+    let codes = filled(Distance::Euclidean, &vectors, Codes::SAMPLE);
+    let query = Query::new(Distance::Euclidean, &vectors[0]).unwrap();
+    let mut found: Vec<_> = codes
+        .candidates(&query, None)
+        .map(|it| number(it.1))
+        .collect();
+    found.sort_unstable();
+    assert!(found.into_iter().eq(0..vectors.len()));
+}
