@@ -393,10 +393,13 @@ impl Nemesis {
         true
     }
 
-    /// Hits the oldest index. The scenario must have no other fault of single messages.
+    /// Hits the first global index of a table. The scenario must have no other fault of single messages.
     fn index_outage(&mut self, cluster: &Cluster) -> bool {
         let tables = tables_of(&cluster.ensemble.tree()).unwrap_or_default();
-        let indexes = tables.iter().filter(|table| table.is_index());
+        let first = tables
+            .iter()
+            .find_map(|it| it.features.global.first()?.serving);
+        let indexes = tables.iter().filter(|table| Some(table.id) == first);
         let shards = indexes.flat_map(Table::shard_ids).map(|(shard, _)| shard);
         let silence = shards.min();
         if silence.is_none() || !self.running.is_empty() {
