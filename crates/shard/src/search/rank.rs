@@ -78,7 +78,7 @@ impl Searching {
             }
         }
         let has_more = match &mut self.rest {
-            Some(rest) => searcher.read_step(rest, |_, entry| self.ranking.offer(entry))?,
+            Some(rest) => searcher.read_step(rest, |_, entry| self.ranking.offer(&entry))?,
             None => false,
         };
         searcher.check_generation()?;
@@ -110,7 +110,7 @@ impl Searching {
             } else {
                 store.get(&at)?
             };
-            ranking.offer(self.searcher.decode(stored.as_ref())?);
+            ranking.offer(&self.searcher.decode(stored.as_ref())?);
             stint::give_way();
         }
         Ok(true)
@@ -118,17 +118,17 @@ impl Searching {
 }
 
 impl Ranking {
-    fn offer(&mut self, entry: EncodedItem) {
+    fn offer(&mut self, entry: &EncodedItem) {
         self.read_bytes += entry.size() as u64;
         let filter = self.search.filter.as_ref();
-        if filter.is_none_or(|it| it.matches(&self.search.labels(&entry)))
-            && let Some(packed) = vector_of(&self.search, &entry)
+        if filter.is_none_or(|it| it.matches(&self.search.labels(entry)))
+            && let Some(packed) = vector_of(&self.search, entry)
             && let Some(cost) = self.query.cost(packed)
             && self.best.wants(cost)
         {
             let search = &self.search;
             let item = match &search.projection {
-                Some(projection) => projection.apply(&entry),
+                Some(projection) => projection.apply(entry),
                 None => EncodedItem::of_values(entry.iter().filter(|it| it.0 != search.attribute)),
             };
             self.best.offer(cost, item);
