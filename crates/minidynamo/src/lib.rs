@@ -26,6 +26,7 @@ mod functions;
 mod moment;
 pub mod number;
 pub mod output;
+mod parent;
 pub mod roles;
 pub mod size;
 
@@ -68,6 +69,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) 
 
 #[expect(clippy::too_many_lines, reason = "one short arm for each command")]
 fn dispatch(cli: Cli) -> Result<(), Failure> {
+    parent::watch()?;
     match cli.command {
         Command::Dev(args) => roles::dev::run(&args),
         Command::Local(args) => roles::local::run(&args),
