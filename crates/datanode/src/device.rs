@@ -196,8 +196,8 @@ impl Storage for RealStorage {
     fn place(&self, dir: &Path) -> Place {
         let uname = rustix::system::uname();
         let mut host = uname.nodename().to_string_lossy().into_owned();
-        if let Ok(boot) = std::fs::read_to_string("/proc/sys/kernel/random/boot_id") {
-            host = format!("{host}, booted as {}", boot.trim());
+        if let Some(boot) = environment::boot_id() {
+            host = format!("{host}, booted as {boot}");
         }
         let path = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
         let mut dir = path.display().to_string();

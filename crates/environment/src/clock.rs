@@ -8,6 +8,7 @@ use rustix::time::{ClockId, clock_gettime};
 /// This clock continues while the machine sleeps, so that leases have expired when it wakes.
 #[cfg(target_os = "linux")]
 const MONOTONIC: ClockId = ClockId::Boottime;
+/// On macOS this one continues, unlike the clock of `Instant`.
 #[cfg(not(target_os = "linux"))]
 const MONOTONIC: ClockId = ClockId::Monotonic;
 

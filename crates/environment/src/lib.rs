@@ -25,6 +25,7 @@ mod memory;
 mod network;
 mod offload;
 mod scheduler;
+mod system;
 mod threads;
 mod vital;
 
@@ -40,6 +41,7 @@ pub use network::{
 pub use offload::{Offload, Panicked};
 pub use scheduler::{Cost, Counts, Demand, Flow, Lane, Limits, Priority, Scheduler, Slice, Turn};
 pub use stint::give_way;
+pub use system::{boot_id, sysctl};
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};
 pub use vital::Vital;
 

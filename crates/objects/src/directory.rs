@@ -244,9 +244,10 @@ fn listed(path: &str, file: &Metadata) -> io::Result<Entry> {
     })
 }
 
-/// A missing folder has no entries.
+/// A missing folder has no entries. Leaves out the file that macOS adds to folders that it shows.
 fn entries(folder: &Path) -> io::Result<impl Iterator<Item = io::Result<DirEntry>> + use<>> {
-    Ok(existing(fs::read_dir(folder))?.into_iter().flatten())
+    let entries = existing(fs::read_dir(folder))?.into_iter().flatten();
+    Ok(entries.filter(|entry| !entry.as_ref().is_ok_and(|it| it.file_name() == ".DS_Store")))
 }
 
 fn has_file(folder: &Path) -> io::Result<bool> {
@@ -282,4 +283,18 @@ fn remove_if_empty(folder: &Path) -> io::Result<()> {
         fs::remove_file(entry.path())?;
     }
     fs::remove_dir(folder)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_of_the_finder_is_not_in_the_store() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, count) in [(".DS_Store", 0), (".other", 1)] {
+            fs::write(folder.path().join(name), "x").unwrap();
+            assert_eq!(entries(folder.path()).unwrap().count(), count);
+        }
+    }
 }

@@ -8,6 +8,7 @@
 //! | `cdk.out` and `manifest.json` | what CDK synthesises: only its templates count |
 //! | none of these | its files and folders, in the order of their names |
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufReader, Read as _};
 use std::path::{Path, PathBuf};
@@ -167,8 +168,15 @@ fn our_export(path: &Path, found: &mut Vec<Source>) -> Result<(), Error> {
         let problem = format!("this version can't read exports of format {format}");
         return Err(Error::new(file.display(), problem));
     }
+    let mut seen = BTreeSet::new();
     for name in &export.tables {
-        found.push(our_table(&part(&path.join(folder::TABLES), name)?)?);
+        let table = part(&path.join(folder::TABLES), name)?;
+        if table.canonicalize().is_ok_and(|it| !seen.insert(it)) {
+            let problem = "two tables share this folder: copy the original export to a \
+                           case-sensitive file system";
+            return Err(Error::new(table.display(), problem));
+        }
+        found.push(our_table(&table)?);
     }
     Ok(())
 }

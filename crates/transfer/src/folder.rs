@@ -28,7 +28,7 @@ pub const FORMAT: u32 = 1;
 pub struct Export {
     /// See [`FORMAT`].
     pub minidynamo_export: u32,
-    /// The names of the tables.
+    /// The names of the tables' folders.
     pub tables: Vec<String>,
 }
 

@@ -89,7 +89,7 @@ pub struct Args {
         hide_possible_values = true
     )]
     pub transaction_shards: TransactionShards,
-    /// Process id of a server on this machine. The report shows the servers' CPU time per operation
+    /// Process id of a server on this Linux machine. The report shows the servers' CPU time per operation
     #[arg(long, value_name = "PID", value_delimiter = ',', value_parser = number::any::<u32>)]
     pub server_pid: Vec<u32>,
 }

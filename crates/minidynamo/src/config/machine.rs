@@ -29,7 +29,9 @@ impl Machine {
     pub(crate) fn this() -> Self {
         Self {
             cores: std::thread::available_parallelism().map_or(1, usize::from),
-            memory: memory(Path::new("/")).unwrap_or(0),
+            memory: memory(Path::new("/"))
+                .or_else(|| environment::sysctl("hw.memsize")?.parse().ok())
+                .unwrap_or(0),
         }
     }
 

@@ -47,8 +47,14 @@ pub(super) fn free_from(mut address: SocketAddr) -> u16 {
 }
 
 fn is_taken(address: SocketAddr) -> bool {
-    let bound = TcpListener::bind(address);
-    bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+    if let Err(error) = TcpListener::bind(address) {
+        return error.kind() == io::ErrorKind::AddrInUse;
+    }
+    // macOS lets one program listen on 127.0.0.1 while another has the port on all addresses, as
+    // Docker does. The first would take the other's clients.
+    cfg!(target_os = "macos")
+        && address.port() != 0
+        && TcpStream::connect_timeout(&address, ANSWER).is_ok()
 }
 
 /// Whether a `minidynamo` process answers at this admin port.

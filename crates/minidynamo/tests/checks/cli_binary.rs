@@ -69,6 +69,47 @@ impl Process {
 }
 
 #[test]
+fn a_server_stops_cleanly_when_its_parent_is_killed() {
+    // `dev` removes its temporary directory only at the end of a clean stop.
+    let temporary = tempfile::tempdir().unwrap();
+    let has_data = || temporary.path().read_dir().unwrap().next().is_some();
+    let script = "MINIDYNAMO_PARENT_PID=$$ \"$0\" dev --nodes 1 --port 0 --listen 127.0.0.1:0 \
+                  --admin-listen 127.0.0.1:0 & echo $!; wait";
+    let shell = Command::new("/bin/sh")
+        .args(["-c", script, env!("CARGO_BIN_EXE_minidynamo")])
+        .env_clear()
+        .env("TMPDIR", temporary.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let mut parent = Process(shell.unwrap());
+    drop(parent.0.stderr.take());
+    let lines = BufReader::new(parent.0.stdout.take().unwrap()).lines();
+    let mut lines: Vec<_> = lines.take(2).map(Result::unwrap).collect();
+    lines.sort();
+    assert!(lines[1].starts_with("ready") && has_data(), "{lines:?}");
+    drop(parent);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while has_data() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    if has_data() {
+        let server = rustix::process::Pid::from_raw(lines[0].parse().unwrap()).unwrap();
+        rustix::process::kill_process(server, rustix::process::Signal::KILL).unwrap();
+    }
+    assert!(!has_data());
+}
+
+#[test]
+fn a_parent_that_is_no_process_id_is_refused() {
+    for value in ["0", "-1", "a\nb", "99999999999"] {
+        let mut command = command(&["dev", "--print-config"]);
+        let output = command.env("MINIDYNAMO_PARENT_PID", value).output();
+        assert!(failure(&output.unwrap(), 2).contains("MINIDYNAMO_PARENT_PID"));
+    }
+}
+
+#[test]
 fn an_empty_variable_counts_as_not_set() {
     let arguments = ["dev", "--print-config"];
     let names = ["PORT", "CONFIG", "DATA_DIR", "ZOOKEEPER", "INSECURE_LISTEN"];

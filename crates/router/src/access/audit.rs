@@ -262,7 +262,9 @@ fn append(path: &Path, bytes: &mut Vec<u8>) -> io::Result<()> {
         }
     }
     match file.sync_data() {
-        // A pipe or a terminal, as in a container.
+        // A pipe or a terminal, as in a container. Each system has other errors for them.
+        Err(_) if file.metadata().is_ok_and(|it| !it.is_file()) => Ok(()),
+        // A file system that can't sync.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
         synced => synced,
     }
@@ -327,6 +329,13 @@ mod tests {
         log.refuse(&entry("orders", Outcome::Denied));
         log.close(LONG);
         assert_eq!(lines(file.path())[MOST_KINDS]["outcome"], "denied");
+    }
+
+    #[test]
+    fn a_device_needs_no_sync() {
+        let mut bytes = b"line\n".to_vec();
+        append(Path::new("/dev/null"), &mut bytes).unwrap();
+        assert!(bytes.is_empty());
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustix::fs::FallocateFlags;
+use rustix::io::Errno;
 
 use super::{Disk, DiskFile, Space};
 
@@ -15,6 +16,9 @@ use super::{Disk, DiskFile, Space};
 pub struct RealDisk;
 
 struct RealFile(File);
+
+/// The first two are the same number on Linux, but not on macOS.
+const UNSUPPORTED: [Errno; 3] = [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS];
 
 impl Disk for RealDisk {
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -76,10 +80,14 @@ impl Disk for RealDisk {
     }
 
     fn space(&self, dir: &Path) -> io::Result<Space> {
-        let found = rustix::fs::statvfs(dir)?;
+        #[cfg(not(target_os = "macos"))]
+        let (block, found) = rustix::fs::statvfs(dir).map(|it| (it.f_frsize, it))?;
+        // There `statvfs` counts blocks in 32 bits.
+        #[cfg(target_os = "macos")]
+        let (block, found) = rustix::fs::statfs(dir).map(|it| (u64::from(it.f_bsize), it))?;
         Ok(Space {
-            total: found.f_blocks.saturating_mul(found.f_frsize),
-            free: found.f_bavail.saturating_mul(found.f_frsize),
+            total: found.f_blocks.saturating_mul(block),
+            free: found.f_bavail.saturating_mul(block),
         })
     }
 }
@@ -107,9 +115,13 @@ impl DiskFile for RealFile {
     }
 
     fn preallocate(&self, len: u64) -> io::Result<()> {
+        // There the call would reserve `len` more bytes, and cut the file to `len`.
+        if cfg!(target_os = "macos") && self.len()? >= len {
+            return Ok(());
+        }
         match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
             // Some file systems can't reserve space. Callers only rely on the length.
-            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => {
+            Err(error) if UNSUPPORTED.contains(&error) => {
                 if self.len()? < len {
                     self.set_len(len)?;
                 }

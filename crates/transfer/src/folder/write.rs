@@ -24,7 +24,8 @@ impl Writer {
     /// Creates the folder if it is missing. Fails unless it is empty.
     pub fn create(path: &Path) -> io::Result<Self> {
         fs::create_dir_all(path)?;
-        if fs::read_dir(path)?.next().is_some() {
+        // macOS adds this file to folders that it shows.
+        if !fs::read_dir(path)?.all(|entry| entry.is_ok_and(|it| it.file_name() == ".DS_Store")) {
             let why = "it is not empty: choose a new or empty folder";
             return Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, why));
         }
@@ -41,9 +42,14 @@ impl Writer {
         if Path::new(name).file_name() != Some(name.as_ref()) {
             return Err(io::Error::other("a table's name is no name for a folder"));
         }
-        let path = self.path.join(TABLES).join(name);
+        let (tables, mut folder) = (self.path.join(TABLES), name.to_owned());
+        // A file system that ignores case takes `Books` for `books`. No table's name has a `~`.
+        if tables.join(name).exists() && !self.tables.contains(&folder) {
+            folder = format!("{name:.240}~{}", self.tables.len());
+        }
+        let path = tables.join(&folder);
         fs::create_dir(&path)?;
-        self.tables.push(name.to_owned());
+        self.tables.push(folder);
         Ok(TableWriter {
             path,
             table: definition,
@@ -159,6 +165,32 @@ mod tests {
             parts,
             ["2: {\"Item\":1}\n{\"Item\":2}\n", "1: {\"Item\":3}\n"]
         );
+    }
+
+    #[test]
+    fn names_that_differ_in_case_survive_a_folder_of_macos() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path();
+        fs::write(path.join(".DS_Store"), "x").unwrap();
+        let mut writer = Writer::create(path).unwrap();
+        for name in ["books", "Books"] {
+            let mut table = definition();
+            table.table = json!({"TableName": name});
+            writer.table(name, table).unwrap().finish().unwrap();
+            if !path.join("tables/Books").exists() {
+                std::os::unix::fs::symlink("books", path.join("tables/Books")).unwrap();
+            }
+        }
+        writer.finish().unwrap();
+        let mut found = Vec::new();
+        crate::find::sources(path, 0, &mut found).unwrap();
+        let names: Vec<_> = found.into_iter().filter_map(|it| it.name).collect();
+        assert_eq!(names, ["books", "Books"]);
+
+        let from_linux = json!({"MinidynamoExport": FORMAT, "Tables": names});
+        fs::write(path.join(EXPORT_FILE), from_linux.to_string()).unwrap();
+        let error = crate::find::sources(path, 0, &mut Vec::new()).unwrap_err();
+        assert!(error.to_string().contains("two tables"), "{error}");
     }
 
     #[test]

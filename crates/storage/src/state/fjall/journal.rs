@@ -141,13 +141,13 @@ fn read(path: &Path, sequence: &mut Option<u64>) -> io::Result<Found> {
 /// Whether a file contains only zeros from a position on. Skips holes, which usually make up most
 /// of a journal after its last batch.
 fn only_zeros(mut file: File, from: u64) -> io::Result<bool> {
-    match rustix::fs::seek(&file, rustix::fs::SeekFrom::Data(from)) {
-        Ok(_) => {}
-        Err(rustix::io::Errno::NXIO) => return Ok(true),
-        // The file system doesn't support holes.
-        Err(_) => {
-            file.seek(SeekFrom::Start(from))?;
-        }
+    file.seek(SeekFrom::Start(from))?;
+    // From the middle of data, macOS may skip to the next region, which would hide damage. After
+    // any other error the file system does not know holes, and the position stays.
+    if cfg!(target_os = "linux")
+        && rustix::fs::seek(&file, rustix::fs::SeekFrom::Data(from)) == Err(rustix::io::Errno::NXIO)
+    {
+        return Ok(true);
     }
     let mut buffer = vec![0; 64 << 10];
     let zeros = buffer.clone();
