@@ -41,7 +41,7 @@ pub use network::{
 pub use offload::{Offload, Panicked};
 pub use scheduler::{Cost, Counts, Demand, Flow, Lane, Limits, Priority, Scheduler, Slice, Turn};
 pub use stint::give_way;
-pub use system::{boot_id, sysctl};
+pub use system::{boot_id, is_taken, sysctl};
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};
 pub use vital::Vital;
 

@@ -1,7 +1,25 @@
-//! Facts about the machine that Linux has in `/proc`, and macOS in `sysctl`.
+//! Facts about the machine that Linux and macOS provide in different ways.
 
+use std::io;
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::LazyLock;
+use std::time::Duration;
+
+/// This machine accepts or refuses a connection at once, unless a firewall drops it.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Whether another socket has this address.
+pub fn is_taken(address: SocketAddr) -> bool {
+    if let Err(error) = TcpListener::bind(address) {
+        return error.kind() == io::ErrorKind::AddrInUse;
+    }
+    // macOS lets one program listen on 127.0.0.1 while another has the port on all addresses, as
+    // Docker does. The first would take the other's clients.
+    cfg!(target_os = "macos")
+        && address.port() != 0
+        && TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok()
+}
 
 /// A text that differs between machines, and after each boot.
 pub fn boot_id() -> Option<String> {

@@ -45,6 +45,10 @@ impl Network for Tcp {
 
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Incoming>> {
         Box::pin(async move {
+            // On Linux, binding alone finds that out.
+            if cfg!(target_os = "macos") && crate::is_taken(address) {
+                return Err(io::ErrorKind::AddrInUse.into());
+            }
             let listener = TcpListener::bind(address).await?;
             Ok(Incoming::new(Listener::new(
                 listener,

@@ -1,8 +1,10 @@
 //! Ports that are already in use.
 
-use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
+
+use environment::is_taken;
 
 /// How long to wait for a process that was just killed. It keeps its ports and locks until all of
 /// its threads have ended, which takes a moment on a busy machine.
@@ -46,17 +48,6 @@ pub(super) fn free_from(mut address: SocketAddr) -> u16 {
     (first..=u16::MAX).find(is_free).unwrap_or(0)
 }
 
-fn is_taken(address: SocketAddr) -> bool {
-    if let Err(error) = TcpListener::bind(address) {
-        return error.kind() == io::ErrorKind::AddrInUse;
-    }
-    // macOS lets one program listen on 127.0.0.1 while another has the port on all addresses, as
-    // Docker does. The first would take the other's clients.
-    cfg!(target_os = "macos")
-        && address.port() != 0
-        && TcpStream::connect_timeout(&address, ANSWER).is_ok()
-}
-
 /// Whether a `minidynamo` process answers at this admin port.
 fn is_running(admin: SocketAddr) -> bool {
     answer(admin).is_some_and(|answer| answer.contains(r#"{"live":true}"#))
@@ -76,6 +67,8 @@ fn answer(address: SocketAddr) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
 
     #[test]
