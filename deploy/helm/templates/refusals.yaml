@@ -1,0 +1,19 @@
+{{- /* Refuses what the schema can't see, because it depends on the cluster. */ -}}
+{{- $name := include "minidynamo.name" . }}
+{{- $servers := int .Values.server.replicas }}
+
+{{- if and (eq .Values.spread "zones") (gt $servers 3) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "pods learn their zone only from Kubernetes 1.35 on, and more than 3 servers need it: upgrade Kubernetes, or set spread=nodes" }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-server") }}
+{{- if gt (sub .spec.replicas $servers) 1 }}
+{{- fail (printf "server.replicas would fall from %v to %d, and shards could lose their majority: drain and remove one server at a time" .spec.replicas $servers) }}
+{{- end }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-zookeeper") }}
+{{- if or $.Values.zookeeper.external (and .spec.replicas (ne (int .spec.replicas) (int $.Values.zookeeper.replicas))) }}
+{{- fail "a change of zookeeper.replicas or zookeeper.external could leave two ensembles that both serve: keep the installed values" }}
+{{- end }}
+{{- end }}

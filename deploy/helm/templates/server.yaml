@@ -1,0 +1,125 @@
+{{- $name := include "minidynamo.name" . }}
+{{- $server := list . "server" }}
+{{- $ensemble := list }}
+{{- range until (int .Values.zookeeper.replicas) }}
+{{- $ensemble = printf "%s-zookeeper-%d.%s:2281" $name . (include "minidynamo.domain" (list $ "zookeeper")) | append $ensemble }}
+{{- end }}
+{{- $zookeeper := .Values.zookeeper.external | default (print (join "," $ensemble) "/minidynamo") -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "minidynamo.metadata" $server | nindent 2 }}
+spec:
+  {{- include "minidynamo.statefulSet" $server | nindent 2 }}
+  template:
+    metadata:
+      labels: {{ include "minidynamo.podLabels" $server }}
+      {{- with .Values.server.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "minidynamo.pod" $server | nindent 6 }}
+      {{- include "minidynamo.spread" $server | nindent 6 }}
+      serviceAccountName: {{ $name }}-server
+      terminationGracePeriodSeconds: 65
+      containers:
+        - name: server
+          {{- include "minidynamo.container" (list . .Values.image) | nindent 10 }}
+          {{- include "minidynamo.resources" .Values.server | nindent 10 }}
+          command: [minidynamo]
+          args:
+            - server
+            - "--address={{ .Values.ipv6 | ternary "::" "0.0.0.0" }}"
+            - "--admin-listen={{ .Values.ipv6 | ternary "[::]" "0.0.0.0" }}:7480"
+            - --advertise=$(POD_NAME).{{ include "minidynamo.domain" $server }}
+            - {{ include "minidynamo.literal" (print "--zookeeper=" $zookeeper) }}
+            # The volume's own folder belongs to root, and may have lost+found.
+            - --data-dir=/var/lib/minidynamo/data
+            - --certs=/etc/minidynamo
+            {{- if .Values.backups.claim }}
+            - --backup-store=file:///var/backups/minidynamo
+            {{- else if .Values.backups.store }}
+            - {{ include "minidynamo.literal" (print "--backup-store=" .Values.backups.store) }}
+            {{- end }}
+            {{- range $flag, $value := .Values.server.settings }}
+            - {{ include "minidynamo.literal" (printf "--%s=%v" $flag $value) }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            {{- if eq .Values.spread "zones" }}
+            # Kubernetes copies this label from the pod's node. Without it, the server counts as a zone of its own.
+            - name: MINIDYNAMO_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            {{- end }}
+            {{- range $variable, $value := .Values.server.env }}
+            - name: {{ quote $variable }}
+              value: {{ include "minidynamo.literal" $value }}
+            {{- end }}
+          {{- with .Values.backups.secret }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
+          ports:
+            - {name: dynamodb, containerPort: 8000}
+            - {name: router, containerPort: 7400}
+            - {name: datanode, containerPort: 7500}
+            - {name: admin, containerPort: 7480}
+          startupProbe:
+            httpGet: {path: /health/live, port: 7480}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: {path: /health/live, port: 7480}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Updates and evictions wait for this probe before they take the next server.
+          readinessProbe:
+            httpGet: {path: /health/caught-up, port: 7480}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          lifecycle:
+            # New connections arrive until all nodes have removed the pod from the Service.
+            preStop:
+              sleep: {seconds: 5}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/minidynamo}
+            # Without subPath, so that new certificates and keys reach a running server.
+            - {name: certs, mountPath: /etc/minidynamo, readOnly: true}
+            {{- if .Values.backups.claim }}
+            - {name: backups, mountPath: /var/backups/minidynamo}
+            {{- end }}
+            {{- range .Values.server.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - name: certs
+          secret:
+            secretName: {{ include "minidynamo.certsSecret" . | quote }}
+            defaultMode: 288 # 0440: the files belong to root and to fsGroup.
+        {{- with .Values.backups.claim }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- range .Values.server.volumes }}
+        - {{ toJson . }}
+        {{- end }}
+---
+{{ include "minidynamo.headless" $server }}
+  ports:
+    - {name: router, port: 7400}
+    - {name: datanode, port: 7500}
+    - {name: admin, port: 7480}
+---
+{{ include "minidynamo.budget" $server }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "minidynamo.metadata" $server | nindent 2 }}
+  {{- with .Values.serviceAccount.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}

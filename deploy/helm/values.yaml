@@ -1,0 +1,103 @@
+# docs/kubernetes.md has the recipes, and values.schema.json the limits.
+
+# The image that you have built from deploy/Dockerfile.
+image:
+  repository: minidynamo
+  # Default: the chart's version.
+  tag: ""
+  pullPolicy: IfNotPresent
+# For both images, like [{name: my-registry}].
+imagePullSecrets: []
+
+# The Secret with the folder `cluster` of `minidynamo certs create`. Default: NAME-certs.
+certsSecret: ""
+
+# zones: no two servers share a node, and all zones get equally many. Nodes need the label topology.kubernetes.io/zone.
+# nodes: no two servers share a node.
+# none:  for a trial on one node.
+# ZooKeeper's pods follow the same rule.
+spread: zones
+
+clusterDomain: cluster.local
+# Set it if the first address of your pods is one of IPv6.
+ipv6: false
+
+# Set all three to null if your platform assigns them.
+podSecurityContext:
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+
+server:
+  # Drain the last server before you lower this.
+  replicas: 3
+  # A request. There is no limit, because a throttled leader misses its heartbeats.
+  cpu: 1
+  # The request and the limit, in Mi or Gi. The server sizes its caches by it.
+  memory: 2Gi
+  storage:
+    # In Gi or Ti.
+    size: 20Gi
+    # Default: the cluster's default class.
+    className: ""
+  # Flags of `minidynamo server`, like `slow-requests: 100ms`. The chart sets addresses and folders itself.
+  settings:
+    audit-log: /dev/stdout
+  # Variables, like `AWS_REGION: eu-west-1`.
+  env: {}
+  # Further volumes, in the form that a pod has them.
+  volumes: []
+  volumeMounts: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# The servers' account has no rights in Kubernetes. An annotation can give it a role for S3.
+serviceAccount:
+  annotations: {}
+
+backups:
+  # Either s3://BUCKET/PREFIX, or the name of a PersistentVolumeClaim with ReadWriteMany.
+  store: ""
+  claim: ""
+  # A Secret with variables for S3, such as AWS_ACCESS_KEY_ID.
+  secret: ""
+  # When to back up all tables, in UTC, like "0 3 * * 0". Backups stay until you delete them.
+  schedule: ""
+
+zookeeper:
+  # Your own ensemble, like zk1:2281,zk2:2281,zk3:2281/minidynamo. The chart then ignores the rest of this section.
+  external: ""
+  # 3, 5 or 7. You can't change it later.
+  replicas: 3
+  # Any image works that has ZooKeeper's jars, java, sh, grep, timeout and openssl.
+  image:
+    repository: docker.io/library/zookeeper
+    tag: "3.8.5"
+    pullPolicy: IfNotPresent
+  # The jars and the settings for their log. Relative paths begin at the image's working directory.
+  classPath: /conf:lib/*
+  cpu: 250m
+  # Java's heap gets half of it.
+  memory: 1Gi
+  storage:
+    size: 10Gi
+    className: ""
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}
