@@ -6,7 +6,13 @@ COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     cargo build --profile dist --locked && install -D target/dist/minidynamo /tree/usr/bin/minidynamo
+
+# `--build-context binary=FOLDER` replaces this stage, so that nothing is compiled. The folder has bin/minidynamo.
+FROM scratch AS binary
+COPY --from=build /tree/usr /
+
 # A new volume gets the owner of the folder at which it is mounted.
+FROM busybox:1.37-musl AS folders
 WORKDIR /folders
 RUN mkdir -p certs/cluster var/lib/minidynamo var/log/minidynamo var/backups/minidynamo
 
@@ -14,11 +20,11 @@ RUN mkdir -p certs/cluster var/lib/minidynamo var/log/minidynamo var/backups/min
 FROM gcr.io/distroless/cc-debian13
 # For health checks.
 COPY --from=busybox:1.37-musl /bin/busybox /usr/bin/wget
-COPY --from=build /tree/usr/bin/minidynamo /usr/bin/minidynamo
-COPY --from=build --chown=1000:1000 /folders/certs /certs
-COPY --from=build --chown=1000:1000 /folders/var/lib/minidynamo /var/lib/minidynamo
-COPY --from=build --chown=1000:1000 /folders/var/log/minidynamo /var/log/minidynamo
-COPY --from=build --chown=1000:1000 /folders/var/backups/minidynamo /var/backups/minidynamo
+COPY --from=binary / /usr/
+COPY --from=folders --chown=1000:1000 /folders/certs /certs
+COPY --from=folders --chown=1000:1000 /folders/var/lib/minidynamo /var/lib/minidynamo
+COPY --from=folders --chown=1000:1000 /folders/var/log/minidynamo /var/log/minidynamo
+COPY --from=folders --chown=1000:1000 /folders/var/backups/minidynamo /var/backups/minidynamo
 COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/minidynamo/
 
 # ZooKeeper's image has the same user, so both can read one private key.

@@ -1,4 +1,5 @@
-# Builds the packages for a tag such as v0.2.0, and attaches them to a draft of a release.
+# For a tag such as v0.2.0: runs the soak, builds and tries all packages and images, and attaches them to a draft of a
+# release. It uploads nothing to a registry.
 name: release
 
 on:
@@ -8,49 +9,129 @@ on:
 permissions:
   contents: read
 
+defaults:
+  run:
+    # This also sets pipefail.
+    shell: bash
+
 jobs:
-  packages:
-    strategy:
-      matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.runner }}
-    # The packages need a C library as new as the one that they were built with. This is Debian 12's.
-    container: rust:1.95-bookworm
-    timeout-minutes: 60
+  # A wrong tag should not fail only after hours.
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Build the packages
-        run: |
-          apt-get update
-          apt-get install -y --no-install-recommends python3-pip python3-venv
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          scripts/release
-      - name: Install them, and compare their version with the tag
-        run: |
-          mkdir /tmp/archive
-          tar -xf target/packages/*.tar.gz -C /tmp/archive --strip-components=1
-          apt-get install -y ./target/packages/*.deb
-          python3 -m venv /tmp/wheel
-          /tmp/wheel/bin/pip install target/packages/*.whl
-          for prefix in /tmp/archive /usr /tmp/wheel; do
-            test "$("$prefix/bin/minidynamo" --version | cut -d' ' -f1,2)" = "minidynamo ${GITHUB_REF_NAME#v}"
-          done
+      - name: Compare the tag with the version in Cargo.toml
+        run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+
+  soak:
+    needs: version
+    uses: ./.github/workflows/soak.yml
+
+  build:
+    needs: soak
+    strategy:
+      matrix:
+        include:
+          - runner: ubuntu-24.04
+            targets: --target x86_64-unknown-linux-gnu --target aarch64-unknown-linux-gnu
+            files: minidynamo*
+          - runner: macos-15
+            targets: --target aarch64-apple-darwin
+            # The chart and the main package for npm come from Linux.
+            files: minidynamo*arm64*
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update ${{ matrix.targets }}
+      - run: scripts/release ${{ matrix.targets }}
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.runner }}
-          path: target/packages/minidynamo*
+          name: packages-${{ matrix.runner }}
+          path: target/packages/${{ matrix.files }}
+          if-no-files-found: error
+
+  try:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: packages-*
+          merge-multiple: true
+          path: packages
+      - name: Install the packages, and run the README's session
+        run: .github/try-packages packages "${GITHUB_REF_NAME#v}"
+      - name: Install the .deb, and run the README's session
+        if: runner.os == 'Linux'
+        run: |
+          sudo apt-get install -y --no-install-recommends ./packages/*_"$(dpkg --print-architecture)".deb
+          scripts/console-session /usr/bin/minidynamo
+
+  image:
+    needs: build
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages-ubuntu-24.04
+          path: packages
+      - name: Build the image with the archive's binary
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          mkdir binary
+          tar -xf packages/*-linux-"$(uname -m)".tar.gz -C binary --strip-components=1 \
+            --wildcards '*/bin/minidynamo' '*/THIRD-PARTY-LICENSES'
+          docker build -f deploy/Dockerfile --build-context binary=binary -t "minidynamo:$version" .
+          docker run --rm "minidynamo:$version" --version
+          docker save "minidynamo:$version" | gzip >"minidynamo-image-$version-$(dpkg --print-architecture).tgz"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.runner }}
+          path: minidynamo-image-*
           if-no-files-found: error
 
   release:
-    needs: packages
+    needs: [try, image]
     runs-on: ubuntu-24.04
+    timeout-minutes: 15
     permissions:
       contents: write
     steps:
       - uses: actions/download-artifact@v4
         with:
+          pattern: "{packages,image}-*"
           merge-multiple: true
       - name: Draft the release
         env:
