@@ -50,7 +50,7 @@ def compile_binary(target: Target) -> Binary:
 
 def third_party_notices(target: Target) -> str:
     """Collects the licences of the crates in the binary. Most of them demand that their text goes with each copy."""
-    tree = run("cargo", "tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none", f"--target={target.triple}")
+    tree = run("cargo", "tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none", "--target", target.triple)
     linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
     platform = f"--filter-platform={target.triple}"
     metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", platform))

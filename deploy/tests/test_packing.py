@@ -1,0 +1,77 @@
+"""The parts of scripts/release that installing this machine's packages does not show."""
+
+import json
+import os
+import tarfile
+import zipfile
+
+import pytest
+from packing.common import Binary, Release, run
+from packing.elf import check_portable
+from packing.npm import build_platform_package
+from packing.system import build_archive, build_deb
+from packing.targets import TARGETS
+from packing.wheel import build_wheel, python_version
+
+X86, ARM, MAC = TARGETS
+RELEASE = Release("1.0.0-rc.1", 1_700_000_000, compressed=False)
+
+
+def link(folder, function="getpid", option="-lc"):
+    """Returns an ELF file that calls a function of the C library."""
+    (folder / "a.c").write_text(f"int {function}(); int call() {{ return {function}(); }}")
+    run("cc", "-shared", "-fPIC", "a.c", "-Wl,--no-as-needed,-z,max-page-size=65536", option, cwd=folder)
+    return folder / "a.out"
+
+
+@pytest.mark.parametrize(
+    ("function", "option", "error"),
+    [
+        ("getrandom", "-lc", "needs glibc 2.25"),
+        ("getpid", "-lgcc_s", "needs libgcc_s.so.1"),
+        ("getpid", "-Wl,-z,max-page-size=4096", "pages of 64 KiB"),
+    ],
+)
+def test_a_binary_that_some_system_cannot_load_is_refused(tmp_path, function, option, error):
+    with pytest.raises(SystemExit, match=error):
+        check_portable(link(tmp_path, function, option), ARM)
+
+
+def test_the_deb_describes_its_target_and_not_this_machine(tmp_path, monkeypatch):
+    monkeypatch.setenv("DEBEMAIL", "test@example.com")
+    binary = Binary(ARM, link(tmp_path), "")
+    check_portable(binary.path, ARM)
+    fields = run("dpkg-deb", "--field", build_deb(RELEASE, binary, "true", tmp_path), "Architecture", "Depends")
+    assert fields == "Architecture: arm64\nDepends: libc6 (>= 2.17), adduser, procps\n"
+
+
+@pytest.mark.parametrize(
+    ("target", "tag", "npm"),
+    [
+        (X86, "manylinux_2_17_x86_64.manylinux2014_x86_64", [["linux"], ["x64"], ["glibc"]]),
+        (ARM, "manylinux_2_17_aarch64.manylinux2014_aarch64", [["linux"], ["arm64"], ["glibc"]]),
+        (MAC, "macosx_11_0_arm64", [["darwin"], ["arm64"], None]),
+    ],
+)
+def test_pip_and_npm_can_choose_by_platform(tmp_path, target, tag, npm):
+    binary = Binary(target, link(tmp_path), "")
+    wheel = build_wheel(RELEASE, binary, tmp_path)
+    assert wheel.name == f"minidynamo-1.0.0rc1-py3-none-{tag}.whl"
+    lines = zipfile.Path(wheel, "minidynamo-1.0.0rc1.dist-info/WHEEL").read_text().splitlines()
+    assert [line for line in lines if line.startswith("Tag")] == [f"Tag: py3-none-{name}" for name in tag.split(".")]
+    with tarfile.open(build_platform_package(RELEASE, binary, tmp_path)) as package:
+        manifest = json.load(package.extractfile("package/package.json"))
+    assert [manifest.get(field) for field in ("os", "cpu", "libc")] == npm
+
+
+def test_the_archive_for_macos_is_reproducible_and_needs_no_program_of_linux(tmp_path, monkeypatch):
+    binary = Binary(MAC, link(tmp_path), "")
+    monkeypatch.setenv("PATH", os.devnull)
+    first, second = (build_archive(RELEASE, binary, "/bin/true", tmp_path / name) for name in "ab")
+    assert first.name == "minidynamo-1.0.0-rc.1-darwin-arm64.tar.gz"
+    assert first.read_bytes() == second.read_bytes()
+
+
+def test_a_version_that_pip_would_not_understand_is_refused():
+    with pytest.raises(SystemExit, match="can't have the version"):
+        python_version("1.0.0-nightly")
