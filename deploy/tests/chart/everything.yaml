@@ -1,0 +1,23 @@
+# Turns on every optional part. Names that YAML could take for numbers or booleans must stay text.
+image: {repository: "registry.example:5000/db/minidynamo", tag: "1.10"}
+imagePullSecrets: [{name: "1"}]
+certsSecret: "true"
+ipv6: true
+podSecurityContext: {runAsUser: 1000680000}
+server:
+  cpu: 0.5
+  storage: {className: "null"}
+  settings: {workers: 2, split-size: 0, fresh-index-reads: true, export-buckets: "out=file:///exports"}
+  env: {AWS_DISABLE_BULK_DELETE: true, "NO": "010"}
+  volumes: [{name: exports, persistentVolumeClaim: {claimName: exports}}]
+  volumeMounts: [{name: exports, mountPath: /exports}]
+  podAnnotations: {example.com/port: "7480"}
+  podLabels: {team: "7", app.kubernetes.io/component: ignored}
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [{key: database, operator: Exists}]
+  priorityClassName: system-cluster-critical
+service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
+serviceAccount: {annotations: {example.com/role: backups}}
+backups: {claim: "123", secret: "no", schedule: "*/30 3 * * SUN"}
+zookeeper: {replicas: 5, podAnnotations: {note: "1"}}
+serviceMonitor: {enabled: true, labels: {release: prometheus}}

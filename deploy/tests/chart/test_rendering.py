@@ -1,0 +1,124 @@
+"""What the chart renders and refuses without a cluster."""
+
+import json
+import re
+import tomllib
+
+import pytest
+import yaml
+from programs import CHART, EVERYTHING, ROOT, Refused, run
+
+
+def render(*options, release="minidynamo", values=None):
+    command = ["helm", "template", release, CHART, "--namespace=db", "--kube-version=1.35.0", "--values=-"]
+    objects = yaml.safe_load_all(run(*command, *options, stdin=json.dumps(values or {})))
+    return {(it["kind"], it["metadata"]["name"]): it for it in objects if it}
+
+
+def server(objects):
+    return objects["StatefulSet", "minidynamo-server"]["spec"]["template"]
+
+
+@pytest.mark.parametrize("options", [[], [EVERYTHING]])
+def test_lint_finds_nothing(options):
+    assert "0 chart(s) failed" in run("helm", "lint", "--strict", CHART, *options)
+
+
+def test_the_versions_are_cargos():
+    version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert (chart["version"], chart["appVersion"]) == (version, version)
+
+
+@pytest.mark.parametrize(
+    ("setting", "named"),
+    [
+        ("replicaCount=5", "replicaCount"),
+        ("spread=racks", "spread"),
+        ("clusterDomain=a b", "clusterDomain"),
+        ("certsSecret=My_Certs", "certsSecret"),
+        ("image.repository=minidynamo:1", "repository"),
+        ("podSecurityContext.runAsUser=0", "runAsUser"),
+        ("podSecurityContext.fsGroup=null", "fsGroup"),
+        ("server.replicas=2", "replicas"),
+        ("server.memory=1023Mi", "memory"),
+        ("server.memory=null", "memory"),
+        ("server.cpu=fast", "cpu"),
+        ("server.storage.size=500Mi", "size"),
+        ("server.settings.default-replicas=5", "replicas"),
+        ("server.settings.cache-memory=1Gi", "cache-memory"),
+        ("server.settings.data-dir=/tmp", "data-dir"),
+        ("server.settings.moved-data-dir=true", "moved-data-dir"),
+        ("server.settings.zookeeper-plaintext=true", "external"),
+        ("server.env.MINIDYNAMO_ZONE=a", "MINIDYNAMO_ZONE"),
+        ("server.podLabels.team=a b", "team"),
+        ("server.volumes[0].name=data", "volumes"),
+        ("server.volumeMounts[0].name=a,server.volumeMounts[0].mountPath=/var/lib/minidynamo/data", "mountPath"),
+        ("zookeeper.replicas=4", "replicas"),
+        ("zookeeper.memory=64Mi", "memory"),
+        ("zookeeper.image.tag=", "tag"),
+        ("zookeeper.external=https://zk:2281", "external"),
+        ("backups.store=file:///backups", "store"),
+        ("backups.store=s3://key:secret@bucket", "store"),
+        ("backups.store=s3://bucket,backups.claim=share", "claim"),
+        ("backups.schedule=@daily", "store"),
+        ("backups.claim=share,backups.schedule=nightly", "schedule"),
+    ],
+)
+def test_the_schema_refuses(setting, named):
+    with pytest.raises(Refused, match=f"(?s)specifications of the schema.*{named}"):
+        render("--set", setting)
+
+
+def test_a_fourth_server_needs_its_real_zone():
+    old = ["--set=server.replicas=4", "--kube-version=1.34.1-eks-1"]
+    with pytest.raises(Refused, match="only from Kubernetes 1.35"):
+        render(*old)
+    assert "topology.kubernetes.io/zone" not in json.dumps(server(render(*old, "--set=spread=nodes")))
+
+
+def test_growing_changes_nothing_but_the_number():
+    expected = render()
+    expected["StatefulSet", "minidynamo-server"]["spec"]["replicas"] = 6
+    assert render("--set=server.replicas=6") == expected
+
+
+def test_an_own_ensemble_replaces_the_charts():
+    ensemble = "zk1:2181,[fd00::1]:2181/a/b"
+    objects = render(values={"zookeeper": {"external": ensemble}})
+    assert f"--zookeeper={ensemble}" in server(objects)["spec"]["containers"][0]["args"]
+    assert not [name for _, name in objects if "zookeeper" in name]
+
+
+def test_a_platform_may_assign_the_user():
+    pod = server(render(values={"podSecurityContext": dict.fromkeys(["runAsUser", "runAsGroup", "fsGroup"])}))
+    assert set(pod["spec"]["securityContext"]) == {"runAsNonRoot", "seccompProfile", "fsGroupChangePolicy"}
+
+
+def test_values_stay_text():
+    line = "ü: \"a\" 'b' \\n #c {{ .Release.Name }} %s <&> $(POD_NAME) $$"
+    lines = f"{line}\n---\nkind: Pod\n"
+    values = {"env": {"NOTE": lines}, "podAnnotations": {"note": lines}, "settings": {"function": line}}
+    pod = server(render(values={"server": values, "backups": {"store": f"s3://bucket/{line}"}}))
+    container = pod["spec"]["containers"][0]
+    assert pod["metadata"]["annotations"] == {"note": lines}
+    assert {"name": "NOTE", "value": lines.replace("$", "$$")} in container["env"]
+    for start in ["--function=", "--backup-store=s3://bucket/"]:
+        assert start + line.replace("$", "$$") in container["args"]
+
+
+def test_every_release_gets_valid_names_of_its_own():
+    releases = ["a" * 31, "a" * 32, "a" * 53, "a" * 52 + "b", "a.b", "a-b", "123"]
+    objects = [key for release in releases for key in render(EVERYTHING, release=release)]
+    assert len(set(objects)) == len(objects)
+    for _, name in objects:
+        assert re.fullmatch("[a-z][-a-z0-9]{,50}[a-z]", name)
+
+
+def test_the_monitor_finds_each_server_once():
+    objects = render(EVERYTHING)
+    monitor = objects["ServiceMonitor", "minidynamo-server"]["spec"]
+    services = [it for it in objects.values() if it["kind"] == "Service"]
+    [found] = [it for it in services if monitor["selector"]["matchLabels"].items() <= it["metadata"]["labels"].items()]
+    assert {"name": monitor["endpoints"][0]["port"], "port": 7480} in found["spec"]["ports"]
+    assert found["metadata"]["labels"][monitor["jobLabel"]] == "minidynamo"
