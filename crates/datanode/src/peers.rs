@@ -15,17 +15,20 @@ use environment::{Network, Scheduler};
 use model::{NodeId, ShardId};
 use parking_lot::Mutex;
 use rpc::local::LocalNodes;
-use rpc::{Client, Timing, channel, client_of};
+use rpc::recipient::is_misdirected;
+use rpc::{Client, Timing, client_for};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tonic::transport::{Channel, Error};
+use tonic::transport::Error;
 
 use self::outbox::Outbox;
 use crate::wire::{self, PeerMessage};
 
 /// Pause between two attempts to reach a peer.
 const RETRY: Duration = Duration::from_millis(100);
+/// The same if another node has its address. That can last, and each attempt costs a TLS handshake.
+const RETRY_MISDIRECTED: Duration = Duration::from_secs(1);
 /// The end of a stream is logged if the stream lasted at least this long. No attempt to connect
 /// takes that long, so a shorter one may never have been established.
 const NOTEWORTHY: Duration = Duration::from_secs(2);
@@ -44,7 +47,7 @@ pub struct Peers {
 struct Link {
     address: String,
     /// A separate connection for snapshots, so that no heartbeat waits behind one.
-    bulk: Channel,
+    bulk: Client,
     outbox: Arc<Outbox>,
     task: JoinHandle<()>,
 }
@@ -101,7 +104,7 @@ impl Peers {
     fn link(&self, node: NodeId, address: String) -> Result<Link, Error> {
         let outbox = Arc::new(Outbox::new(self.scheduler.clone(), self.empty_frame(node)));
         let _context = self.runtime.enter();
-        let connection = || channel(&self.network, &address, &timing());
+        let connection = || client_for(node, &self.network, &address, &timing());
         let (stream, bulk) = (connection()?, connection()?);
         let task = self.runtime.spawn(carry(node, stream, outbox.clone()));
         Ok(Link {
@@ -145,10 +148,7 @@ impl Peers {
 
     /// Returns a connection to a node for snapshots.
     pub fn client(&self, node: NodeId) -> Option<Client> {
-        self.links
-            .lock()
-            .get(&node)
-            .map(|link| client_of(link.bulk.clone()))
+        self.links.lock().get(&node).map(|link| link.bulk.clone())
     }
 
     pub fn stop(&self) {
@@ -165,10 +165,14 @@ fn timing() -> Timing {
 }
 
 /// Sends one peer's frames, and opens a new stream whenever the last one ends.
-async fn carry(node: NodeId, channel: Channel, outbox: Arc<Outbox>) {
+async fn carry(node: NodeId, mut client: Client, outbox: Arc<Outbox>) {
     loop {
         let begun = Instant::now();
-        let ended = client_of(channel.clone()).raft(outbox.frames()).await;
+        let ended = client.raft(outbox.frames()).await;
+        let pause = match &ended {
+            Err(status) if is_misdirected(status) => RETRY_MISDIRECTED,
+            _ => RETRY,
+        };
         if begun.elapsed() >= NOTEWORTHY {
             let reason = ended.err().map(|status| status.message().to_owned());
             tracing::info!(
@@ -177,6 +181,6 @@ async fn carry(node: NodeId, channel: Channel, outbox: Arc<Outbox>) {
                 "the stream to another data node has ended"
             );
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(pause).await;
     }
 }

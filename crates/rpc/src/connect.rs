@@ -7,12 +7,14 @@ use api::internal::data_node_client::DataNodeClient;
 use environment::{Network, Socket};
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
+use model::NodeId;
 use model::limits::MAX_MESSAGE_BYTES;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint, Error};
 use tower::{Service, service_fn};
 
 use crate::Timing;
+use crate::recipient::{NodeChannel, Recipient};
 
 /// For the answer to a ping. Without an answer, the connection counts as lost.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +28,7 @@ const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 16 * 1024 * 1024;
 
 /// A client for unary calls and for the stream.
-pub type Client = DataNodeClient<Channel>;
+pub type Client = DataNodeClient<NodeChannel>;
 
 /// Creates a channel to the data node at `host:port`. It connects on first use, and again after the
 /// connection broke. An error means that the address is invalid.
@@ -50,8 +52,43 @@ pub async fn connect(
         .await
 }
 
-/// Creates a client with the system's limit on the size of messages.
+/// Creates a client whose calls only this node answers. It connects like a [`channel`].
+pub fn client_for(
+    node: NodeId,
+    network: &Arc<dyn Network>,
+    address: &str,
+    timing: &Timing,
+) -> Result<Client, Error> {
+    let recipient = recipient(node, network, endpoint(address, timing)?);
+    let first = (recipient.new_channel)();
+    Ok(limited(NodeChannel::new(first, Some(recipient))))
+}
+
+/// Like [`client_for`], but connects at once.
+pub(crate) async fn connected_client_for(
+    node: NodeId,
+    network: &Arc<dyn Network>,
+    address: &str,
+    timing: &Timing,
+) -> Result<Client, Error> {
+    let first = connect(network, address, timing).await?;
+    let recipient = recipient(node, network, endpoint(address, timing)?);
+    Ok(limited(NodeChannel::new(first, Some(recipient))))
+}
+
+/// Creates a client for whichever node answers on the channel.
 pub fn client_of(channel: Channel) -> Client {
+    limited(NodeChannel::new(channel, None))
+}
+
+fn recipient(node: NodeId, network: &Arc<dyn Network>, endpoint: Endpoint) -> Recipient {
+    let network = Arc::clone(network);
+    let new_channel = Box::new(move || endpoint.connect_with_connector_lazy(connector(&network)));
+    Recipient { node, new_channel }
+}
+
+/// Creates a client with the system's limit on the size of messages.
+fn limited(channel: NodeChannel) -> Client {
     DataNodeClient::new(channel)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use crate::connect::{Client, channel, client_of, connect};
+use crate::connect::{Client, client_for, connected_client_for};
 use crate::local::{LocalNode, LocalNodes, Operations};
 use crate::operate::{BOUNDS, Operate, count_responses};
 use crate::{NotSent, Timing, Waiting};
@@ -112,8 +112,7 @@ impl Connection {
         if let Some(client) = self.client.lock().clone() {
             return Ok(client);
         }
-        let channel = channel(&self.network, &self.address.borrow(), timing)?;
-        Ok(client_of(channel))
+        client_for(self.node, &self.network, &self.address.borrow(), timing)
     }
 
     async fn run(self: Arc<Self>, timing: Timing) {
@@ -128,8 +127,8 @@ impl Connection {
                 if let Some(node) = &local {
                     return self.carry_directly(&**node, &target, &timing).await;
                 }
-                match connect(&self.network, &target, &timing).await {
-                    Ok(channel) => self.carry(client_of(channel)).await,
+                match connected_client_for(self.node, &self.network, &target, &timing).await {
+                    Ok(client) => self.carry(client).await,
                     Err(error) => Some(deepest(&error)),
                 }
             };
@@ -187,7 +186,7 @@ impl Connection {
         address: &str,
         timing: &Timing,
     ) -> Option<String> {
-        *self.client.lock() = channel(&self.network, address, timing).ok().map(client_of);
+        *self.client.lock() = client_for(self.node, &self.network, address, timing).ok();
         let (multiplexer, memory) = (Arc::clone(&self.multiplexer), self.memory.clone());
         let operations = node.operate(Box::new(move |result| {
             let mut results = vec![result];

@@ -5,6 +5,7 @@
 //!   costs 27 µs of CPU, counting both ends. An operation in a stream's frame costs about 1 µs.
 //! * [`ConnectionPool`] has one connection with one `Operate` stream to each data node.
 //! * [`local`] replaces that connection by direct calls if the node is in the same process.
+//! * [`recipient`] ends a connection that has reached another node.
 //!
 //! Dropping an operation's [`Waiting`] cancels the operation. If it was not sent yet, it is never
 //! sent. Otherwise the data node is notified, and drops the operation unless it has started it. A
@@ -27,10 +28,11 @@ pub mod local;
 pub mod multiplexer;
 mod operate;
 mod pool;
+pub mod recipient;
 mod timing;
 
 pub use answer::{Answer, Outcome};
-pub use connect::{Client, channel, client_of, connect};
+pub use connect::{Client, channel, client_for, client_of, connect};
 pub use multiplexer::NotSent;
 pub use pool::ConnectionPool;
 pub use timing::Timing;

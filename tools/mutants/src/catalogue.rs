@@ -877,6 +877,12 @@ catalogue! {
     }
 
     // The data node.
+    AnswersForAnotherNode "answers-for-another-node" {
+        mistake: "A data node answers calls that are meant for another node.",
+        violates: "an answer comes from the node that was asked",
+        needs: "a host name that still leads to an address which another node has taken",
+        caught_by: Test("rpc"),
+    }
     AnswersByIndex "answers-by-index" {
         mistake: "Who waits for an entry gets the answer of whatever was committed at its index, of whatever term.",
         violates: "confirmed writes are lost; versions don't fit",

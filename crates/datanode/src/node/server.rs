@@ -6,7 +6,9 @@ use std::time::Duration;
 use api::internal::data_node_server::DataNodeServer;
 use environment::{AnswerHttp1, Incoming, Memory, MessageLimits, Messages, Refusal};
 use model::limits;
+use rpc::recipient::OnlyFor;
 use tokio::sync::watch;
+use tonic::service::interceptor::InterceptedService;
 
 use crate::service::Service;
 
@@ -45,6 +47,7 @@ pub(super) async fn serve(
     listener: Incoming,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), String> {
+    let only_for = OnlyFor(service.node);
     let service = DataNodeServer::from_arc(service)
         .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
         .max_encoding_message_size(limits::MAX_MESSAGE_BYTES);
@@ -61,7 +64,7 @@ pub(super) async fn serve(
             memory: Memory::new(MESSAGE_MEMORY),
             limits: MESSAGES,
         })
-        .add_service(service);
+        .add_service(InterceptedService::new(service, only_for));
     let stopped = async move {
         let _ = stop.wait_for(|stop| *stop).await;
     };

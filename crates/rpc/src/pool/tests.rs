@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use tonic::{Request, Response as Reply, Streaming};
 
 use super::*;
+use crate::recipient::{OnlyFor, is_misdirected};
 use crate::{Answer, Outcome};
 
 const NODE: NodeId = NodeId(1);
@@ -27,6 +28,8 @@ enum Manner {
     EndsTheStream,
     /// Connections to the node are never established.
     IsOutOfReach,
+    /// New connections reach another node.
+    HasMoved,
 }
 
 /// Both the node and the network that leads to it.
@@ -44,11 +47,13 @@ impl Network for Echo {
         if *self.manner.lock() == Manner::IsOutOfReach {
             return Box::pin(std::future::pending());
         }
+        let has_moved = *self.manner.lock() == Manner::HasMoved;
+        let only_for = OnlyFor(if has_moved { NodeId(2) } else { NODE });
         let (near, far) = tokio::io::duplex(1 << 16);
         let incoming = stream::once(async { std::io::Result::Ok(Socket::new(far)) });
         let server = tonic::transport::Server::builder()
-            .add_service(DataNodeServer::new(self.clone()))
-            .serve_with_incoming(incoming);
+            .add_service(DataNodeServer::with_interceptor(self.clone(), only_for))
+            .serve_with_incoming(incoming.chain(stream::pending()));
         tokio::spawn(server);
         Box::pin(async { Ok(Socket::new(near)) })
     }
@@ -78,7 +83,7 @@ impl DataNode for Echo {
                 api::convert::result_message(operation.correlation, None, answer)
             };
             let answers = match *node.manner.lock() {
-                Manner::Answers => Some(Ok(ResultBatch {
+                Manner::Answers | Manner::HasMoved => Some(Ok(ResultBatch {
                     results: operations.iter().map(answer).collect(),
                 })),
                 Manner::IsSilent | Manner::IsOutOfReach => None,
@@ -248,4 +253,42 @@ async fn what_no_connection_comes_about_for_was_certainly_not_sent_and_the_node_
     // The node is known to be unreachable, so the pool refuses without waiting.
     assert_eq!(submit(&nodes).map(drop), Err(NotSent::Unreachable));
     until(async || node.connected.lock().len() > 1).await;
+}
+
+#[tokio::test]
+async fn another_node_at_the_address_gets_no_operation() {
+    let node = Echo::default();
+    *node.manner.lock() = Manner::HasMoved;
+    let nodes = nodes(node.clone());
+    assert!(!is_answered(&nodes).await);
+    assert_eq!(node.asked.load(Ordering::SeqCst), 0);
+    *node.manner.lock() = Manner::Answers;
+    until(async || is_answered(&nodes).await).await;
+}
+
+#[tokio::test]
+async fn a_client_connects_again_only_after_it_has_reached_another_node() {
+    let node = Echo::default();
+    let network: Arc<dyn Network> = Arc::new(node.clone());
+    let client = crate::client_for(NODE, &network, "here:1", &Timing::default()).unwrap();
+    for (manner, connections) in [
+        (Manner::HasMoved, 1),
+        (Manner::Answers, 2),
+        (Manner::Answers, 2),
+    ] {
+        *node.manner.lock() = manner;
+        let request = internal::DestroyRequest::default();
+        let status = client.clone().destroy(request).await.unwrap_err();
+        assert_eq!(is_misdirected(&status), manner == Manner::HasMoved);
+        assert_eq!(node.connected.lock().len(), connections);
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_node_that_answers_for_another_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::AnswersForAnotherNode,
+        a_client_connects_again_only_after_it_has_reached_another_node
+    ));
 }
