@@ -10,10 +10,12 @@
 //! | `claim`, `epoch`, `original` | register the node, and keep copies of its directory out |
 //! | `plan`, `replicas` | decide which replicas to create, start and destroy, and do it |
 //! | `splitter`, `parents` | create the children of a split, and destroy its parent |
+//! | `catch_up` | finds out when the replicas have caught up after a start |
 //! | `space` | watches the free disk space |
 //! | `clock_check` | compares the wall clock with those of other nodes |
 
 mod assembly;
+mod catch_up;
 mod claim;
 mod clock_check;
 mod data_dir;

@@ -101,6 +101,9 @@ mod tests {
         assert!(!is_copied(&original), "there is none yet");
         leave(&original).unwrap();
         assert!(!is_copied(&original));
+        let for_group = std::os::unix::fs::PermissionsExt::from_mode(0o660);
+        fs::set_permissions(original.join(MARK), for_group).unwrap();
+        assert!(!is_copied(&original), "Kubernetes does that to a volume");
         fs::copy(original.join(MARK), copy.join(MARK)).unwrap();
         assert!(is_copied(&copy));
         fs::rename(&original, dir.path().join("c")).unwrap();

@@ -69,6 +69,8 @@ pub(super) struct Known {
     /// The addresses of all nodes.
     members: BTreeMap<NodeId, String>,
     levels: BTreeMap<NodeId, Level>,
+    /// Other nodes whose last address is this node's, also after they were forgotten.
+    predecessors: BTreeSet<NodeId>,
     wanted: Wanted,
     /// Whether all of this was read at least once, after the process had begun an epoch.
     is_complete: bool,
@@ -362,6 +364,13 @@ impl Reconciler {
         members.retain(|&id, _| listing.is_unreadable(&Node::Member(id)));
         let entries = listing.entries.into_iter();
         members.extend(entries.map(|(id, member)| (id, member.value.address)));
+        for (&id, address) in &self.known.members {
+            if id != self.member.id && *address == self.member.address {
+                self.known.predecessors.insert(id);
+            } else {
+                self.known.predecessors.remove(&id);
+            }
+        }
         self.publish_members();
         Ok(())
     }
@@ -377,11 +386,23 @@ impl Reconciler {
         all_share.store(lowest >= Some(&Level::SHARING), Ordering::Relaxed);
         self.peers.set_members(members);
         self.forwarder.set_members(members);
+        self.publish_unreplaced();
     }
 
     fn publish_tables(&self) {
         self.tables
             .send_replace(Arc::new(self.known.wanted.tables.clone()));
+        self.publish_unreplaced();
+    }
+
+    fn publish_unreplaced(&self) {
+        let replicas_of = |node: &NodeId| {
+            let shards = self.known.wanted.tables.values().flat_map(|it| &it.shards);
+            shards.filter(|it| it.nodes.contains(node)).count() as u64
+        };
+        let count = self.known.predecessors.iter().map(replicas_of).sum();
+        let unreplaced = &self.readers.board().unreplaced;
+        unreplaced.store(count, Ordering::Relaxed);
     }
 
     /// Returns the tables that it has read.

@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::reconciler::LastKnown;
-use super::{Instance, StartError};
+use super::{Instance, StartError, catch_up};
 use crate::admission::Admission;
 use crate::failure::{Failed, Failure, FailureKind};
 use crate::health::Health;
@@ -132,6 +132,14 @@ impl DataNodeService {
 
     pub fn health(&self) -> watch::Receiver<Health> {
         self.health.clone()
+    }
+
+    /// Begins to watch the replicas. The result is ready, for good, once each of them has caught up.
+    pub fn catch_up(&self) -> watch::Receiver<Health> {
+        let (report, seen) = watch::channel(Health::waiting("starting"));
+        let (health, source) = (self.health(), self.metrics.clone());
+        tokio::spawn(catch_up::follow(health, source, report));
+        seen
     }
 
     /// Returns a function that reads the node's metrics.

@@ -27,6 +27,8 @@ pub(crate) struct Board {
     pub(crate) stream_allowance: AtomicU64,
     /// Whether all data nodes of the cluster have [`model::Level::SHARING`].
     pub(crate) all_share: AtomicBool,
+    /// The number of replicas that tables still list on earlier nodes with this node's address.
+    pub(crate) unreplaced: AtomicU64,
     changed: Mutex<Changed>,
     /// Wakes the tasks of a shard.
     news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,

@@ -40,6 +40,52 @@ async fn a_put_handed_to_each_replica_is_read_back_from_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_refuses_calls_for_another_node() {
+    let cluster = Cluster::start(1).await;
+    let (own, (address, _)) = (cluster.nodes()[0], cluster.addresses_of(0).await);
+    let (network, timing) = (
+        cluster.options(0).environment.network,
+        rpc::Timing::default(),
+    );
+    for node in [own, model::NodeId(!own.0)] {
+        let mut client = rpc::client_for(node, &network, &address, &timing).unwrap();
+        let request = api::internal::DescribeRequest::default();
+        let refusal = client.describe(request).await.err();
+        let is_misdirected = refusal.as_ref().map(rpc::recipient::is_misdirected);
+        assert_eq!(is_misdirected, (node != own).then_some(true));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_catches_up_only_when_its_shard_has_a_leader() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.create_table("people", 1, 3).await;
+    for _ in 0..3 {
+        cluster.end(0).await;
+    }
+    cluster.start_again(0).await;
+    let mut progress = cluster.catch_up_of(0);
+    progress.changed().await.unwrap();
+    assert!(progress.borrow().reason.starts_with("1 replica has not"));
+    cluster.start_again(1).await;
+    let caught_up = tokio::time::timeout(support::PATIENCE, progress.wait_for(|it| it.ready));
+    drop(caught_up.await.unwrap().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_new_disk_waits_for_the_replicas_of_the_old_one() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.create_table("people", 2, 1).await;
+    let mut options = cluster.options(1);
+    options.advertise = Some(cluster.addresses_of(0).await.0);
+    cluster.end(0).await;
+    cluster.start_with(options).await;
+    let mut progress = cluster.catch_up_of(0);
+    progress.changed().await.unwrap();
+    assert!(progress.borrow().reason.ends_with("at this address: 2"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_shard_that_a_node_does_not_hold_is_refused() {
     let cluster = Cluster::start(3).await;
     let table = cluster.create_table("people", 1, 3).await;

@@ -287,6 +287,10 @@ impl Cluster {
         self.running[number].health()
     }
 
+    pub(crate) fn catch_up_of(&self, number: usize) -> watch::Receiver<Health> {
+        self.running[number].catch_up()
+    }
+
     pub(crate) async fn metrics_of(&self, number: usize) -> datanode::Metrics {
         self.running[number].metrics()().await
     }

@@ -1,5 +1,6 @@
-//! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready`
-//! and `/metrics`. They show no items and no secrets, so they need neither a key nor TLS.
+//! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready`,
+//! `/health/caught-up` and `/metrics`. They show no items and no secrets, so they need neither a key
+//! nor TLS.
 //! A process with a router also serves the [console](crate::console) here, which has its own rules.
 
 use std::convert::Infallible;
@@ -23,7 +24,7 @@ use tls::Admits;
 use tonic::transport::server::Connected as _;
 use tower::ServiceExt as _;
 
-use super::health::Probes;
+use super::health::{Health, Probes};
 use super::metrics::Metrics;
 use super::security::Security;
 use crate::failure::Failure;
@@ -34,9 +35,10 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 const LIVE: &str = "/health/live";
 const READY: &str = "/health/ready";
+const CAUGHT_UP: &str = "/health/caught-up";
 const METRICS_PATH: &str = "/metrics";
 /// The answer for all other paths.
-const ADVICE: &str = "try /health/live, /health/ready or /metrics\n";
+const ADVICE: &str = "try /health/live, /health/ready, /health/caught-up or /metrics\n";
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -99,7 +101,7 @@ async fn serve(socket: Socket, reports: Arc<Reports>) {
     let (reports, peer) = (&*reports, &socket.connect_info());
     let service = service_fn(move |mut request: Request<Incoming>| async move {
         if let Some(console) = reports.console.get()
-            && !matches!(request.uri().path(), LIVE | READY | METRICS_PATH)
+            && ![LIVE, READY, CAUGHT_UP, METRICS_PATH].contains(&request.uri().path())
         {
             request.extensions_mut().insert(Arc::clone(peer));
             return console.clone().oneshot(request).await;
@@ -118,15 +120,8 @@ async fn serve(socket: Socket, reports: Arc<Reports>) {
 async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full<Bytes>> {
     let (status, kind, body) = match path {
         LIVE => (StatusCode::OK, JSON, "{\"live\":true}\n".to_owned()),
-        READY => {
-            let health = reports.probes.health();
-            let status = if health.ready {
-                StatusCode::OK
-            } else {
-                StatusCode::SERVICE_UNAVAILABLE
-            };
-            (status, JSON, json::render(&health) + "\n")
-        }
+        READY => report(&reports.probes.health()),
+        CAUGHT_UP => report(&reports.probes.caught_up()),
         METRICS_PATH => {
             let health = reports.probes.health();
             let text = reports.metrics.render(&health, &reports.security).await;
@@ -144,6 +139,15 @@ async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full
     respond(status, kind, body)
 }
 
+fn report(health: &Health) -> (StatusCode, &'static str, String) {
+    let status = if health.ready {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    (status, JSON, json::render(health) + "\n")
+}
+
 fn respond(status: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
@@ -155,7 +159,6 @@ fn respond(status: StatusCode, kind: &'static str, body: String) -> Response<Ful
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roles::health::Health;
     use http_body_util::BodyExt;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;
@@ -224,6 +227,25 @@ mod tests {
                 format!("minidynamo_problem {problem}"),
             ] {
                 assert!(body.lines().any(|found| found == line), "{line}: {body}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_process_has_caught_up_if_it_is_ready_and_its_replicas_have() {
+        let current = datanode::Health::ready("");
+        for (reason, replicas, expected) in [
+            ("", None, [200, 200]),
+            ("", Some(datanode::Health::waiting("behind")), [200, 503]),
+            ("", Some(current.clone()), [200, 200]),
+            ("shutting down", Some(current), [503, 503]),
+        ] {
+            let reports = ready(reason);
+            if let Some((_, replicas)) = replicas.map(tokio::sync::watch::channel) {
+                reports.probes.catch_up.set(replicas).unwrap();
+            }
+            for (path, status) in [READY, CAUGHT_UP].into_iter().zip(expected) {
+                assert_eq!(ask(&Method::GET, path, &reports).await.0, status, "{path}");
             }
         }
     }

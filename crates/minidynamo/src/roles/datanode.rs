@@ -160,6 +160,10 @@ impl Role for DataNode {
         format!("ready: datanode {}", self.url)
     }
 
+    fn node(&self) -> Option<&DataNodeService> {
+        Some(&self.service)
+    }
+
     fn probes(&self) -> Vec<(String, Probe)> {
         vec![("datanode".to_owned(), probe(&self.service))]
     }

@@ -1,10 +1,11 @@
 //! The health of a process, combined from its parts.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use serde::Serialize;
+use tokio::sync::watch;
 
-/// The answer of `/health/ready`.
+/// The answer of `/health/ready` and `/health/caught-up`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Health {
     /// All parts are ready.
@@ -20,6 +21,8 @@ pub(super) type Probe = Box<dyn Fn() -> Health + Send>;
 pub(super) struct Probes {
     /// `None` until the parts have been started.
     parts: Mutex<Option<Vec<(String, Probe)>>>,
+    /// Whether the replicas of the process's data node have caught up. Set it before the parts.
+    pub(super) catch_up: OnceLock<watch::Receiver<datanode::Health>>,
 }
 
 impl Probes {
@@ -48,6 +51,18 @@ impl Probes {
         Health {
             ready,
             reason: reasons.join("; "),
+        }
+    }
+
+    /// The same, but not ready before the replicas have caught up.
+    pub(super) fn caught_up(&self) -> Health {
+        let health = self.health();
+        match self.catch_up.get().map(watch::Receiver::borrow) {
+            Some(replicas) if health.ready && !replicas.ready => Health {
+                ready: false,
+                reason: format!("datanode: {}", replicas.reason),
+            },
+            _ => health,
         }
     }
 

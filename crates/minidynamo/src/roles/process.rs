@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use datanode::DataNodeService;
 use router::RouterService;
 
 use super::admin::{self, Reports};
@@ -49,6 +50,11 @@ pub(super) trait Role {
 
     /// The router that the console calls, if the role has one.
     fn router(&self) -> Option<&RouterService> {
+        None
+    }
+
+    /// The data node for which a rolling restart waits, if the role has one.
+    fn node(&self) -> Option<&DataNodeService> {
         None
     }
 
@@ -111,6 +117,9 @@ async fn live<R: Role>(
         role = start => role?,
         () = signals.next() => return Ok(()),
     };
+    if let Some(node) = role.node() {
+        reports.probes.catch_up.get_or_init(|| node.catch_up());
+    }
     reports.probes.set(role.probes());
     reports.metrics.set(role.metrics());
     let console = role.router().map(|router| {

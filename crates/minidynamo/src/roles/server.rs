@@ -109,6 +109,10 @@ impl Role for Server {
         self.router.router()
     }
 
+    fn node(&self) -> Option<&DataNodeService> {
+        Some(&self.node)
+    }
+
     fn probes(&self) -> Vec<(String, Probe)> {
         let mut probes = self.router.probes();
         probes.push(("datanode".to_owned(), node_role::probe(&self.node)));
