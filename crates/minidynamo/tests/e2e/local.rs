@@ -13,7 +13,6 @@ use crate::support::{
     BINARY, Directory, Http, Machine, Output, Process, eventually, free_port, http_get,
 };
 
-const PAGE: &str = include_str!("../../../../docs/your-tests.md");
 const WITHIN: Duration = Duration::from_secs(30);
 
 /// Describes `minidynamo local`, with `folder` as its working and its temporary directory.
@@ -157,49 +156,5 @@ async fn a_mistake_gets_one_line_of_advice_and_changes_nothing() {
         for unchanged in [&folder, &folder.join("old")] {
             assert_eq!(fs::read_dir(unchanged).unwrap().count(), 1, "{flags}");
         }
-    }
-}
-
-/// Writes each code block of the page to the file that its first line names, and runs the tests.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_recipes_for_pytest_and_jest_work_as_written() {
-    let _machine = Machine::shared().await;
-    let directory = Directory::of_this_test();
-    let project = directory.path().join("project");
-    fs::create_dir(&project).unwrap();
-    for start in ["```python\n# ", "```javascript\n// "] {
-        for block in PAGE.split(start).skip(1) {
-            let (name, code) = block.split_once("```").unwrap().0.split_once('\n').unwrap();
-            fs::write(project.join(name), code).unwrap();
-        }
-    }
-    let installed = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/programs");
-    let binaries = Path::new(BINARY).parent().unwrap().display();
-    let path = format!("{binaries}:{}", std::env::var("PATH").unwrap());
-    let jest = installed.join("node_modules/.bin/jest");
-    for (runner, passed) in [
-        (
-            "python3 -m pytest -q -p no:cacheprovider".to_owned(),
-            "1 passed",
-        ),
-        (
-            format!("'{}' --cacheDirectory cache", jest.display()),
-            "1 passed",
-        ),
-    ] {
-        let mut shell = Command::new("bash");
-        shell
-            .args(["-c", &format!("{runner} 2>&1")])
-            .current_dir(&project)
-            .env("PATH", &path)
-            .env("AWS_EC2_METADATA_DISABLED", "true")
-            .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-            .env("PYTHONPATH", installed.join("python"))
-            .env("NODE_PATH", installed.join("node_modules"));
-        let printed = Output::of_command(shell).await.stdout;
-        assert!(
-            printed.contains(passed) && !printed.contains("failed"),
-            "{printed}"
-        );
     }
 }

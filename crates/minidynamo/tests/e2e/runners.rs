@@ -1,0 +1,27 @@
+//! The npm package and the wheel, as docs/your-tests.md describes them.
+//!
+//! `runners/check.py` installs them into an empty project, and runs the cases beside it.
+
+use std::path::Path;
+
+use tokio::process::Command;
+
+use crate::support::{BINARY, Directory, Machine, Output};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_installed_packages_serve_jest_vitest_and_pytest_and_leave_no_process() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let packages = directory.path().join("packages");
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut release = Command::new(here.join("../../scripts/release"));
+    release.args(["npm", "wheel", "--binary", BINARY, "--out"]);
+    let mut check = Command::new("python3");
+    check.arg(here.join("tests/e2e/runners/check.py"));
+    for mut command in [release, check] {
+        // Each case has its own time limit.
+        let output = command.arg(&packages).kill_on_drop(true).output().await;
+        let output = Output::from(output.unwrap());
+        assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
+    }
+}

@@ -1,0 +1,73 @@
+"""Installs the npm package and the wheel into an empty project, and runs the cases beside this file there.
+
+The project also gets the examples of docs/your-tests.md. Unknown arguments go to pytest, such as `-k jest`.
+"""
+
+import argparse
+import os
+import platform
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[4]
+
+
+def install(packages: Path, project: Path) -> Path:
+    """Asks no registry. Returns the project's Python, which is not on PATH."""
+    cpu = "x64" if platform.machine() == "x86_64" else "arm64"
+    [main] = packages.glob("minidynamo-[0-9]*.tgz")
+    [binary] = packages.glob(f"minidynamo-{sys.platform}-{cpu}-*.tgz")
+    (project / "package.json").write_text("{}")
+    subprocess.run(["npm", "install", "--loglevel=error", "--no-audit", main, binary], cwd=project, check=True)
+    venv = project.parent / "venv"
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
+    pip = [sys.executable, "-m", "pip", "--python", venv / "bin/python", "--quiet", "--disable-pip-version-check"]
+    subprocess.run([*pip, "install", "--no-index", "--find-links", packages, "minidynamo"], check=True)
+    return venv / "bin/python"
+
+
+def write_examples(project: Path) -> None:
+    page = (ROOT / "docs/your-tests.md").read_text()
+    for name, code in re.findall(r"```\w+\n(?:#|//) (\S+)\n(.*?)```", page, re.S):
+        (project / name).write_text(code)
+    [seed] = re.findall(r"```json\n(.*?)```", page, re.S)
+    (project / "seed.json").write_text(seed)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("packages", type=Path, help="the output of scripts/release")
+    parser.add_argument("--libraries", type=Path, default=ROOT / "target/runners", help="other runners and SDKs")
+    arguments, for_pytest = parser.parse_known_args()
+    libraries = arguments.libraries.resolve()
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary).resolve()
+        # Without bytecode, each run of pytest would compile its plugins again.
+        for name in [name for name in os.environ if name.startswith(("AWS_", "PYTHONDONTWRITEBYTECODE"))]:
+            del os.environ[name]
+        os.environ.update(
+            AWS_ACCESS_KEY_ID="dummy",
+            AWS_SECRET_ACCESS_KEY="dummy",
+            AWS_EC2_METADATA_DISABLED="true",
+            NO_COLOR="1",
+            PYTHONPATH=str(libraries / "python"),
+            TMPDIR=str(folder),
+            npm_config_cache=str(folder / "npm"),
+            npm_config_offline="true",
+            npm_config_update_notifier="false",
+        )
+        project = folder / "my project"
+        shutil.copytree(HERE, project)
+        python = install(arguments.packages.resolve(), project)
+        write_examples(project)
+        (folder / "node_modules").symlink_to(libraries / "node_modules")
+        return subprocess.run([python, "-m", "pytest", "-q", "--tb=short", *for_pytest], cwd=project).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(main())

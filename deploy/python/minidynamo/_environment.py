@@ -1,0 +1,44 @@
+"""The variables for the server and for its clients. The npm package has the same rules."""
+
+from __future__ import annotations
+
+import os
+
+REGION = "local"
+KEY = "any"
+# These would replace the keys, or add a real account to them.
+ACCOUNT = [
+    "AWS_PROFILE",
+    "AWS_DEFAULT_PROFILE",
+    "AWS_SESSION_TOKEN",
+    "AWS_SECURITY_TOKEN",
+    "AWS_CREDENTIAL_EXPIRATION",
+    "AWS_ACCOUNT_ID",
+]
+
+
+def client_variables(endpoint: str) -> dict[str, str]:
+    """With these, SDKs use the server, whatever ~/.aws says."""
+    return {
+        "AWS_ENDPOINT_URL": endpoint,
+        "AWS_ENDPOINT_URL_DYNAMODB": endpoint,
+        "AWS_ENDPOINT_URL_DYNAMODB_STREAMS": endpoint,
+        "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": "false",
+        "AWS_USE_FIPS_ENDPOINT": "false",
+        "AWS_USE_DUALSTACK_ENDPOINT": "false",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_REGION": REGION,
+        "AWS_DEFAULT_REGION": REGION,
+        "AWS_ACCESS_KEY_ID": KEY,
+        "AWS_SECRET_ACCESS_KEY": KEY,
+    }
+
+
+def server_environment() -> dict[str, str]:
+    """Leaves out the settings for a real cluster, such as its backup store."""
+    kept = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith("MINIDYNAMO_") or name == "MINIDYNAMO_LOG_LEVEL"
+    }
+    return {**kept, "MINIDYNAMO_PARENT_PID": str(os.getpid())}
