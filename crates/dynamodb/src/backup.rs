@@ -247,6 +247,8 @@ pub fn recovery(days: u32, window: Option<&RangeInclusive<u64>>) -> String {
 /// progress, and turn on what a restored table lacks.
 pub(crate) fn about_source(source: &Table, items: u64, recovery_days: Option<u32>) -> Value {
     let stream = stream::of_table(source, Region::default())["StreamSpecification"].take();
+    let mut copied_tags = source.settings.tags.clone();
+    copied_tags.retain(|key, _| !tags::is_of_sync(key));
     let settings = [
         (
             "DeletionProtectionEnabled",
@@ -254,7 +256,7 @@ pub(crate) fn about_source(source: &Table, items: u64, recovery_days: Option<u32
         ),
         ("RecoveryPeriodInDays", json!(recovery_days)),
         ("StreamSpecification", stream),
-        ("Tags", tags::pairs(&source.settings.tags)),
+        ("Tags", tags::pairs(&copied_tags)),
         ("TimeToLiveAttribute", json!(source.features.expiry)),
     ];
     let settings: Value = settings

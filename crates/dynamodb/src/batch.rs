@@ -194,6 +194,8 @@ pub struct BatchWriteItem<'r> {
     writes: Vec<BatchWrite<'r>>,
     /// What the response says about the cost.
     pub wanted: Wanted,
+    /// Our own member `SyncId`: each table's tag [`SYNC`](crate::tags::SYNC) must have this value.
+    pub sync_id: Option<&'r str>,
 }
 
 /// A put or delete of a BatchWriteItem.
@@ -249,7 +251,12 @@ impl<'r> BatchWriteItem<'r> {
                 });
             }
         }
-        Ok(Self { writes, wanted })
+        let sync_id = member::text(request, "SyncId")?;
+        Ok(Self {
+            writes,
+            wanted,
+            sync_id,
+        })
     }
 
     /// The table of each write. [`writes`](Self::writes) needs their schemas.
@@ -275,11 +282,13 @@ impl<'r> BatchWriteItem<'r> {
     }
 
     /// The response. `results` is in the order of [`writes`](Self::writes) and has a value for each
-    /// write that asked for one. `costs` is in the same order, or empty.
+    /// write that asked for one. `costs` is in the same order, or empty. `is_unknown` says whether an
+    /// unprocessed write may have been applied, or may still be.
     pub fn response(
         &self,
         results: &[Result<Option<Written>, Unprocessed>],
         costs: &[Cost],
+        is_unknown: bool,
     ) -> Vec<u8> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
@@ -289,6 +298,8 @@ impl<'r> BatchWriteItem<'r> {
             consumed_capacity: Option<Vec<ConsumedCapacity<'a>>>,
             #[serde(skip_serializing_if = "BTreeMap::is_empty")]
             item_collection_metrics: BTreeMap<&'a str, Vec<Collection>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            outcome_unknown: Option<bool>,
         }
 
         let mut unprocessed_items = BTreeMap::<_, Vec<_>>::new();
@@ -308,6 +319,7 @@ impl<'r> BatchWriteItem<'r> {
             unprocessed_items,
             consumed_capacity: self.wanted.report(&done, Units::plain),
             item_collection_metrics: cost::collections(&done),
+            outcome_unknown: self.sync_id.map(|_| is_unknown),
         })
     }
 }

@@ -7,6 +7,7 @@
 //! | a sequence number | the position in the shard's change log |
 //! | an iterator | text with all that the next read needs, so that any router can continue |
 
+mod proof;
 mod records;
 mod search;
 mod shards;
@@ -18,6 +19,7 @@ use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::{Error, Exception, Region, member, table, table_name, time};
 
+pub use proof::{Mark, Proof};
 pub use records::{GetRecords, GetShardIterator, no_such_shard};
 pub use search::TimeSearch;
 pub use shards::{DescribeStream, ListStreams};

@@ -20,6 +20,8 @@ pub type Tags = BTreeMap<String, String>;
 
 /// The tag that sets the number of shards when a table is created.
 pub const SHARDS: &str = "minidynamo:shards";
+/// The tag that names the `sync` that may write to a table.
+pub const SYNC: &str = "minidynamo:sync";
 /// The maximum number of tags of a table or a stream.
 const MAX_TAGS: usize = 50;
 
@@ -96,6 +98,17 @@ impl UntagResource {
             tags.remove(key);
         }
     }
+}
+
+/// Whether a tag belongs to `sync`. A copy of the table must not get it, or would pass for the target.
+pub fn is_of_sync(key: &str) -> bool {
+    let rest = key.strip_prefix(SYNC);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+}
+
+/// Our own member `ConsistentRead` of `ListTagsOfResource`.
+pub fn consistency(request: &Json<'_>) -> Result<model::Consistency, Error> {
+    crate::member::consistency(request)
 }
 
 /// The response to `ListTagsOfResource`: all tags on one page.

@@ -26,6 +26,7 @@ pub(crate) mod gate;
 mod items;
 mod measure;
 mod pages;
+mod proofs;
 mod route;
 mod searches;
 mod streams;

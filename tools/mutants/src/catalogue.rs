@@ -1748,6 +1748,30 @@ catalogue! {
         needs: "a comparison after a split",
         caught_by: Soak("splits"),
     }
+    ProofIgnoresPrepared "proof-ignores-prepared" {
+        mistake: "A router says `CaughtUp` while an earlier transaction is still prepared.",
+        violates: "a consumer that has caught up has all earlier writes",
+        needs: "a late commit",
+        caught_by: Ci("proofs", "caught-up-has-all"),
+    }
+    ProofFromAnyReplica "proof-from-any-replica" {
+        mistake: "A proof takes the end of the change log from any replica.",
+        violates: "a consumer that has caught up has all earlier writes",
+        needs: "a follower that lags",
+        caught_by: Soak("proofs"),
+    }
+    ProofAfterOnePage "proof-after-one-page" {
+        mistake: "A router says `CaughtUp` although earlier records did not fit on the page.",
+        violates: "a consumer that has caught up has all earlier writes",
+        needs: "a full page",
+        caught_by: Ci("proofs", "caught-up-has-all"),
+    }
+    ProofFromEndedShard "proof-from-ended-shard" {
+        mistake: "A router says `CaughtUp` for a shard that has split.",
+        violates: "a consumer that has caught up has all earlier writes",
+        needs: "a split with a stream",
+        caught_by: Soak("proofs"),
+    }
     StreamParentStaysOpen "stream-parent-stays-open" {
         mistake: "A parent's stream shard also has the changes of its lower child.",
         violates: "a consumer gets each change once",
@@ -1785,6 +1809,134 @@ catalogue! {
         violates: "a function gets the changes of a key in order",
         needs: "a function that fails on a batch with two changes of one key",
         caught_by: Ci("triggers", "trigger-keeps-order"),
+    }
+
+    // `sync`.
+    SyncLeaseNeverEnds "sync-lease-never-ends" {
+        mistake: "`sync` keeps writing without another look at its tag.",
+        violates: "nothing overwrites a promoted table",
+        needs: "an old site that returns after a failover",
+        caught_by: Test("sync"),
+    }
+    SyncPromoteDoesNotWait "sync-promote-does-not-wait" {
+        mistake: "A promotion ends before a running `sync` must have noticed it.",
+        violates: "nothing overwrites a promoted table",
+        needs: "a promotion under load",
+        caught_by: Test("sync"),
+    }
+    SyncRetakesPromotedTable "sync-retakes-promoted-table" {
+        mistake: "`sync` sets its tag again after it has lost it.",
+        violates: "nothing overwrites a promoted table",
+        needs: "a restart with `--adopt` after a promotion",
+        caught_by: Test("sync"),
+    }
+    SyncFollowsItsFollower "sync-follows-its-follower" {
+        mistake: "`sync` accepts a source that follows the target.",
+        violates: "changes don't circle",
+        needs: "runs in both directions",
+        caught_by: Test("sync"),
+    }
+    SyncWholeBeforeRecords "sync-whole-before-records" {
+        mistake: "`sync` marks a copy as whole before it has applied the records from the time of the copy.",
+        violates: "only `--force` promotes a partial copy",
+        needs: "a stream that fails during the copy",
+        caught_by: Test("sync"),
+    }
+    SyncVerifySkipsRecheck "sync-verify-skips-recheck" {
+        mistake: "A comparison reports a differing key without reading it again.",
+        violates: "`--verify` works under load",
+        needs: "writes during a comparison",
+        caught_by: Test("sync"),
+    }
+    SyncChildBeforeParent "sync-child-before-parent" {
+        mistake: "`sync` reads a shard beside its unfinished parent.",
+        violates: "the target gets every write of the source",
+        needs: "a split while `sync` is behind",
+        caught_by: Test("sync"),
+    }
+    SyncChildFromTrimHorizon "sync-child-from-trim-horizon" {
+        mistake: "`sync` starts a child at its oldest remaining record.",
+        violates: "missed records are reported",
+        needs: "a child that is trimmed before its first read",
+        caught_by: Test("sync"),
+    }
+    SyncIgnoresOldPositions "sync-ignores-old-positions" {
+        mistake: "`sync` trusts a position at another server after a day without a read.",
+        violates: "missed records are reported",
+        needs: "a quiet shard and a long pause",
+        caught_by: Test("sync"),
+    }
+    SyncSkipsWaitForStream "sync-skips-wait-for-stream" {
+        mistake: "`sync` copies before the stream is enabled.",
+        violates: "the target gets every write of the source",
+        needs: "a write while the stream is `ENABLING`",
+        caught_by: Test("sync"),
+    }
+    SyncIgnoresVanishedShard "sync-ignores-vanished-shard" {
+        mistake: "`sync` takes a shard that has vanished for finished.",
+        violates: "missed records are reported",
+        needs: "`recover-shard` at the source",
+        caught_by: Test("sync"),
+    }
+    SyncEmptyPageProves "sync-empty-page-proves" {
+        mistake: "`sync` takes an empty page for the proof that it has caught up.",
+        violates: "a sync that has caught up has every earlier write",
+        needs: "a confirmed transaction that is only prepared",
+        caught_by: Test("sync"),
+    }
+    SyncEndedParentProves "sync-ended-parent-proves" {
+        mistake: "`sync` takes the end of a parent for the proof of its children.",
+        violates: "a sync that has caught up has every earlier write",
+        needs: "a split before the proof",
+        caught_by: Test("sync"),
+    }
+    SyncSkipsComparison "sync-skips-comparison" {
+        mistake: "Without a proof, `sync` ends when the stream seems to be empty.",
+        violates: "a sync that has caught up has every earlier write",
+        needs: "a stream that lags",
+        caught_by: Test("sync"),
+    }
+    SyncForgetsUnknownWrites "sync-forgets-unknown-writes" {
+        mistake: "`sync` forgets a write with an unknown outcome once its repeat succeeds.",
+        violates: "a late write does not stay in the target",
+        needs: "a put that lands after a later delete",
+        caught_by: Test("sync"),
+    }
+    SyncTrustsUnprocessedItems "sync-trusts-unprocessed-items" {
+        mistake: "`sync` assumes that unprocessed items never land.",
+        violates: "a late write does not stay in the target",
+        needs: "an unprocessed put that lands after a later delete",
+        caught_by: Test("sync"),
+    }
+    SyncForgetsKilledRound "sync-forgets-killed-round" {
+        mistake: "`sync` does not doubt the writes of a round that was killed.",
+        violates: "a late write does not stay in the target",
+        needs: "a kill while a round's batch is under way",
+        caught_by: Test("sync"),
+    }
+    SyncForgetsKilledCopy "sync-forgets-killed-copy" {
+        mistake: "`sync` does not doubt the writes of a copy that was killed.",
+        violates: "a late write does not stay in the target",
+        needs: "a kill while a copy's batch is under way",
+        caught_by: Test("sync"),
+    }
+    SyncSettlesDoubtsEarly "sync-settles-doubts-early" {
+        mistake: "`sync` copies a doubtful key again while the old write can still land.",
+        violates: "a late write does not stay in the target",
+        needs: "a put that lands two minutes late",
+        caught_by: Test("sync"),
+    }
+    SyncAdoptsAtOnce "sync-adopts-at-once" {
+        mistake: "`sync` adopts a table without waiting for the writes of its last owner.",
+        violates: "a late write does not stay in the target",
+        needs: "a late put of another `sync`",
+        caught_by: Test("sync"),
+    }
+    SyncSkipsPruning "sync-skips-pruning" {
+        mistake: "A repeated copy keeps the items that the source lacks.",
+        violates: "`--copy-again` repairs the target",
+        needs: "a delete among the missed records",
+        caught_by: Test("sync"),
     }
 
     // The scheduler.

@@ -98,6 +98,8 @@ pub struct Workload {
     /// The share of their writes that they look up in the global index at once. The faults must
     /// leave the routers alive, which remember these writes.
     pub index_lookups: f64,
+    /// Whether the consumer of their stream asks for proofs that it has caught up.
+    pub proofs: bool,
     /// How far a majority of the clocks may be ahead, so that items expire early, in seconds.
     pub early_expiry_seconds: u64,
     /// `None`: no shard splits.

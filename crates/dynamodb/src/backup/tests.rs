@@ -25,7 +25,7 @@ fn people() -> Table {
         "TableName": "people",
         "BillingMode": "PAY_PER_REQUEST",
         "DeletionProtectionEnabled": true,
-        "Tags": [{"Key": "team", "Value": "a"}],
+        "Tags": [{"Key": "team", "Value": "a"}, {"Key": "minidynamo:sync", "Value": "not copied"}],
         "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"},
         "AttributeDefinitions": (["p", "s", "g", "l"].map(|it| json!({"AttributeName": it, "AttributeType": "S"}))),
         "KeySchema": index("", &["p", "s"])["KeySchema"],

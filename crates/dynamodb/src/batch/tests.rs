@@ -147,12 +147,12 @@ fn a_batch_of_writes() {
             "UnprocessedItems": {"def": [put("a"), put("c")]},
             "ConsumedCapacity": [{"TableName": "abc", "CapacityUnits": 3.0, "Table": units}],
         });
-        assert_eq!(body(&batch.response(&results, &[])), expected);
+        assert_eq!(body(&batch.response(&results, &[], true)), expected);
     });
     with(&json!({"RequestItems": {"abc": [put("a")]}}), |request| {
         let batch = BatchWriteItem::parse(request).unwrap();
         assert_eq!(
-            batch.response(&[Ok(None)], &[]),
+            batch.response(&[Ok(None)], &[], false),
             br#"{"UnprocessedItems":{}}"#
         );
     });

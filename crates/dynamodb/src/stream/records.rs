@@ -2,12 +2,13 @@
 
 use items::EncodedItem;
 use model::split::Fate;
-use model::{Cause, Change, ChangePage, Progress, Stream, Table};
+use model::{Cause, Change, ChangePage, Consistency, Progress, Stream, Table};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    StreamName, TimeSearch, number_after, sequence_number, shard_member, shard_number, view,
+    Mark, Proof, StreamName, TimeSearch, number_after, sequence_number, shard_member, shard_number,
+    view,
 };
 use crate::attribute::ItemJson;
 use crate::error::to_json;
@@ -194,6 +195,10 @@ pub struct GetRecords {
     pub after: Option<u64>,
     /// The maximum number of records.
     pub limit: u32,
+    /// Our own member `ConsistentRead`. Without it, the response has only DynamoDB's members.
+    pub consistency: Option<Consistency>,
+    /// The proof that this request continues.
+    pub mark: Option<Mark>,
 }
 
 #[derive(Serialize)]
@@ -231,6 +236,14 @@ impl GetRecords {
     pub fn parse(request: &Json<'_>, now_millis: u64) -> Result<Self, Error> {
         let iterator = member::required(request, "ShardIterator")?.as_str()?;
         let limit = member::integer(request, "Limit", 1..=MAX_RECORDS)?.unwrap_or(MAX_RECORDS);
+        let consistent = request
+            .get("ConsistentRead")
+            .map(Json::as_bool)
+            .transpose()?;
+        let mark = member::text(request, "Mark")?;
+        if mark.is_some() && consistent != Some(true) {
+            return Err(Error::validation("A Mark needs ConsistentRead to be true"));
+        }
         let parse = || {
             let [arn, shard, after, millis] = iterator.split('|').collect::<Vec<_>>()[..] else {
                 return None;
@@ -243,6 +256,8 @@ impl GetRecords {
                     .transpose()
                     .ok()?,
                 limit,
+                consistency: consistent.map(Consistency::strong_if),
+                mark: None,
             };
             // An iterator that was cut off must not pass for an old one.
             Some((
@@ -250,11 +265,16 @@ impl GetRecords {
                 millis.parse::<u64>().ok().filter(|_| millis.len() == 20)?,
             ))
         };
-        let (request, millis) =
+        let (mut request, millis) =
             parse().ok_or_else(|| Error::validation("Invalid ShardIterator"))?;
         if now_millis.saturating_sub(millis) > ITERATOR_MILLIS {
             let message = "The shard iterator has expired: get a new one with GetShardIterator";
             return Err(Error::new(Exception::ExpiredIterator, message));
+        }
+        if let Some(text) = mark {
+            let invalid = || Error::validation("Invalid Mark for the shard: begin without one");
+            let mark = Mark::decode(text, &request.name, request.shard);
+            request.mark = Some(mark.ok_or_else(invalid)?);
         }
         Ok(request)
     }
@@ -272,11 +292,18 @@ impl GetRecords {
         table: &Table,
         stream: &Stream,
         page: ChangePage,
+        proof: Option<&Proof>,
         now_millis: u64,
     ) -> Result<Vec<u8>, Error> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
         struct Response<'a> {
+            #[serde(skip_serializing_if = "Option::is_none")]
+            caught_up: Option<bool>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            last_sequence_number: Option<String>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            mark: Option<String>,
             #[serde(skip_serializing_if = "Option::is_none")]
             next_shard_iterator: Option<String>,
             records: Vec<Record<'a>>,
@@ -287,7 +314,14 @@ impl GetRecords {
         }
         let next = iterator(&self.name, self.shard, page.after, now_millis);
         let record = |(at, change)| self.name.record(table, stream, self.shard, at, change);
+        let reached = self.consistency.and(page.after);
         Ok(to_json(&Response {
+            caught_up: proof.map(|it| *it == Proof::CaughtUp),
+            last_sequence_number: reached.map(|it| number_after(self.shard, it)),
+            mark: match proof {
+                Some(Proof::Pending(mark)) => Some(mark.encode(&self.name, self.shard)),
+                _ => None,
+            },
             next_shard_iterator: (!page.is_last).then_some(next),
             records: page.changes.into_iter().map(record).collect(),
         }))

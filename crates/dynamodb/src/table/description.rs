@@ -232,7 +232,7 @@ fn key_schema(partition: &[KeyAttribute], sort: &[KeyAttribute]) -> Value {
     roles.map(element).collect()
 }
 
-/// The table's id in the form of a UUID.
+/// The table's id in the form of a UUID. `sync` recognises our servers by its constant digits.
 pub(crate) fn uuid(TableId(id): TableId) -> String {
     let (first, second, last) = (id >> 32, id >> 16 & 0xffff, id & 0xffff);
     format!("{first:08x}-{second:04x}-8000-8000-{last:012x}")

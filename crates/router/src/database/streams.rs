@@ -39,14 +39,15 @@ impl Database {
         Ok(Some((progress_in(response)?.1, at.flatten())))
     }
 
-    /// Reads a page of a stream from one shard. It includes what was written through this router,
-    /// unless the shard has no leader.
+    /// Reads a page of a stream from one shard. Even an eventual read includes what was written
+    /// through this router, unless the shard has no leader.
     pub(crate) async fn changes(
         &self,
         call: Call<'_>,
         shard: (&OpenTable, u32),
         stream: u64,
         range: (Option<u64>, u32),
+        consistency: Consistency,
     ) -> Result<Option<ChangePage>, Error> {
         let measure = self.measure(call, Subject::Changes(shard));
         let bytes = |page: &Option<ChangePage>| page.as_ref().map_or(0, image_bytes);
@@ -56,7 +57,9 @@ impl Database {
                 let turn = self
                     .turn(call, shard.0.value.name.as_str(), Work::Changes)
                     .await?;
-                let page = self.change_page(shard, stream, range, call.deadline).await;
+                let page = self
+                    .change_page(shard, stream, range, consistency, call.deadline)
+                    .await;
                 page.inspect(|page| turn.has_read(bytes(page)))
             };
             let page = page.await;
@@ -64,7 +67,7 @@ impl Database {
             page
         };
         self.check_rate(call, Use::Read)?;
-        let units = |page: &_| read_units(bytes(page), Consistency::Eventual);
+        let units = |page: &_| read_units(bytes(page), consistency);
         call.paid_read(attempt, units)
             .await
             .inspect(|page| measure.read(bytes(page)))
@@ -91,18 +94,20 @@ impl Database {
         (table, shard): (&OpenTable, u32),
         stream: u64,
         range: (Option<u64>, u32),
+        consistency: Consistency,
         deadline: Instant,
     ) -> Result<Option<ChangePage>, Error> {
         let read = async |consistency, deadline| {
             let found = self.read_changes((table, shard), stream, range, consistency, deadline);
             found.await.map(|found| found.map(|(page, _)| page))
         };
-        if self.own_writes.touch(table.value.id, None)
+        if consistency == Consistency::Eventual
+            && self.own_writes.touch(table.value.id, None)
             && let Ok(page) = read(Consistency::Strong, before(deadline)).await
         {
             Ok(page)
         } else {
-            read(Consistency::Eventual, deadline).await
+            read(consistency, deadline).await
         }
     }
 
@@ -130,7 +135,7 @@ impl Database {
     }
 
     /// Sends a read to the shard that has this shard's change log.
-    async fn read_log(
+    pub(super) async fn read_log(
         &self,
         (table, shard): (&OpenTable, u32),
         read: &Read,

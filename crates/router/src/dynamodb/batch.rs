@@ -9,14 +9,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ::dynamodb::access::Right;
 use ::dynamodb::batch::{BatchGetItem, BatchWriteItem, Unprocessed};
 use ::dynamodb::json::Json;
-use ::dynamodb::{Error, Exception, index};
+use ::dynamodb::{Error, Exception, index, tags};
 use api::Reason;
 use futures::stream::{self, StreamExt as _};
 use items::EncodedItem;
+use model::Consistency;
 
 use super::error::Failure;
-use super::{Service, schema_of, with_tables};
+use super::{Service, Tables, schema_of, with_tables};
 use crate::database::call::Call;
+use crate::database::gate::OpenTable;
 
 /// The size of the items at which the response to a `BatchGetItem` is full, in bytes.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -73,6 +75,11 @@ impl Service {
     ) -> Result<Vec<u8>, Failure> {
         let batch = BatchWriteItem::parse(request)?;
         let tables = self.tables(call, batch.tables(), Right::Write).await?;
+        if let Some(id) = batch.sync_id {
+            for table in tables.values() {
+                self.check_sync_id(call, table, id).await?;
+            }
+        }
         let writes = batch.writes(|name| schema_of(&tables, name))?;
         let writes = with_tables(&tables, &writes);
         // One invalid write refuses the whole batch.
@@ -84,9 +91,79 @@ impl Service {
             let written = self.write_one(call, table, write, None);
             written.await.map_or_else(Part::Failed, Part::Done)
         });
-        let results = outcome(futures::future::join_all(writes).await)?;
-        Ok(batch.response(&results, &costs))
+        let writes = futures::future::join_all(writes);
+        let parts = match batch.sync_id {
+            None => writes.await,
+            // A write may wait for a leader or a lock for longer than a promotion takes.
+            Some(id) => tokio::select! {
+                biased;
+                () = self.until_sync_id_is_lost(call, &tables, id) => {
+                    let message = "the SyncId has lost its table during the request";
+                    return Err(api::Error::outcome_unknown(message).into());
+                }
+                parts = writes => parts,
+            },
+        };
+        let unknown = parts.iter().find_map(|part| match part {
+            Part::Failed(failure) if is_unknown(failure) => Some(failure.clone()),
+            _ => None,
+        });
+        match (outcome(parts), unknown) {
+            (Ok(results), unknown) => Ok(batch.response(&results, &costs, unknown.is_some())),
+            // The refusal of one write must not hide from `sync` that another one may still arrive.
+            (Err(_), Some(unknown)) if batch.sync_id.is_some() => Err(unknown),
+            (Err(failure), _) => Err(failure),
+        }
     }
+
+    /// Repeats the check whenever the router's copy changes, until it fails.
+    async fn until_sync_id_is_lost(&self, call: Call<'_>, tables: &Tables, id: &str) {
+        let mut changes = self.database.directory.changes();
+        loop {
+            for name in tables.keys() {
+                let known = self.database.open_known(call, name.as_str(), Right::Write);
+                if let Ok(Some(table)) = known
+                    && self.check_sync_id(call, &table, id).await.is_err()
+                {
+                    return;
+                }
+            }
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Fails unless the table's tag names this `sync`. The router's copy may lack a new tag, so only
+    /// ZooKeeper's record leads to a refusal.
+    async fn check_sync_id(
+        &self,
+        call: Call<'_>,
+        table: &OpenTable,
+        id: &str,
+    ) -> Result<(), Failure> {
+        let has_id = |table: &OpenTable| {
+            let tag = table.value.settings.tags.get(tags::SYNC);
+            tag.is_some_and(|tag| tag == id)
+        };
+        if has_id(table) {
+            return Ok(());
+        }
+        let name = &table.value.name;
+        let latest = self.find_with(call, name, Right::Write, Consistency::Strong);
+        if has_id(&latest.await?.ok_or_else(Error::table_not_found)?) {
+            return Ok(());
+        }
+        let message = format!("The SyncId is not the tag {} of table {name}", tags::SYNC);
+        Err(Error::new(Exception::ConditionalCheckFailed { item: None }, message).into())
+    }
+}
+
+/// Whether a write may have been applied, or may still be.
+fn is_unknown(failure: &Failure) -> bool {
+    let reason = failure.cause.as_ref().map(|cause| cause.reason);
+    failure.error.exception == Exception::InternalServer
+        && !reason.is_some_and(Reason::certainly_not_applied)
 }
 
 /// Executes the reads of one request, and returns their results in order.
@@ -105,14 +182,9 @@ fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failur
             Part::Done(value) => Ok(value),
             Part::NoRoom => Err(Unprocessed),
             Part::Failed(failure) => {
-                let reason = failure.cause.as_ref().map(|cause| cause.reason);
                 match failure.error.exception {
-                    Exception::InternalServer
-                        if reason.is_some_and(Reason::certainly_not_applied) =>
-                    {
-                        failed = failed.or(Some(failure));
-                    }
-                    Exception::InternalServer => unknown = unknown.or(Some(failure)),
+                    _ if is_unknown(&failure) => unknown = unknown.or(Some(failure)),
+                    Exception::InternalServer => failed = failed.or(Some(failure)),
                     Exception::Throttling => refused = refused.or(Some(failure)),
                     // Batches have no error for conflicts, and SDKs repeat this one.
                     Exception::TransactionConflict => {

@@ -134,9 +134,16 @@ impl Service {
         };
         get.check_shard(&table.value)?;
         let (shard, range) = ((&table, get.shard), (get.after, get.limit));
-        let page = self.database.changes(call, shard, stream.id, range).await?;
+        let database = &self.database;
+        let (page, proof) = if get.consistency == Some(Consistency::Strong) {
+            let mark = get.mark.as_ref();
+            Box::pin(database.changes_with_proof(call, shard, stream.id, range, mark)).await?
+        } else {
+            let page = database.changes(call, shard, stream.id, range, Consistency::Eventual);
+            (page.await?, None)
+        };
         let page = page.ok_or_else(no_such_shard)?;
-        let response = || get.response(&table.value, &stream, page, now_millis);
+        let response = || get.response(&table.value, &stream, page, proof.as_ref(), now_millis);
         Ok(self.database.encode(call, response).await?)
     }
 

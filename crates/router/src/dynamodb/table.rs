@@ -9,14 +9,14 @@ use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, respo
 use ::dynamodb::tags::{self, Resource, TagResource, Tags, UntagResource};
 use ::dynamodb::{Error, Exception, OperationName, Region};
 use api::Reason;
-use model::{Features, Table, TableName, TableState};
+use model::{Consistency, Features, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
 use crate::backups::deletion::HELD_BY_BACKUP;
 use crate::database::call::Call;
 use crate::database::gate::OpenTable;
-use crate::directory::TableEntry;
+use crate::directory::{TableEntry, unavailable};
 use crate::tables::create::{self, NewTable};
 use crate::tables::{Wait, delete, settings};
 
@@ -72,7 +72,10 @@ impl Service {
             }
             OperationName::ListTagsOfResource => {
                 let resource = Resource::parse(request)?;
-                let table = self.find(call, &resource.table, Right::Read).await?;
+                let consistency = tags::consistency(request)?;
+                let table = self
+                    .find_with(call, &resource.table, Right::Read, consistency)
+                    .await?;
                 let table = table.ok_or_else(|| resource.not_found(region))?;
                 tags::list(&resource.tags(&table.value, self.database.now_millis())?)
             }
@@ -187,8 +190,23 @@ impl Service {
         name: &TableName,
         right: Right,
     ) -> Result<Option<OpenTable>, Failure> {
+        self.find_with(call, name, right, Consistency::Eventual)
+            .await
+    }
+
+    /// The same. Without ZooKeeper, an eventual read uses the router's copy, and a strong one fails.
+    pub(super) async fn find_with(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+        right: Right,
+        consistency: Consistency,
+    ) -> Result<Option<OpenTable>, Failure> {
         let found = self.database.open_latest(call, name, right).await;
         match found.map_err(Failure::from) {
+            Ok((_, outdated)) if consistency == Consistency::Strong && !outdated.is_empty() => {
+                Err(unavailable(outdated).into())
+            }
             Ok((table, _)) => Ok(Some(table).filter(|table| !table.value.is_hidden())),
             Err(failure) if failure.is_table_not_found() => Ok(None),
             Err(failure) => Err(failure),
@@ -268,7 +286,10 @@ impl Service {
     ) -> Result<(OpenTable, TableEntry), Failure> {
         let admin = self.database.admin(call, Some(name), Right::Admin)?;
         loop {
-            let entry = self.find(call, name, Right::Admin).await?;
+            // An old copy could make a change seem unnecessary.
+            let entry = self
+                .find_with(call, name, Right::Admin, Consistency::Strong)
+                .await?;
             let entry = entry.ok_or_else(|| not_found(name))?;
             match entry.value.state {
                 TableState::Available => {}

@@ -10,6 +10,7 @@ mod repairs;
 mod searches;
 mod splits;
 mod streams;
+mod sync;
 
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::{Scenario, base, table};
 use crate::fault::Kind;
-use crate::workload::Workload;
+use crate::workload::{Splits, Workload};
 
 /// Changes reach indexes late and twice, leaders change, and replicas need snapshots.
 pub(super) fn indexes() -> Scenario {
@@ -56,6 +56,37 @@ pub(super) fn expiry() -> Scenario {
             (Kind::KillNode, 2),
             (Kind::PauseNode, 2),
         ],
+        ..indexes()
+    }
+}
+
+/// Delayed commits leave transactions visible in one shard and prepared in another.
+pub(super) fn proofs() -> Scenario {
+    Scenario {
+        name: "proofs",
+        about: "a consumer proves that it has caught up, while commits are late, shards split and leaders change",
+        workload: Workload {
+            proofs: true,
+            thing_writers: 1,
+            splits: Some(Splits {
+                bytes: 0,
+                tables: &["things"],
+                most_shards: 5,
+                pause_millis: 2_500,
+            }),
+            ..indexes().workload
+        },
+        faults: vec![
+            (Kind::DelayPhases, 10),
+            (Kind::SlowApply, 4),
+            (Kind::DelayRequests, 2),
+            (Kind::CutNodeFromNodes, 2),
+            (Kind::KillNode, 1),
+            (Kind::PauseNode, 1),
+            (Kind::HuntCoordinators, 1),
+        ],
+        fault_millis: 1_500,
+        seconds: 25,
         ..indexes()
     }
 }

@@ -5,7 +5,7 @@
 //! | writers | put, update and delete items, also in transactions. Some items expire within seconds, others in half an hour |
 //! | the owner | creates and deletes the index `passing` again and again, and reads it |
 //! | a searcher | searches the vector index (see [`vectors`]) |
-//! | a consumer | reads the stream, parents before their children, and builds its own copy of the table from it |
+//! | a consumer | reads the stream, parents before their children, and builds its own copy of the table from it. It may ask for [`proofs`] |
 //!
 //! | property | meaning |
 //! |---|---|
@@ -17,6 +17,7 @@
 //! | `index-has-old-items` | whenever the index `passing` answers, it has the items that are older than it |
 //! | `index-equals-table` | in the end each index has exactly the entries of the table's items |
 
+mod proofs;
 mod vectors;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -256,6 +257,10 @@ impl Worker {
             early_seconds: workload.early_expiry_seconds,
             ..Replay::default()
         };
+        if workload.proofs {
+            self.consume_with_proofs(&mut replay).await;
+            return replay;
+        }
         while !self.record.stopped() {
             sleep(Duration::from_millis(self.rng.around(1_500))).await;
             self.read_stream(&mut replay).await;

@@ -88,8 +88,10 @@ fn creation(name: &str, definition: &Definition) -> Value {
     if table[STREAM]["StreamEnabled"] == true {
         request[STREAM] = table[STREAM].clone();
     }
-    if !definition.tags.is_empty() {
-        request["Tags"] = definition.tags.clone().into();
+    let mut tags = definition.tags.clone();
+    tags.retain(|tag| !tag["Key"].as_str().is_some_and(dynamodb::tags::is_of_sync));
+    if !tags.is_empty() {
+        request["Tags"] = tags.into();
     }
     request
 }
@@ -327,6 +329,17 @@ mod tests {
         assert_eq!(missing, Some(("VectorIndexUpdates", index)));
         definition.table[VECTOR][0]["Dimensions"] = 5000.into();
         assert!(check("new", &definition).is_err());
+    }
+
+    #[test]
+    fn a_new_table_gets_no_tags_of_sync() {
+        let keys = ["team", "minidynamo:sync", "minidynamo:sync-source"];
+        let definition = Definition {
+            tags: keys.map(|key| json!({"Key": key, "Value": "a"})).into(),
+            ..Definition::default()
+        };
+        let request = creation("new", &definition);
+        assert_eq!(request["Tags"], json!([{"Key": "team", "Value": "a"}]));
     }
 
     #[test]
