@@ -46,6 +46,7 @@ mod startup;
 mod strangers;
 mod streams;
 mod support;
+mod sync;
 mod tables;
 mod terminal;
 mod three_machines;

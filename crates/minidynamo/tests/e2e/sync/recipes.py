@@ -1,0 +1,192 @@
+"""Runs the recipes from the text of their pages, while writers write.
+
+A shell runs each command of a page. A comment is a step for the reader, and the test does it in their place.
+"""
+
+import os
+import re
+import signal
+import subprocess
+import urllib.request
+from pathlib import Path
+
+from sites import HOST, PORTS, ROOT, Dev, Process, Site, Skipped, Writers, item, new_address, say
+
+DYNOXIDE = ROOT / "target/dynoxide/node_modules/@dynoxide/linux-x64/dynoxide"
+VIEW = "NEW_AND_OLD_IMAGES"
+
+
+class Recipe:
+    def __init__(self, page, last_heading, replacements, secrets):
+        """Takes the page up to `last_heading`, with the test's addresses and keys."""
+        self.text, found, _ = (ROOT / "docs" / page).read_text().partition(f"\n## {last_heading}\n")
+        assert found, last_heading
+        self.admin, self.secrets = new_address(), secrets
+        for old, new in ({"127.0.0.1:7481": self.admin} | replacements).items():
+            assert old in self.text, f"{page} lacks {old}"
+            self.text = self.text.replace(old, new)
+        self.lines = self.blocks("sh").replace("\\\n", "").splitlines()
+        assert set(re.findall(r"://([^:/]+)", self.blocks("sh"))) == {HOST}, "the page has another host"
+        self.shell = Process("shell", "bash", stdin=subprocess.PIPE, text=True, bufsize=1)
+
+    def blocks(self, language):
+        return "".join(re.findall(f"```{language}\n(.*?)```", self.text, re.DOTALL))
+
+    def run(self, line, code=0):
+        say(f"$ {line}")
+        before = len(self.shell.output())
+        self.shell.child.stdin.write(f'{line}\necho "<exit $? job $!>"\n')
+        ended = self.shell.until(lambda: re.search(r"<exit (\d+) job (\d*)>", self.shell.output()[before:]), line)
+        assert int(ended[1]) == code, f"exit code {ended[1]}: {line}"
+        if line.endswith("&"):
+            self.job, self.job_line, self.job_offset = int(ended[2]), line.removesuffix("&"), before
+
+    def up_to(self, step):
+        """Runs the commands before the next comment, which must begin with these words."""
+        while not (line := self.lines.pop(0)).startswith("#"):
+            self.run(line)
+        say(line)
+        assert line.startswith(f"# {step}"), f"expected the step `{step}`"
+
+    def until(self, condition, what):
+        def holds():
+            assert Path(f"/proc/{self.job}").exists(), "sync has ended"
+            return condition()
+
+        self.shell.until(holds, what)
+
+    def up_to_following(self, tables):
+        self.up_to("Wait until")
+        lines = [f"{table}: following" for table in tables]
+        self.until(lambda: all(it in self.shell.output()[self.job_offset :] for it in lines), lines)
+        self.assert_no_secret([Path(f"/proc/{self.job}/cmdline")])
+
+    def wait_for_metrics(self, table):
+        def value(name):
+            with urllib.request.urlopen(f"http://{self.admin}/metrics", timeout=30) as answer:
+                found = re.search(rf'minidynamo_sync_{name}{{table="{table}"}} (\S+)', answer.read().decode())
+            return float(found[1] if found else "nan")
+
+        self.until(lambda: value("applied_changes_total") > 0 and value("lag_seconds") < 10, "the metrics")
+
+    def assert_no_secret(self, files):
+        for file in files:
+            assert not any(secret.encode() in file.read_bytes() for secret in self.secrets), f"a secret is in {file}"
+
+    def finish(self):
+        assert not self.lines, self.lines
+        self.assert_no_secret(Path().glob("*.log"))
+        for directory in re.findall(r"--state ([\w-]+)", self.blocks("sh")):
+            files = [it for it in Path(directory).rglob("*") if it.is_file()]
+            assert files, directory
+            self.assert_no_secret(files)
+
+
+def assert_primary(site, table, view):
+    described = site.describe(table)
+    assert described["StreamSpecification"] == {"StreamEnabled": True, "StreamViewType": view}, described
+    assert [it["IndexName"] for it in described["GlobalSecondaryIndexes"]] == ["by-value"], described
+    assert site.expiry(table) == "expires"
+
+
+def move_in_and_back(aws):
+    tables, here = ["orders"], Dev("here", secure=True)
+    secrets = {"AWS_SECRET_ACCESS_KEY": "dummy-secret-for-aws", "AWS_SESSION_TOKEN": "dummy-token-for-aws"}
+    os.environ.update(secrets, MINIDYNAMO_AWS_ENDPOINT=aws.url)
+    replacements = {"https://db.example.com:8000": here.url, "ca.pem": here.ca, "SECRET": here.secret}
+    replacements["aws dynamodb"] = f"/usr/bin/aws --endpoint-url {aws.url} dynamodb"
+    recipe = Recipe("coming-from-aws.md", "Move by an export", replacements, [here.secret, *secrets.values()])
+    aws.create("orders", view=None)
+    writers = Writers(aws, tables)
+
+    recipe.up_to_following(tables)
+    recipe.wait_for_metrics("orders")
+    assert here.expiry("orders") is None
+    recipe.up_to("Stop the writers")
+    expected = writers.stop()
+    recipe.up_to("Start the writers with the cluster's")
+    here.assert_has(tables, expected)
+    aws.assert_has(tables, expected)
+    assert_primary(here, "orders", VIEW)
+
+    here.delete("orders", "old-0")
+    writers = Writers(here, tables)
+    recipe.up_to_following(tables)
+    recipe.up_to("Stop the writers")
+    expected = writers.stop()
+    recipe.up_to("Start the writers with AWS's")
+    aws.assert_has(tables, expected)
+    assert_primary(aws, "orders", VIEW)
+    recipe.finish()
+
+
+def coming_from_aws():
+    move_in_and_back(Dev("aws"))
+
+
+def another_server():
+    """Dynoxide plays AWS, so `sync` gets none of our server's extensions."""
+    if not DYNOXIDE.exists():
+        raise Skipped("this test needs Dynoxide, which scripts/soak installs on Linux for x86-64")
+    port = next(PORTS)
+    Process("dynoxide", DYNOXIDE, "--host", HOST, "--port", port).wait_for_port(port)
+    move_in_and_back(Site([f"http://{HOST}:{port}"]))
+
+
+def second_site():
+    tables = {"orders": VIEW, "people": "KEYS_ONLY"}
+    a, b = Dev("a", secure=True), Dev("b", secure=True)
+    replacements = {"https://a.example.com:8000": a.url, "a.pem": a.ca, "SECRET_OF_A": a.secret}
+    replacements |= {"https://b.example.com:8000": b.url, "b.pem": b.ca, "SECRET_OF_B": b.secret}
+    recipe = Recipe("second-site.md", "What the standby lacks", replacements, [a.secret, b.secret])
+    Path(".aws").mkdir()
+    Path(".aws/credentials").write_text(recipe.blocks("ini"))
+    for table, view in tables.items():
+        a.create(table, view)
+    writers = Writers(a, list(tables))
+    recipe.up_to_following(tables)
+    recipe.wait_for_metrics("orders")
+
+    recipe.up_to("Stop the writers that still reach A")
+    # `sync` freezes with its site, and has not seen the last writes.
+    os.kill(recipe.job, signal.SIGSTOP)
+    writers.stop()
+    a.put("orders", "lost", "only at A")
+    a.put("orders", "old-1", "stale")
+    a.delete("orders", "old-2")
+    a.process.kill()
+    recipe.up_to("Start the writers with B's")
+    for table, view in tables.items():
+        assert_primary(b, table, view)
+    b.put("orders", "old-1", "new")
+    b.put("orders", "created", "only at B")
+    writers = Writers(b, list(tables))
+
+    recipe.up_to("Start A")
+    a.process.start()
+    a.process.wait_for("ready:")
+    assert a.get("orders", "old-1") == item("old-1", "stale")
+    os.kill(recipe.job, signal.SIGCONT)
+    recipe.run("wait $!", code=4)
+    for flag in ("", "--copy-again", "--adopt"):
+        recipe.run(recipe.job_line + flag, code=4)
+    b.assert_has(tables, writers.stop())
+
+    recipe.up_to("Export")
+    assert re.search(r'"lost".*missing in the target', Path("differences.txt").read_text())
+    writers = Writers(b, list(tables))
+    recipe.up_to_following(tables)
+    recipe.up_to("Stop the writers")
+    expected = writers.stop()
+    recipe.up_to("Start the writers with A's")
+    assert ("orders", "lost") not in expected and ("orders", "old-2") in expected
+    a.assert_has(tables, expected)
+    for table, view in tables.items():
+        assert_primary(a, table, view)
+
+    writers = Writers(a, list(tables))
+    recipe.up_to_following(tables)
+    expected = writers.stop()
+    recipe.until(lambda: b.items(tables) == expected, "the new standby")
+    recipe.run("kill $!; wait $!")
+    recipe.finish()
