@@ -35,6 +35,8 @@ class Flood(NamedTuple):
     table: str
     # For searches: a file with a request on each line.
     bodies: str = os.devnull
+    # The most requests a second of all clients together. 0: no limit.
+    rate: float = 0
 
     def __str__(self) -> str:
         return f"{self.kind} of {self.clients} clients"
@@ -63,6 +65,7 @@ def flooding(flood: Flood) -> Iterator[Served]:
     with ExitStack() as processes:
         for address in DYNAMODB_OF_SERVERS:
             arguments = [f"http://{address}", "--", flood.kind, flood.table, str(random.getrandbits(31)), flood.bodies]
+            arguments.append(str(flood.rate / len(DYNAMODB_OF_SERVERS)))
             senders.append(processes.enter_context(started(command + arguments)))
         yield served
         for sender in senders:

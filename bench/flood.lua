@@ -1,4 +1,4 @@
--- The requests of a flood, for wrk. Its arguments are the kind of flood, the table, a seed and a file.
+-- The requests of a flood, for wrk. Its arguments are the kind of flood, the table, a seed, a file and a rate.
 
 local TEXT_BYTES, LARGE_BYTES = 270, 300000
 -- Gets read the keys from 1 to this. Large puts replace them, so that they don't fill the disk.
@@ -35,7 +35,22 @@ local KINDS = {
 -- Batches with unprocessed items have the status 200, but count as refused. Global, so that `done` can read it.
 incomplete = 0
 
+-- Returns a `delay` for wrk: the milliseconds until the next request is due, by a fixed schedule.
+local function schedule(per_second)
+  local ffi = require("ffi")
+  ffi.cdef("int clock_gettime(int clock, long *time);")
+  local MONOTONIC, time, due = 1, ffi.new("long[2]"), nil
+  return function()
+    ffi.C.clock_gettime(MONOTONIC, time)
+    local now = tonumber(time[0]) * 1e3 + tonumber(time[1]) / 1e6
+    due = (due or now) + 1e3 / per_second
+    return math.max(0, due - now)
+  end
+end
+
 function init(arguments)
+  local rate = tonumber(arguments[5])
+  if rate > 0 then delay = schedule(rate) end
   local kind = KINDS[arguments[1]]
   make_body, table_name = kind[2], arguments[2]
   math.randomseed(tonumber(arguments[3]))

@@ -38,8 +38,8 @@ def headers(operation: str, service: str = "DynamoDB") -> dict[str, str]:
     return {"Content-Type": "application/x-amz-json-1.0", "X-Amz-Target": f"{service}_20120810.{operation}"}
 
 
-def call(operation: str, request: dict[str, Any], service: str = "DynamoDB") -> bytes:
-    connection = http.client.HTTPConnection(DYNAMODB)
+def call(operation: str, request: dict[str, Any], service: str = "DynamoDB", address: str = DYNAMODB) -> bytes:
+    connection = http.client.HTTPConnection(address)
     connection.request("POST", "/", json.dumps(request).encode(), headers(operation, service))
     response = connection.getresponse()
     answer = response.read()
