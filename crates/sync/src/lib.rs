@@ -14,9 +14,30 @@
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;
 
+mod apply;
+mod copy;
+mod description;
+mod directory;
+mod doubts;
 mod error;
+mod follow;
+mod intake;
+mod keys;
+mod lease;
+mod limits;
+mod promote;
+mod read;
+mod run;
 mod server;
+mod shared;
+mod side;
+mod state;
+mod stream;
+mod tables;
+mod tags;
+mod verify;
 mod watch;
+mod write;
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -25,7 +46,10 @@ use std::sync::Arc;
 use environment::{Clock, Offload};
 
 pub use error::Error;
+pub use promote::promote;
+pub use run::{Ended, run};
 pub use server::{Fault, Server};
+pub use verify::{Verdict, verify};
 pub use watch::{Difference, Phase, Progress, Watcher};
 
 /// What every command needs besides its servers. Clones share it.

@@ -10,6 +10,8 @@ pub trait Watcher: Send + Sync {
     fn warn(&self, text: &str);
     /// The state of a table, a few times a second and at the end.
     fn progress(&self, table: &str, progress: &Progress);
+    /// The source has deleted a table, and the run goes on without it.
+    fn forget(&self, _table: &str) {}
     /// A comparison has found a key, given in DynamoDB's JSON, whose items differ.
     fn differs(&self, table: &str, key: &str, difference: Difference);
 }

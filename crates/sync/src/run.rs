@@ -1,0 +1,289 @@
+//! A run: it opens the directory and the tables, and gives each table a task.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::apply::ALL_ROUND_BYTES;
+use crate::directory::{Directory, Folder};
+use crate::limits::Memory;
+use crate::shared::{Shared, joined};
+use crate::side::Side;
+use crate::state::Store;
+use crate::stream::Limits;
+use crate::tables::{self, Pair};
+use crate::write::ALL_REQUEST_BYTES;
+use crate::{Context, Error, Options, Progress, Server, follow};
+
+/// How many tables are checked or created at once.
+const PARALLEL_OPENS: usize = 8;
+/// The pause between two looks for new tables.
+const LIST_PAUSE: Duration = Duration::from_secs(30);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a run has ended without an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ended {
+    /// The caller has stopped it.
+    Stopped,
+    /// The target has every write from before the start.
+    CaughtUp,
+}
+
+/// Copies the tables and follows their streams, or continues to. An error of one table ends all.
+///
+/// After `stop`, it waits a few seconds for the writes under way. Dropping the future is as safe as
+/// a kill.
+pub async fn run(
+    source: Arc<dyn Server>,
+    target: Arc<dyn Server>,
+    context: &Context,
+    options: &Options,
+    stop: CancellationToken,
+) -> Result<Ended, Error> {
+    let directory = Directory::open(&options.state, context.offload).await?;
+    let mut known = BTreeMap::new();
+    for folder in directory.tables()? {
+        let state = Store::load(folder.clone(), &context.clock)?.state;
+        known.insert(state.table, folder);
+    }
+    let shared = Arc::new(Shared {
+        source: Side::source(source, context, !known.is_empty()),
+        target: Side::target(target, context, !known.is_empty()),
+        context: context.clone(),
+        options: options.clone(),
+        stop: stop.child_token(),
+        streams: Limits::default(),
+        rounds: Memory::new(ALL_ROUND_BYTES),
+        requests: Arc::new(Memory::new(ALL_REQUEST_BYTES)),
+        running: Mutex::default(),
+    });
+    let mut catalog = Catalog {
+        shared: Arc::clone(&shared),
+        directory,
+        known,
+    };
+    let Some(opened) = stop.run_until_cancelled(catalog.open_first()).await else {
+        return Ok(Ended::Stopped);
+    };
+    let mut tasks = JoinSet::new();
+    let mut ended = supervise(&shared, catalog, opened?, &mut tasks).await;
+    shared.stop.cancel();
+    while let Some(result) = tasks.join_next().await {
+        ended = ended.and_then(|ended| joined(result).map(|_| ended));
+    }
+    ended
+}
+
+type Opened = (Pair, Store);
+
+/// Runs the tables until all have caught up, one fails, or the run is stopped.
+async fn supervise(
+    shared: &Arc<Shared>,
+    catalog: Catalog,
+    opened: Vec<Opened>,
+    tasks: &mut JoinSet<Result<Ended, Error>>,
+) -> Result<Ended, Error> {
+    let until_caught_up = shared.options.until_caught_up;
+    let takes_new_tables = shared.context.tables.is_empty() && !until_caught_up;
+    let (sender, mut found) = mpsc::channel(1);
+    let mut discovery = Box::pin(catalog.discover(sender));
+    for table in opened {
+        tasks.spawn(run_table(Arc::clone(shared), table));
+    }
+    while !(until_caught_up && tasks.is_empty()) {
+        tokio::select! {
+            biased;
+            () = shared.stop.cancelled() => return Ok(Ended::Stopped),
+            Some(result) = tasks.join_next() => {
+                if joined(result)? == Ended::Stopped {
+                    return Ok(Ended::Stopped);
+                }
+            }
+            Some(table) = found.recv() => drop(tasks.spawn(run_table(Arc::clone(shared), table))),
+            failed = &mut discovery, if takes_new_tables => match failed? {},
+        }
+    }
+    Ok(Ended::CaughtUp)
+}
+
+async fn run_table(shared: Arc<Shared>, (pair, store): Opened) -> Result<Ended, Error> {
+    match Box::pin(follow::table(&shared, &pair, store)).await {
+        Err(error) if has_left(&shared, &pair.name, &error).await => {
+            warn_deleted(&shared, &pair.name);
+            shared.running.lock().remove(&pair.name);
+            Ok(Ended::CaughtUp)
+        }
+        ended => ended,
+    }
+}
+
+/// Whether the error comes from a table that `--all` does not include, because it was deleted.
+async fn has_left(shared: &Shared, name: &str, error: &Error) -> bool {
+    if !shared.context.tables.is_empty() || matches!(error, Error::Replaced(_) | Error::Failed(_)) {
+        return false;
+    }
+    let request = json!({ "TableName": name });
+    match timeout(
+        DESCRIBE_TIMEOUT,
+        shared.source.ask::<Value>("DescribeTable", &request),
+    )
+    .await
+    {
+        Ok(Ok(answer)) => answer["Table"]["TableStatus"] == "DELETING",
+        Ok(Err(error)) => error.is("ResourceNotFoundException"),
+        Err(_) => false,
+    }
+}
+
+fn warn_deleted(shared: &Shared, name: &str) {
+    shared.context.watcher.forget(name);
+    shared.context.watcher.warn(&format!(
+        "{name}: the table was deleted in {}; its copy stays in the target until you delete it",
+        shared.source
+    ));
+}
+
+/// Decides which tables run, and notes new ones in the directory.
+struct Catalog {
+    shared: Arc<Shared>,
+    directory: Directory,
+    known: BTreeMap<String, Folder>,
+}
+
+impl Catalog {
+    /// Opens the tables that exist at the start. No item is written unless all of them fit.
+    async fn open_first(&mut self) -> Result<Vec<Opened>, Error> {
+        let shared = Arc::clone(&self.shared);
+        let takes_all = shared.context.tables.is_empty();
+        for name in &shared.context.tables {
+            shared.context.watcher.progress(name, &Progress::default());
+        }
+        let names: BTreeSet<_> = tables::names(&shared.source).await?.into_iter().collect();
+        for name in &names {
+            shared.context.watcher.progress(name, &Progress::default());
+        }
+        let (old, new): (Vec<_>, Vec<_>) = names
+            .into_iter()
+            .partition(|name| self.known.contains_key(name));
+        if takes_all {
+            // It may be another server. Nothing else would show that, or a promotion of the target.
+            if old.is_empty() && !self.known.is_empty() {
+                return Err(Error::Unfit(format!(
+                    "{} has none of the tables that {} follows; check --from, or give --state a \
+                     new directory",
+                    shared.source,
+                    shared.options.state.display()
+                )));
+            }
+            for name in self.known.keys().filter(|name| !old.contains(name)) {
+                warn_deleted(&shared, name);
+            }
+        }
+        // A flag that stays in a service's command must not take a table months later.
+        let mut options = shared.options.clone();
+        if takes_all && options.adopt && self.directory.has_adopted_all() {
+            options.adopt = false;
+            if !new.is_empty() {
+                shared.context.watcher.say(
+                    "--all adopts tables only at its first start; to adopt another one, name it",
+                );
+            }
+        }
+        // A promoted table must end the run before another one is created.
+        let mut opened = self.open(old, &options).await?;
+        opened.extend(self.open(new, &options).await?);
+        if takes_all && options.adopt && !opened.is_empty() {
+            self.directory.note_adopted_all()?;
+        }
+        Ok(opened)
+    }
+
+    async fn open(&mut self, names: Vec<String>, options: &Options) -> Result<Vec<Opened>, Error> {
+        let (shared, id) = (&*self.shared, &self.directory.id().to_owned());
+        let clock = &shared.context.clock;
+        let mut openings = Vec::new();
+        for name in names {
+            let folder = self.known.get(&name).cloned();
+            let store = folder
+                .map(|folder| Store::load(folder, clock))
+                .transpose()?;
+            openings.push(async move {
+                let known = store.as_ref().map(|store| &store.state.identities);
+                let pair =
+                    tables::open(&shared.source, &shared.target, &name, id, known, options).await;
+                (name, pair, store)
+            });
+        }
+        let mut openings = stream::iter(openings).buffer_unordered(PARALLEL_OPENS);
+        let mut opened = Vec::new();
+        while let Some((name, pair, store)) = openings.next().await {
+            match (pair, store) {
+                (Ok(pair), Some(store)) => opened.push((pair, store)),
+                (Ok(pair), None) => {
+                    let store = Store::create(self.directory.add_table()?, &pair, clock)?;
+                    self.known.insert(name, store.folder.clone());
+                    opened.push((pair, store));
+                }
+                (Err(error), _) if has_left(shared, &name, &error).await => {
+                    shared.context.watcher.forget(&name);
+                }
+                (Err(error), _) => return Err(error),
+            }
+        }
+        let leases = opened
+            .iter()
+            .map(|(pair, _)| (pair.name.clone(), pair.lease.clone()));
+        shared.running.lock().extend(leases);
+        Ok(opened)
+    }
+
+    /// Opens the tables that appear later. One that does not fit holds up no other.
+    async fn discover(mut self, found: mpsc::Sender<Opened>) -> Result<Infallible, Error> {
+        let shared = Arc::clone(&self.shared);
+        let options = Options {
+            adopt: false,
+            copy_again: false,
+            ..shared.options.clone()
+        };
+        let mut warned = BTreeMap::new();
+        loop {
+            sleep(LIST_PAUSE).await;
+            for name in tables::names(&shared.source).await? {
+                if shared.running.lock().contains_key(&name) {
+                    continue;
+                }
+                // After a promotion, the old primary must not create a table in the new one.
+                let lease = shared.running.lock().values().next().cloned();
+                if let Some(lease) = lease {
+                    lease.hold().await?;
+                }
+                match self.open(vec![name.clone()], &options).await {
+                    Ok(opened) => {
+                        for table in opened {
+                            drop(found.send(table).await);
+                        }
+                    }
+                    Err(error @ Error::Failed(_)) => return Err(error),
+                    Err(error) if warned.get(&name) == Some(&error) => {}
+                    Err(error) => {
+                        shared
+                            .context
+                            .watcher
+                            .warn(&format!("{name} is not copied: {error}"));
+                        warned.insert(name, error);
+                    }
+                }
+            }
+        }
+    }
+}
