@@ -301,6 +301,11 @@ impl Client {
         self.data_timeout
     }
 
+    /// The addresses of its routers, for messages.
+    pub fn addresses(&self) -> String {
+        self.routers().addresses()
+    }
+
     pub(crate) fn routers(&self) -> &Routers {
         &self.shared.routers
     }

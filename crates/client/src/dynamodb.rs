@@ -3,8 +3,8 @@
 use api::v1;
 use bytes::Bytes;
 
-use crate::retry::call;
-use crate::retry_policy::Kind;
+use crate::retry::{call, once};
+use crate::retry_policy::{Failure, Kind};
 use crate::{Client, Error};
 
 impl Client {
@@ -14,26 +14,29 @@ impl Client {
     /// Lambda's calls for triggers work too, such as `GetEventSourceMapping`. The parameters of their
     /// path and query are members of the JSON.
     pub async fn dynamodb(&self, operation: &str, request: &str) -> Result<Bytes, Error> {
-        let kind = match operation {
-            "BatchGetItem"
-            | "DescribeBackup"
-            | "DescribeContinuousBackups"
-            | "DescribeTable"
-            | "DescribeTimeToLive"
-            | "GetEventSourceMapping"
-            | "GetItem"
-            | "ListBackups"
-            | "ListEventSourceMappings"
-            | "ListTables"
-            | "ListTagsOfResource"
-            | "Query"
-            | "Scan"
-            | "SearchVectors" => Kind::Read,
-            // Has the same effect if it is sent twice.
-            "BatchWriteItem" => Kind::Write,
-            _ => Kind::Once,
+        self.tunnel(kind_of(operation), operation, request).await
+    }
+
+    /// Like [`dynamodb`](Self::dynamodb), but sends the request at most once. So no answer hides an
+    /// earlier attempt that may still be applied. If a router fails, the next call uses another one.
+    pub async fn dynamodb_once(&self, operation: &str, request: Bytes) -> Result<Bytes, Error> {
+        let message = v1::DynamodbRequest {
+            operation: operation.to_owned(),
+            body: request,
         };
-        self.tunnel(kind, operation, request).await
+        let answer = once(
+            self.routers(),
+            kind_of(operation),
+            self.data_timeout(),
+            |attempt| {
+                let request = attempt.request(message.clone());
+                async move {
+                    let answer = attempt.key_value().dynamodb(request).await;
+                    answer.map_err(|status| Failure::of(&status, &attempt.address.to_string()))
+                }
+            },
+        );
+        Ok(answer.await?.into_inner().body)
     }
 
     /// Executes an `ExecuteStatement` whose statement is a `SELECT`. It may be sent several times.
@@ -51,5 +54,27 @@ impl Client {
             async move { attempt.key_value().dynamodb(request).await }
         });
         Ok(answered.await?.answer.body)
+    }
+}
+
+fn kind_of(operation: &str) -> Kind {
+    match operation {
+        "BatchGetItem"
+        | "DescribeBackup"
+        | "DescribeContinuousBackups"
+        | "DescribeTable"
+        | "DescribeTimeToLive"
+        | "GetEventSourceMapping"
+        | "GetItem"
+        | "ListBackups"
+        | "ListEventSourceMappings"
+        | "ListTables"
+        | "ListTagsOfResource"
+        | "Query"
+        | "Scan"
+        | "SearchVectors" => Kind::Read,
+        // Has the same effect if it is sent twice.
+        "BatchWriteItem" => Kind::Write,
+        _ => Kind::Once,
     }
 }

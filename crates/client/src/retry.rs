@@ -119,6 +119,46 @@ where
     Err(history.into_error(&routers.addresses(), started.elapsed()))
 }
 
+/// Sends a request to the first router that takes a connection, and never again.
+pub(crate) async fn once<T, F, Fut>(
+    routers: &Routers,
+    kind: Kind,
+    timeout: Duration,
+    send: F,
+) -> Result<T, Error>
+where
+    F: Fn(Attempt) -> Fut,
+    Fut: Future<Output = Result<T, Failure>>,
+{
+    let started = Instant::now();
+    let mut history = History::new(kind, routers.len());
+    for _ in 0..routers.len() {
+        let (position, router) = routers.current();
+        let failure = match attempt(router, started + timeout, &send).await {
+            Ok(answer) => return Ok(answer),
+            Err(failure) => failure,
+        };
+        let is_sent = !matches!(failure, Failure::NotConnected(_));
+        let is_answered = matches!(failure, Failure::Service(_));
+        let next = history.failed(failure);
+        if !is_answered
+            || matches!(
+                next,
+                Next::Again {
+                    elsewhere: true,
+                    ..
+                }
+            )
+        {
+            routers.leave(position);
+        }
+        if is_sent || started.elapsed() >= timeout {
+            break;
+        }
+    }
+    Err(history.into_error(&routers.addresses(), started.elapsed()))
+}
+
 async fn attempt<T, F, Fut>(router: &Router, deadline: Instant, send: &F) -> Result<T, Failure>
 where
     F: Fn(Attempt) -> Fut,

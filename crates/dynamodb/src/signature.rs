@@ -1,4 +1,4 @@
-//! Checks the signatures of requests (AWS Signature Version 4).
+//! Checks and makes the signatures of requests (AWS Signature Version 4).
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -12,8 +12,11 @@ use ring::{digest, hmac};
 use crate::access::{AccessKey, AccessKeys};
 use crate::{Error, Exception, time};
 
+mod signer;
 #[cfg(test)]
 mod tests;
+
+pub use signer::Signer;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// How many seconds a client's clock may be off.

@@ -143,6 +143,8 @@ pub enum Command {
     Export(commands::export::Args),
     /// Write the items of files and folders to tables
     Import(commands::import::Args),
+    /// Copy tables from another server, and follow their changes
+    Sync(Box<commands::sync::Args>),
     /// Send the changes of tables to functions
     Trigger(commands::trigger::Args),
     /// Create, list, check and delete backups

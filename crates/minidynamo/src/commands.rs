@@ -31,6 +31,7 @@ pub mod search;
 pub mod split_shard;
 pub mod sql;
 pub mod status;
+pub mod sync;
 pub mod top;
 pub mod transact_get;
 pub mod transact_put;

@@ -22,6 +22,10 @@ const KEY_NOT_FOUND: &str = "KEY_NOT_FOUND";
 pub(crate) const ROUTER_UNAVAILABLE: &str = "ROUTER_UNAVAILABLE";
 /// A different program listens at the address, or a router of another version.
 const NOT_A_ROUTER: &str = "NOT_A_ROUTER";
+/// The target of a `sync` was promoted, or belongs to another `sync`.
+pub(crate) const SYNC_REPLACED: &str = "SYNC_REPLACED";
+/// The source's stream has lost records that `sync` needs.
+pub(crate) const RECORDS_MISSED: &str = "RECORDS_MISSED";
 
 impl Failure {
     /// A general error: exit code 1.
@@ -183,7 +187,14 @@ mod tests {
     #[test]
     fn the_reasons_that_only_the_command_line_has_are_documented() {
         let page = include_str!("../../../docs/errors.md");
-        for reason in [FAILED, KEY_NOT_FOUND, ROUTER_UNAVAILABLE, NOT_A_ROUTER] {
+        for reason in [
+            FAILED,
+            KEY_NOT_FOUND,
+            ROUTER_UNAVAILABLE,
+            NOT_A_ROUTER,
+            SYNC_REPLACED,
+            RECORDS_MISSED,
+        ] {
             assert!(page.contains(&format!("| `{reason}` | ")), "{reason}");
         }
     }

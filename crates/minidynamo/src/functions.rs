@@ -254,7 +254,7 @@ fn read_authorities(path: &Path) -> Result<Vec<Certificate>, String> {
 }
 
 /// The innermost reason. The outer ones only name layers of the client.
-fn cause(error: reqwest::Error) -> String {
+pub(crate) fn cause(error: reqwest::Error) -> String {
     let error = error.without_url();
     let mut cause: &dyn Error = &error;
     while let Some(source) = cause.source() {

@@ -123,6 +123,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::Import(args) => Context::run(&cli.client, async |context| {
             commands::import::run(args, &context).await
         }),
+        Command::Sync(args) => commands::sync::run(&args, &cli.client),
         Command::Trigger(args) => commands::trigger::run(&args, &cli.client),
         Command::Backup(args) => Context::run(&cli.client, async |context| {
             commands::backup::run(&args, &context).await

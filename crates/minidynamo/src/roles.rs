@@ -22,4 +22,5 @@ pub mod router;
 mod security;
 pub mod server;
 mod signals;
+pub(crate) mod sync;
 mod zookeeper;

@@ -70,6 +70,22 @@ pub(crate) fn explain(error: &Cause) -> String {
     }
 }
 
+/// Why a machine's role gave no keys.
+pub(crate) fn explain_role(error: &Cause) -> String {
+    let text = error.to_string();
+    if let Some((_, answer)) = text.split_once(BEFORE_STATUS) {
+        let status = answer.get(..3).unwrap_or_default();
+        return one_line(format!("HTTP {status} {}", code(answer)).trim_end());
+    }
+    let cause = root_cause(error);
+    // A parser's error can quote the keys, and a URL can hold the token of a web identity.
+    let is_safe = find::<HttpError>(error).is_some() && !cause.contains(['"', '?']);
+    if is_safe || cause.starts_with("Failed to read") {
+        return cause;
+    }
+    "no valid answer".to_owned()
+}
+
 fn explain_answer(text: &str) -> String {
     let (status, code) = (text.get(..3).unwrap_or_default(), code(text));
     let message = one_line(element(text, "Message"));

@@ -7,6 +7,7 @@ mod bucket;
 mod directory;
 mod errors;
 mod paths;
+mod role;
 mod s3;
 mod store;
 mod waiting;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use backup::Store;
 
 use crate::directory::Directory;
+pub use crate::role::role_keys;
 use crate::store::{Objects, Place};
 
 /// One line that says what is wrong with a URL or with the `AWS_` variables. It contains no keys.

@@ -56,10 +56,9 @@ pub(crate) fn open(
     let bundle = variables.get("AWS_CA_BUNDLE").filter(|_| !is_plain);
     let authorities = bundle.map_or(Ok(Vec::new()), |path| read_authorities(path))?;
     let builder = configure(&variables, authorities)?.with_bucket_name(bucket);
-    check_keys(&builder, &variables)?;
+    let if_missing = "S3 needs keys: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+    check_keys(&builder, &variables, if_missing)?;
     let builder = builder.with_allow_http(is_plain);
-    // This fails only if the process already has a provider.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     let needs_system = !is_plain && bundle.is_none();
     let client = build(builder.clone(), needs_system)?;
     let fallback = builder
@@ -69,7 +68,9 @@ pub(crate) fn open(
     Ok(Bucket::new(prefix, client, build(fallback, needs_system)?))
 }
 
-fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<AmazonS3, OpenError> {
+pub(crate) fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<AmazonS3, OpenError> {
+    // This fails only if the process already has a provider.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     let built = builder.clone().build().or_else(|error| {
         if needs_system {
             return Err(error);
@@ -84,7 +85,7 @@ fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<AmazonS3, OpenE
     })
 }
 
-fn read_authorities(path: &str) -> Result<Vec<Certificate>, OpenError> {
+pub(crate) fn read_authorities(path: &str) -> Result<Vec<Certificate>, OpenError> {
     let refuse = |why: &str| OpenError(format!("AWS_CA_BUNDLE names {path:?}, which {why}"));
     let file = std::fs::read(path).map_err(|it| refuse(&format!("can't be read: {it}")))?;
     // The parser skips a certificate that follows a byte order mark or another one on its line.
@@ -111,7 +112,7 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Refuses values with which `object_store` would panic when it makes a request.
-fn configure(
+pub(crate) fn configure(
     variables: &BTreeMap<String, String>,
     authorities: Vec<Certificate>,
 ) -> Result<AmazonS3Builder, OpenError> {
@@ -147,9 +148,10 @@ fn configure(
 }
 
 /// Without keys, `object_store` asks the cloud's metadata service, even if the user forbids it.
-fn check_keys(
+pub(crate) fn check_keys(
     builder: &AmazonS3Builder,
     variables: &BTreeMap<String, String>,
+    if_missing: &str,
 ) -> Result<(), OpenError> {
     let has = |key| builder.get_config_value(&key).is_some();
     let is_forbidden = variables
@@ -167,9 +169,7 @@ fn check_keys(
                 .to_owned(),
         )),
         (false, false) if has_role || !is_forbidden => Ok(()),
-        _ => Err(OpenError(
-            "S3 needs keys: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned(),
-        )),
+        _ => Err(OpenError(if_missing.to_owned())),
     }
 }
 

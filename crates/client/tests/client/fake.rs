@@ -311,9 +311,10 @@ impl KeyValue for Service {
 
     async fn dynamodb(
         &self,
-        _: Request<v1::DynamodbRequest>,
+        request: Request<v1::DynamodbRequest>,
     ) -> Result<Response<v1::DynamodbResponse>, Status> {
-        Err(Status::unimplemented("no test needs it"))
+        self.0.act(&request).await?;
+        Ok(Response::new(v1::DynamodbResponse::default()))
     }
 
     async fn get(

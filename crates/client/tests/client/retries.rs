@@ -299,3 +299,23 @@ async fn many_requests_at_once_share_a_few_connections() {
         result.unwrap();
     }
 }
+
+#[tokio::test]
+async fn a_call_that_is_sent_once_reports_each_failure_and_leaves_a_broken_router() {
+    let lost = Act::Foreign(tonic::Code::Unavailable);
+    let first =
+        FakeRouter::start([fail(Reason::NoLeader), fail(Reason::OutcomeUnknown), lost]).await;
+    let second = FakeRouter::start([]).await;
+    let client = Client::connect([nobody().await, first.url(), second.url()]).unwrap();
+    let write = || client.dynamodb_once("BatchWriteItem", "{}".into());
+    for reason in [
+        Reason::NoLeader,
+        Reason::OutcomeUnknown,
+        Reason::OutcomeUnknown,
+    ] {
+        assert_eq!(write().await.unwrap_err().reason(), Some(reason));
+    }
+    write().await.unwrap();
+    let calls = [&first, &second].map(|router| router.script.timeouts.lock().unwrap().len());
+    assert_eq!(calls, [3, 1]);
+}

@@ -37,7 +37,7 @@ pub(crate) fn safe_for<'a>(
     }
 }
 
-pub(super) fn escape(bytes: &[u8], allowed: &[&str]) -> String {
+pub(crate) fn escape(bytes: &[u8], allowed: &[&str]) -> String {
     let mut shown = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         let text = chunk.valid();

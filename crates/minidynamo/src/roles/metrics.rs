@@ -14,12 +14,14 @@ use router::RouterService;
 use self::exposition::Exposition;
 use super::health::Health;
 use super::security::Security;
+use super::sync::{Tables, follows};
 use super::zookeeper::Sessions;
 
 /// Reads the metrics of one part.
 pub(super) enum Source {
     Router(Box<dyn Fn() -> router::Metrics + Send + Sync>),
     DataNode(Box<dyn Fn() -> BoxFuture<'static, datanode::Metrics> + Send + Sync>),
+    Sync(Tables),
 }
 
 impl From<&RouterService> for Source {
@@ -86,10 +88,71 @@ impl Metrics {
                 match source {
                     Source::Router(read) => add_router(&mut text, &read()),
                     Source::DataNode(read) => add_node(&mut text, &read().await),
+                    Source::Sync(tables) => add_sync(&mut text, tables),
                 }
             }
         }
         text.to_string()
+    }
+}
+
+fn add_sync(text: &mut Exposition, tables: &Tables) {
+    for (table, progress) in &*tables.lock() {
+        // Another server has chosen the name.
+        let table = table.replace(['"', '\\', '\n'], "_");
+        let labels = [("table", table.as_str())];
+        if let Some(lag) = progress.lag {
+            let help = "The age of the newest moment up to which the target has all changes.";
+            text.add(
+                "minidynamo_sync_lag_seconds",
+                "gauge",
+                help,
+                &labels,
+                lag.as_secs_f64(),
+            );
+        }
+        let help = "Records of the stream that this run has applied.";
+        text.add(
+            "minidynamo_sync_applied_changes_total",
+            "counter",
+            help,
+            &labels,
+            progress.applied,
+        );
+        for (name, help, value) in [
+            (
+                "minidynamo_sync_following",
+                "1 if the copy is done and the lag is known.",
+                follows(progress).into(),
+            ),
+            (
+                "minidynamo_sync_scanned_items",
+                "Items that the last scan has passed.",
+                progress.scanned,
+            ),
+            (
+                "minidynamo_sync_expected_items",
+                "The source's estimate of its items.",
+                progress.expected,
+            ),
+            (
+                "minidynamo_sync_waiting_bytes",
+                "Records that wait in --state.",
+                progress.waiting_bytes,
+            ),
+            (
+                "minidynamo_sync_doubtful_keys",
+                "Keys that will be copied again, because an old write may still arrive.",
+                progress.doubtful,
+            ),
+            (
+                "minidynamo_sync_refused_items",
+                "Items that the target refuses.",
+                progress.refused,
+            ),
+        ] {
+            text.add(name, "gauge", help, &labels, value);
+        }
     }
 }
 

@@ -38,6 +38,12 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     // It compiles slowly, so only the binary depends on this crate.
     ("objects", &["backup", "environment"], &["tonic", "fjall"]),
+    // It reaches servers only through a trait, so that tests replace the network.
+    (
+        "sync",
+        &["environment", "items", "model", "mutants"],
+        &["tonic", "hyper", "reqwest"],
+    ),
     ("templates", &[], &["tokio", "tonic"]),
     ("transfer", &["items", "templates"], &["tokio", "tonic"]),
     (
@@ -157,6 +163,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "model",
             "objects",
             "router",
+            "sync",
             "tls",
             "transfer",
             "triggers",
@@ -188,6 +195,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "rpc",
             "shard",
             "storage",
+            "sync",
             "tls",
             "txn",
             "triggers",

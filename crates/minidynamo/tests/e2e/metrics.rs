@@ -107,7 +107,9 @@ async fn metrics_of_routers_and_data_nodes() {
     assert!(0 < free && free < size);
 
     let existing = router + node;
-    for name in DOCUMENTS.into_iter().flat_map(names) {
+    // The test in `roles/sync.rs` compares the metrics of `sync` with the manual.
+    let documented = DOCUMENTS.into_iter().flat_map(names);
+    for name in documented.filter(|name| !name.starts_with("minidynamo_sync_")) {
         let exists = names(&existing).any(|existing| existing == name);
         assert!(exists || name == CERTIFICATE_EXPIRY, "there is no {name}");
     }

@@ -1,0 +1,100 @@
+//! The cluster at `--router` as a target: DynamoDB's protocol through gRPC.
+
+use std::fmt;
+
+use api::Reason;
+use async_trait::async_trait;
+use bytes::Bytes;
+use client::{Client, Error};
+use sync::{Fault, Server};
+
+use super::faults;
+
+pub(super) struct Tunnel(pub(super) Client);
+
+impl fmt::Display for Tunnel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.addresses())
+    }
+}
+
+#[async_trait]
+impl Server for Tunnel {
+    async fn call(&self, operation: &'static str, request: Bytes) -> Result<Bytes, Fault> {
+        let answer = self.0.dynamodb_once(operation, request).await;
+        answer.map_err(|error| fault(operation, error))
+    }
+}
+
+/// Undoes the router's translation of exceptions to reasons.
+fn fault(operation: &str, error: Error) -> Fault {
+    let error = match error {
+        Error::Service(error) => error,
+        Error::Unreachable { cause, .. } if cause.contains("certificate") => {
+            return Fault::Denied(cause);
+        }
+        Error::Unreachable { cause, .. } => return Fault::Unsent(cause),
+        other => return Fault::Unknown(other.to_string()),
+    };
+    let mut message = error.message.as_str();
+    let exception = match error.reason {
+        Reason::Unauthenticated | Reason::PermissionDenied => {
+            return Fault::Denied(format!("{message}; check MINIDYNAMO_KEY or --certs"));
+        }
+        Reason::InvalidRequest if error.is_too_short_deadline() => {
+            return Fault::Unsent(error.message);
+        }
+        Reason::InvalidRequest => {
+            let named = message
+                .strip_prefix("body: ")
+                .and_then(|it| it.split_once(": "));
+            let named = named.filter(|(name, _)| name.ends_with("Exception"));
+            let (name, rest) = named.unwrap_or(("ValidationException", message));
+            message = rest;
+            name
+        }
+        Reason::TableNotFound => "ResourceNotFoundException",
+        Reason::TableAlreadyExists => "ResourceInUseException",
+        Reason::TableNotReady => "TableInUseException",
+        Reason::TooFewNodes => "LimitExceededException",
+        Reason::ConditionFailed => "ConditionalCheckFailedException",
+        Reason::TransactionConflict => "TransactionConflictException",
+        Reason::Overloaded | Reason::StorageFull => "ThrottlingException",
+        // A batch fails with the error of one shard, which says nothing about its other shards.
+        _ => return Fault::Unknown(error.to_string()),
+    };
+    faults::of_exception(operation, exception, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_have_the_names_of_their_exceptions() {
+        let of = |error: api::Error| fault("CreateTable", error.into());
+        let because = |reason| api::Error::new(reason, "a: b");
+        let trimmed = dynamodb::Error::new(dynamodb::Exception::TrimmedDataAccess, "a: b");
+        for (error, name) in [
+            (api::Error::invalid("body", trimmed), "TrimmedDataAccess"),
+            (because(Reason::InvalidRequest), "Validation"),
+            (because(Reason::TableNotFound), "ResourceNotFound"),
+            (because(Reason::ConditionFailed), "ConditionalCheckFailed"),
+            (because(Reason::TooFewNodes), "LimitExceeded"),
+        ] {
+            let (exception, message) = (format!("{name}Exception"), "a: b".to_owned());
+            assert_eq!(of(error), Fault::Refused { exception, message });
+        }
+        assert!(matches!(
+            of(because(Reason::StorageFull)),
+            Fault::Throttled(_)
+        ));
+        assert!(matches!(
+            of(because(Reason::Unauthenticated)),
+            Fault::Denied(_)
+        ));
+        for reason in [Reason::OutcomeUnknown, Reason::NoQuorum] {
+            assert!(matches!(of(because(reason)), Fault::Unknown(_)));
+        }
+    }
+}
