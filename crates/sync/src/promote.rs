@@ -1,0 +1,199 @@
+//! Makes a target the primary.
+//!
+//! A promotion takes the owner's tag away, waits until its lease is over, and turns on the stream
+//! and the expiry. Only then it removes the other tags, so a repeat knows what is left to do.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{join_all, ok, try_join_all};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use crate::description::{self, Description};
+use crate::side::{Backoff, Side};
+use crate::tags::{OWNER, PROMOTED, Tags, VIEW, WHOLE};
+use crate::{Context, Error, Server, lease, tables};
+
+const PARALLEL_TABLES: usize = 8;
+/// How long to wait until all shards have the stream. One that is down must not hold up a failover.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Ends every `sync` into the tables, and returns their names. `force` accepts a partial copy.
+pub async fn promote(
+    target: Arc<dyn Server>,
+    context: &Context,
+    force: bool,
+) -> Result<Vec<String>, Error> {
+    let target = Side::target(target, context, false);
+    // A refusal of one table leaves all as they are.
+    let mut all = Vec::new();
+    for names in tables::names(&target).await?.chunks(PARALLEL_TABLES) {
+        let found = try_join_all(
+            names
+                .iter()
+                .map(|name| Follower::find(&target, name, force)),
+        );
+        all.extend(found.await?.into_iter().flatten());
+    }
+    if all.is_empty() {
+        return Err(Error::Unfit(format!(
+            "no sync has written a table in {target}: check --to or --router"
+        )));
+    }
+    let names = all.iter().map(|it| it.table.name.clone()).collect();
+    all.retain(|it| it.tags.get(OWNER).is_some() || !it.tags.notes().is_empty());
+    for some in all.chunks(PARALLEL_TABLES) {
+        try_join_all(some.iter().map(Follower::revoke)).await?;
+    }
+    let notice = all.iter().map(|it| lease::notice(&it.table)).max();
+    if let Some(notice) = notice.filter(|_| !mutant!(SyncPromoteDoesNotWait)) {
+        context.watcher.say(&format!(
+            "waiting {notice:?}, until every sync has stopped writing"
+        ));
+        sleep(notice).await;
+    }
+    let (mut results, deadline) = (Vec::new(), Instant::now() + UPDATE_TIMEOUT);
+    for some in all.chunks(PARALLEL_TABLES) {
+        results.extend(join_all(some.iter().map(|it| it.finish(deadline))).await);
+    }
+    results.into_iter().collect::<Result<(), _>>()?;
+    Ok(names)
+}
+
+/// A table that a `sync` writes or has written.
+struct Follower {
+    target: Side,
+    table: Description,
+    tags: Tags,
+}
+
+impl Follower {
+    async fn find(target: &Side, name: &str, force: bool) -> Result<Option<Self>, Error> {
+        let is_named = !target.context().tables.is_empty();
+        // A foreign table can take hours to be restored, which a failover must not wait for.
+        let table = match Description::now(target, name).await? {
+            Some(table) => table,
+            None if is_named => return Err(description::missing(target, name)),
+            None => return Ok(None),
+        };
+        let is_partial =
+            |tags: &Tags| !force && tags.owner().is_some_and(|it| tags.get(WHOLE) != Some(it));
+        let mut tags = Tags::read(target, &table).await?;
+        // The copy may have ended a moment ago.
+        let visible_at = target.now_millis() + lease::stale_millis(&table);
+        if is_partial(&tags) && !table.is_ours() {
+            let text = format!("{name}: waiting for the tag which says that the copy is whole");
+            target.context().watcher.say(&text);
+        }
+        let mut backoff = Backoff::default();
+        while is_partial(&tags) && target.now_millis() < visible_at {
+            backoff.pause().await;
+            tags = Tags::read(target, &table).await?;
+        }
+        if is_partial(&tags) {
+            return Err(Error::Unfit(format!(
+                "the copy of table `{name}` is not whole: let sync finish it, or accept missing items with --force"
+            )));
+        }
+        let is_followed = tags
+            .get(OWNER)
+            .or(tags.get(PROMOTED))
+            .or(tags.get(VIEW))
+            .is_some();
+        if is_named && !is_followed {
+            return Err(Error::Unfit(format!(
+                "no sync has written table `{name}` in {target}: check --to or --router"
+            )));
+        }
+        let target = target.clone();
+        Ok(is_followed.then_some(Self {
+            target,
+            table,
+            tags,
+        }))
+    }
+
+    async fn revoke(&self) -> Result<(), Error> {
+        let Some(owner) = self.tags.get(OWNER) else {
+            return Ok(());
+        };
+        let request = Tags::default().with(PROMOTED, owner).request(&self.table);
+        self.target
+            .change("TagResource", &request, || ok(()))
+            .await?;
+        self.untag(&[OWNER]).await
+    }
+
+    async fn finish(&self, deadline: Instant) -> Result<(), Error> {
+        let (name, tags) = (
+            &self.table.name,
+            Tags::read(&self.target, &self.table).await?,
+        );
+        if tags.owner().is_some() {
+            return Err(Error::Replaced(format!(
+                "table `{name}` still names a sync that may write it: stop any sync with --adopt, and repeat --promote"
+            )));
+        }
+        let expiry = self.start_expiry(tags.expiry()).await;
+        match self
+            .start_stream(tags.get(VIEW), deadline)
+            .await
+            .and(expiry)
+        {
+            Ok(()) => self.untag(&tags.notes()).await,
+            Err(Error::Refused { message, .. }) => Err(Error::Failed(format!(
+                "table `{name}` is the primary and can take writes, but {message}: repeat --promote later"
+            ))),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn start_expiry(&self, attribute: Option<String>) -> Result<(), Error> {
+        let (target, name) = (&self.target, &self.table.name);
+        let Some(attribute) = attribute else {
+            return Ok(());
+        };
+        let request = description::expiry_update(name, &attribute, true);
+        let result = target.change("UpdateTimeToLive", &request, || ok(())).await;
+        // Servers refuse to turn on what is on.
+        if result.is_err() && description::expiry(target, name).await?.is_some() {
+            return Ok(());
+        }
+        result
+    }
+
+    async fn start_stream(&self, view: Option<&str>, deadline: Instant) -> Result<(), Error> {
+        let (target, name) = (&self.target, &self.table.name);
+        if view.is_some() && self.table.stream().is_none() {
+            let stream = json!({"StreamEnabled": true, "StreamViewType": view});
+            let request = json!({"TableName": name, "StreamSpecification": stream});
+            let result = target.change("UpdateTable", &request, || ok(())).await;
+            if result.is_err() && Description::get(target, name).await?.stream().is_none() {
+                return result;
+            }
+        }
+        let mut backoff = Backoff::default();
+        while Description::get(target, name).await?.table["TableStatus"] == "UPDATING" {
+            if Instant::now() >= deadline {
+                let text = format!(
+                    "{name}: the table is still UPDATING, so its stream may lack the next writes"
+                );
+                target.context().watcher.warn(&text);
+                break;
+            }
+            backoff.pause().await;
+        }
+        Ok(())
+    }
+
+    async fn untag(&self, keys: &[&str]) -> Result<(), Error> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let request = json!({"ResourceArn": self.table.table["TableArn"], "TagKeys": keys});
+        self.target
+            .change("UntagResource", &request, || ok(()))
+            .await
+    }
+}
