@@ -44,6 +44,8 @@ struct Rounds<'a> {
     retry_refused_at: u64,
     /// The end of the last wait that was explained.
     explained_until: u64,
+    /// The ends of the applied records and of the doubts when the run was confirmed.
+    confirmed_at: Option<(u64, u64)>,
     is_saved: bool,
 }
 
@@ -61,6 +63,7 @@ pub(crate) async fn run(
         goal: Reach::default(),
         retry_refused_at: 0,
         explained_until: 0,
+        confirmed_at: None,
         is_saved: true,
     };
     loop {
@@ -189,21 +192,36 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    fn is_caught_up(&mut self) -> Result<bool, Error> {
+    /// Whether no doubt keeps a confirmed run from ending. Otherwise it says why it waits.
+    fn has_settled(&mut self) -> bool {
         let state = &self.store.state;
-        if let Some(due) = state.doubts.last_due() {
-            if (self.explained_until..due).contains(&self.job.now()) {
-                self.explained_until = due;
-                self.job.explain_wait(due);
-            }
-            return Ok(false);
+        let doubts = state.doubts.offsets();
+        let (applied, needed) = *self.confirmed_at.get_or_insert((state.applied, doubts.end));
+        // While writers go on, new doubts may never cease. They are about writes after the start.
+        if state.applied > applied && doubts.start >= needed {
+            return true;
         }
-        let status = self.job.status.lock();
+        let Some(due) = state.doubts.last_due() else {
+            return true;
+        };
+        if (self.explained_until..due).contains(&self.job.now()) {
+            self.explained_until = due;
+            self.job.explain_wait(due);
+        }
+        false
+    }
+
+    fn is_caught_up(&mut self) -> Result<bool, Error> {
+        let (is_confirmed, reached) = {
+            let status = self.job.status.lock();
+            (status.is_confirmed, status.reached)
+        };
+        let state = &self.store.state;
         let Some(key) = state.refused.first() else {
-            return Ok(status.is_confirmed);
+            return Ok(is_confirmed && self.has_settled());
         };
         // A record or the first retry may still bring a corrected item.
-        if !status.reached.covers_the_start() || self.retry_refused_at == 0 {
+        if !reached.covers_the_start() || self.retry_refused_at == 0 {
             return Ok(false);
         }
         Err(Error::Refused {

@@ -70,6 +70,9 @@ impl Directory {
         let names = names.map_err(|error| explain(path, &error))?;
         let is_foreign = |name: &String| ![LOCK, "id.new", "lost+found"].contains(&name.as_str());
         if !names.iter().any(|name| name == ID) && names.iter().any(is_foreign) {
+            if names.iter().any(|name| name == LOCK) && !numbered(&names, TABLE).is_empty() {
+                return Err(damaged(&path.join(ID)));
+            }
             return Err(Error::Unfit(format!(
                 "{} has other files, and no state of a sync; give --state an empty directory",
                 path.display()

@@ -20,6 +20,7 @@ const LEASE_PAUSE: Duration = Duration::from_millis(500);
 const REFRESH_PAUSE: Duration = Duration::from_mins(5);
 /// Records can hide behind empty pages, so a comparison with differences is repeated after these.
 const COMPARISON_PAUSE_SECONDS: [u64; 5] = [1, 4, 15, 60, 160];
+const DOUBT_PAUSE_SECONDS: u64 = 30;
 
 pub(crate) async fn table(
     shared: &Arc<Shared>,
@@ -139,7 +140,7 @@ async fn confirm(job: Arc<Job>) -> Result<Infallible, Error> {
     loop {
         job.wait_until(|status| {
             status.progress.phase == Phase::Following
-                && status.progress.doubtful + status.progress.refused == 0
+                && status.progress.refused == 0
                 && status.reached.covers_the_start()
         })
         .await;
@@ -147,7 +148,13 @@ async fn confirm(job: Arc<Job>) -> Result<Infallible, Error> {
             break;
         }
         job.say("compares all items, because the source can't prove that no record is left");
-        let pause = pauses.next();
+        // A difference from a late write will be corrected, so it uses up no attempt.
+        let has_doubts = job.status.lock().progress.doubtful > 0;
+        let pause = if has_doubts {
+            Some(DOUBT_PAUSE_SECONDS)
+        } else {
+            pauses.next()
+        };
         job.status.lock().is_comparing = true;
         let verdict = verify::compare(source, target, &pair.name, &pair.schema, false).await?;
         job.status.lock().is_comparing = false;
@@ -165,9 +172,13 @@ async fn confirm(job: Arc<Job>) -> Result<Infallible, Error> {
                 pair.name
             )));
         };
-        job.say(&format!(
-            "an item differs, so it waits {seconds} s for more records"
-        ));
+        if has_doubts {
+            job.explain_wait(job.now() + seconds * 1000);
+        } else {
+            job.say(&format!(
+                "an item differs, so it waits {seconds} s for more records"
+            ));
+        }
         sleep(Duration::from_secs(seconds)).await;
     }
     job.status.lock().is_confirmed = true;

@@ -14,6 +14,7 @@ const FORMAT_1: &str = include_str!("format-1.txt");
 fn sample() -> TempDir {
     let root = tempdir().unwrap();
     fs::create_dir(root.path().join("table-1")).unwrap();
+    fs::write(root.path().join(LOCK), "").unwrap();
     for line in FORMAT_1.split_inclusive('\n') {
         let (name, content) = line.split_once(' ').unwrap();
         fs::write(root.path().join(name), content).unwrap();
@@ -82,12 +83,7 @@ async fn a_changed_short_or_missing_file_is_damage() {
                 None => fs::remove_file(path).unwrap(),
             }
             let error = load(root.path()).await.err().unwrap().to_string();
-            let expected = if name == ID && bytes.is_none() {
-                "no state"
-            } else {
-                "damaged"
-            };
-            assert!(error.contains(expected), "{name}: {error}");
+            assert!(error.contains("damaged"), "{name}: {error}");
         }
     }
 }
