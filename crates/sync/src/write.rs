@@ -207,7 +207,8 @@ impl Writer {
             outcomes.refused.remove(key);
             outcomes.named.remove(key);
         }
-        Ok(answer.outcome_unknown.unwrap_or(true))
+        // Our older routers also list writes that have timed out. For AWS, these writes have failed.
+        Ok(answer.outcome_unknown.unwrap_or(self.pair.target_is_ours))
     }
 
     fn refuse(&self, key: &Key, exception: String, reason: &str) -> Result<(), Error> {
