@@ -27,13 +27,16 @@ const QUIET_FAILURES: u32 = 2;
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     pauses: u32,
+    /// Then the pauses grow well beyond those between idle reads.
+    is_throttled: bool,
     /// An outage lasts while any request holds this.
     outage: Option<Arc<()>>,
 }
 
 impl Backoff {
     pub(crate) async fn pause(&mut self) {
-        let most = 50_u64 << self.pauses.min(5);
+        let doublings = if self.is_throttled { 6 } else { 5 };
+        let most = 50_u64 << self.pauses.min(doublings);
         self.pauses = self.pauses.saturating_add(1);
         let millis = rand::random_range(most / 2..=most);
         sleep(Duration::from_millis(millis)).await;
@@ -205,6 +208,7 @@ impl Side {
                 return Err(Error::Refused { exception, message });
             }
             Fault::Throttled(reason) => {
+                backoff.is_throttled = true;
                 if lasts && !self.0.has_throttled.swap(true, Relaxed) {
                     watcher.warn(&format!(
                         "{self} throttles {operation} ({reason}): slowing down"

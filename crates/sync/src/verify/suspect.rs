@@ -11,7 +11,8 @@ const CHANGING_MILLIS: u64 = 30_000;
 const MAX_EXTENSION_MILLIS: u64 = 60_000;
 /// The most that the time between two looks counts. An outage of a side also holds up `sync`.
 const MAX_STEP_MILLIS: u64 = 2000;
-/// A key that has changed this often in the source may never be seen equal.
+/// A key that has changed in the source before so many looks in a row may never be seen equal. A
+/// slower one must be: between its records, a stream that lags seems to be at its end.
 const BUSY_CHANGES: usize = 3;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -30,6 +31,7 @@ pub(super) enum Finding {
 pub(super) struct Suspect {
     /// Its states in the source, in order.
     sources: Vec<Option<Digest>>,
+    changes_in_a_row: usize,
     first_target: Option<Digest>,
     has_target_changed: bool,
     seen_at: u64,
@@ -40,6 +42,7 @@ impl Suspect {
     pub(super) fn new(source: Option<Digest>, target: Option<Digest>, now: u64) -> Self {
         Self {
             sources: vec![source],
+            changes_in_a_row: 0,
             first_target: target,
             has_target_changed: false,
             seen_at: now,
@@ -63,15 +66,17 @@ impl Suspect {
         if mutant!(SyncVerifySkipsRecheck) {
             return Some(differs);
         }
-        let is_changing = self.sources.last() != Some(&source);
-        if is_changing {
+        if self.sources.last() == Some(&source) {
+            self.changes_in_a_row = 0;
+        } else {
+            self.changes_in_a_row += 1;
             self.sources.push(source);
         }
         if self.sources.contains(&target) {
             return Some(Finding::Equal { lag: self.age });
         }
         self.has_target_changed |= target != self.first_target;
-        if is_changing && self.has_target_changed && self.sources.len() > BUSY_CHANGES {
+        if self.has_target_changed && self.changes_in_a_row >= BUSY_CHANGES {
             return Some(Finding::Busy);
         }
         self.age += now.saturating_sub(self.seen_at).min(MAX_STEP_MILLIS);
