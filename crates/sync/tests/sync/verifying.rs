@@ -1,0 +1,79 @@
+//! `--verify`.
+
+use serde_json::json;
+use sync::Difference::{Changed, Extra, Missing};
+
+use crate::mock::{Kind, key};
+use crate::sites::{ITEMS, between, everywhere, item};
+use crate::time::{SECOND, sleep};
+
+#[test]
+fn it_names_each_difference_and_writes_nothing() {
+    everywhere(async |sites| {
+        sites.catch_up(&[]).await;
+        sites.target.state().read_only = true;
+        let verdict = sites.verify().await.unwrap();
+        assert_eq!((verdict.items, verdict.differences), (ITEMS, 0));
+        sites.target.delete(1);
+        sites.target.put(&item(2, 1));
+        sites.target.put(&item(ITEMS, 0));
+        assert_eq!(sites.verify().await.unwrap().differences, 3);
+        let mut named = sites.screen.differences.lock().clone();
+        named.sort_by_key(|(key, _)| key["id"].to_string());
+        assert_eq!(
+            named,
+            [(key(1), Missing), (key(2), Changed), (key(ITEMS), Extra)]
+        );
+    });
+}
+
+#[test]
+fn it_compares_values_and_not_their_spelling() {
+    between(&[Kind::Aws], async |sites| {
+        sites.catch_up(&[]).await;
+        let (a, b) = (json!({"S": "a"}), json!({"S": "b"}));
+        for (left, right, differences) in [
+            (json!({"SS": ["a", "b"]}), json!({"SS": ["b", "a"]}), 0),
+            (json!({"N": "100"}), json!({"N": "1E+2"}), 0),
+            (json!({"L": [a, b]}), json!({"L": [b, a]}), 1),
+            (json!({"N": "1"}), json!({"S": "1"}), 1),
+            (json!({"N": "1"}), json!({"N": "1.00000000000000000001"}), 1),
+        ] {
+            for (side, value) in [(&sites.source, &left), (&sites.target, &right)] {
+                let mut item = item(0, 0);
+                item["text"] = json!({"M": {"inner": value}});
+                side.put(&item);
+            }
+            assert_eq!(
+                sites.verify().await.unwrap().differences,
+                differences,
+                "{right}"
+            );
+        }
+    });
+}
+
+#[test]
+fn under_load_it_finds_only_the_planted_difference() {
+    everywhere(async |sites| {
+        let _run = sites.follow().await;
+        sites.source.state().stream_lag = SECOND;
+        // One item changes so often that the target never has its newest version.
+        let _loads = [sites.source.load(1..2), sites.source.load(2..ITEMS + 500)];
+        sleep(3 * SECOND).await;
+        sites.target.put(&item(0, 1));
+        assert_eq!(sites.verify().await.unwrap().differences, 1);
+        assert_eq!(*sites.screen.differences.lock(), [(key(0), Changed)]);
+    });
+}
+catches!(under_load_it_finds_only_the_planted_difference: SyncVerifySkipsRecheck);
+
+#[test]
+fn it_finds_a_busy_item_that_the_target_does_not_follow() {
+    between(&[Kind::Ours], async |sites| {
+        sites.catch_up(&[]).await;
+        let _load = sites.source.load(0..1);
+        sleep(SECOND).await;
+        assert_eq!(sites.verify().await.unwrap().differences, 1);
+    });
+}
