@@ -37,7 +37,9 @@ def install_zigbuild() -> Path:
 def compile_binary(target: Target) -> Binary:
     options = ["--profile", "dist", "--locked", "--message-format=json-render-diagnostics", "--target"]
     if target.system == "linux":
-        output = run(install_zigbuild(), "zigbuild", *options, f"{target.triple}.{dotted(OLDEST_GLIBC)}")
+        # With the debug information, Zig would also strip the names of functions, which backtraces need.
+        keep_names = '--config=profile.dist.package.minidynamo.strip="none"'
+        output = run(install_zigbuild(), "zigbuild", keep_names, *options, f"{target.triple}.{dotted(OLDEST_GLIBC)}")
     else:
         os.environ["MACOSX_DEPLOYMENT_TARGET"] = dotted(OLDEST_MACOS)
         output = run("cargo", "build", *options, target.triple)
