@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::Error;
 use crate::directory::{Journal, Record};
@@ -32,6 +32,8 @@ const IDLE_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_REFUSED_MILLIS: u64 = 60_000;
 /// The source counts as available while its whole stream was read this recently.
 const AVAILABLE_MILLIS: u64 = 10_000;
+/// After this time, a read of doubtful or refused keys gives up if the source is not available.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Rounds<'a> {
     job: &'a Job,
@@ -55,17 +57,7 @@ pub(crate) async fn run(
     store: &mut Store,
     records: &Mutex<Journal>,
 ) -> Result<(), Error> {
-    let mut rounds = Rounds {
-        job,
-        store,
-        records,
-        began: job.now(),
-        goal: Reach::default(),
-        retry_refused_at: 0,
-        explained_until: 0,
-        confirmed_at: None,
-        is_saved: true,
-    };
+    let mut rounds = Rounds::new(job, store, records);
     loop {
         let has_worked = rounds.work().await?;
         rounds.advance().await?;
@@ -78,21 +70,50 @@ pub(crate) async fn run(
     }
 }
 
-impl Rounds<'_> {
+/// Applies the stored records, up to the first round that would have to read the source.
+pub(crate) async fn without_source(
+    job: &Job,
+    store: &mut Store,
+    records: &Mutex<Journal>,
+) -> Result<(), Error> {
+    let end = job.status.lock().stored.end;
+    let mut rounds = Rounds::new(job, store, records);
+    while rounds.store.state.applied < end
+        && rounds
+            .apply_records(rounds.store.state.applied..end, false)
+            .await?
+    {
+        rounds.advance().await?;
+        job.report();
+    }
+    Ok(())
+}
+
+impl<'a> Rounds<'a> {
+    fn new(job: &'a Job, store: &'a mut Store, records: &'a Mutex<Journal>) -> Self {
+        Self {
+            job,
+            store,
+            records,
+            began: job.now(),
+            goal: Reach::default(),
+            retry_refused_at: 0,
+            explained_until: 0,
+            confirmed_at: None,
+            is_saved: true,
+        }
+    }
+
     /// Runs a round of each kind that has work. Returns whether there was any.
     async fn work(&mut self) -> Result<bool, Error> {
         let (stored, now) = (self.job.status.lock().stored, self.job.now());
         let waiting = self.store.state.applied..stored.end;
         let mut has_worked = !waiting.is_empty();
         if has_worked {
-            self.apply_records(waiting).await?;
+            self.apply_records(waiting, true).await?;
         }
         // The other rounds read from the source. In its outage they would hold up the records.
-        if has_worked
-            && stored
-                .read_to
-                .is_none_or(|moment| moment + AVAILABLE_MILLIS < now)
-        {
+        if has_worked && !is_available(&stored, now) {
             return Ok(true);
         }
         if let Some(due) = self.store.state.doubts.due(now) {
@@ -108,18 +129,25 @@ impl Rounds<'_> {
                 .cloned()
                 .map(Record::Copy)
                 .collect();
-            if !refused.is_empty() {
-                self.round(Writes::Refused, refused).await?;
+            if refused.is_empty() || self.round(Writes::Refused, refused).await? {
+                self.retry_refused_at = self.job.now() + RETRY_REFUSED_MILLIS;
             }
-            self.retry_refused_at = self.job.now() + RETRY_REFUSED_MILLIS;
         }
         Ok(has_worked)
     }
 
-    async fn apply_records(&mut self, Range { start, end }: Range<u64>) -> Result<(), Error> {
+    /// Returns whether it has applied any.
+    async fn apply_records(
+        &mut self,
+        Range { start, end }: Range<u64>,
+        has_source: bool,
+    ) -> Result<bool, Error> {
         let bytes = ROUND_BYTES.min(end - start);
         let _share = self.job.shared.rounds.take(bytes as usize).await;
         let (records, next) = self.with_records(|journal| journal.read(start..start + bytes))?;
+        if !has_source && records.iter().any(|it| matches!(it, Record::Copy(_))) {
+            return Ok(false);
+        }
         let count = records.len() as u64;
         if let Some(until) = self.store.state.doubts.any_key_until(self.job.now()) {
             let keys: BTreeSet<_> = records.iter().map(Record::key).cloned().collect();
@@ -128,7 +156,7 @@ impl Rounds<'_> {
         self.round(Writes::Records(start..next), records).await?;
         self.store.state.applied = next;
         self.job.status.lock().progress.applied += count;
-        Ok(())
+        Ok(true)
     }
 
     async fn settle_doubts(&mut self, Range { start, end }: Range<u64>) -> Result<(), Error> {
@@ -137,23 +165,27 @@ impl Rounds<'_> {
         let _share = self.job.shared.rounds.take(bytes as usize).await;
         let (records, next) = self.store.doubtful_keys.read(start..start + bytes)?;
         let count = records.len() as u64;
-        self.round(Writes::Doubts(start..next), records).await?;
-        self.store.state.doubts.settle(next, count);
+        if self.round(Writes::Doubts(start..next), records).await? {
+            self.store.state.doubts.settle(next, count);
+        }
         Ok(())
     }
 
-    async fn round(&mut self, in_flight: Writes, records: Vec<Record>) -> Result<(), Error> {
+    /// Returns whether it is complete. A round of records always is.
+    async fn round(&mut self, in_flight: Writes, records: Vec<Record>) -> Result<bool, Error> {
+        let may_give_up = !matches!(in_flight, Writes::Records(_));
         self.store.begin_writes(in_flight)?;
         self.trim()?;
         let (writes, unread) = last_changes(records);
         self.job.writer.write(writes).await?;
         let mut copies = Vec::new();
         for keys in unread.chunks(unread.len().div_ceil(READERS).max(LEAST_KEYS)) {
-            copies.push(copy_keys(self.job, keys.to_vec()));
+            copies.push(copy_keys(self.job, keys.to_vec(), may_give_up));
         }
-        try_join_all(copies).await?;
+        let done = try_join_all(copies).await?;
         self.is_saved = false;
-        self.store.end_writes(&self.job.writer)
+        self.store.end_writes(&self.job.writer)?;
+        Ok(!done.contains(&false))
     }
 
     /// Tells the target's tags, and then the other tasks, how far the target has come.
@@ -177,7 +209,9 @@ impl Rounds<'_> {
             state.current_at = Some(now.wall_millis.saturating_sub(age));
         }
         let is_complete = reached.read_to >= Some(self.began) || mutant!(SyncWholeBeforeRecords);
-        if is_complete || state.stage == Stage::Following {
+        // An earlier run may have missed records. Only reading the stream shows that.
+        let is_known = reached.read_to.is_some() || !state.refused.is_empty();
+        if is_complete || state.stage == Stage::Following && is_known {
             self.job
                 .pair
                 .lease
@@ -198,10 +232,10 @@ impl Rounds<'_> {
         let doubts = state.doubts.offsets();
         let (applied, needed) = *self.confirmed_at.get_or_insert((state.applied, doubts.end));
         // While writers go on, new doubts may never cease. They are about writes after the start.
-        if state.applied > applied && doubts.start >= needed {
-            return true;
-        }
-        let Some(due) = state.doubts.last_due() else {
+        let are_later = state.applied > applied && doubts.start >= needed;
+        let last_due = state.doubts.last_due().filter(|_| !are_later);
+        // A late put of a scan could replace what a program writes after the switch.
+        let Some(due) = last_due.max(state.doubts.any_key_until(self.job.now())) else {
             return true;
         };
         if (self.explained_until..due).contains(&self.job.now()) {
@@ -268,12 +302,29 @@ impl Rounds<'_> {
     }
 }
 
-async fn copy_keys(job: &Job, mut keys: Vec<Key>) -> Result<(), Error> {
+fn is_available(stored: &Reach, now: u64) -> bool {
+    stored
+        .read_to
+        .is_some_and(|moment| now <= moment + AVAILABLE_MILLIS)
+}
+
+/// Returns whether it has copied all. It gives up only in a read, so no write is left under way.
+async fn copy_keys(job: &Job, mut keys: Vec<Key>, may_give_up: bool) -> Result<bool, Error> {
     while !keys.is_empty() {
-        let mut found = job.source_items.get(&mut keys).await?;
+        // A read that only waits for `--read-units` must go on, or it might never succeed.
+        let outage = async {
+            sleep(READ_TIMEOUT).await;
+            job.wait_until(|status| !is_available(&status.stored, job.now()))
+                .await;
+        };
+        let mut found = tokio::select! {
+            biased;
+            found = job.source_items.get(&mut keys) => found?,
+            () = outage, if may_give_up => return Ok(false),
+        };
         job.writer.write(mem::take(&mut found.items)).await?;
     }
-    Ok(())
+    Ok(true)
 }
 
 /// The last change of each key: the writes, and the keys whose items must first be read.

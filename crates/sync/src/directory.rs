@@ -175,6 +175,19 @@ impl Folder {
         })
     }
 
+    /// Removes a table's folder. It is renamed first, so that a kill leaves no half table.
+    pub(crate) fn remove(&self) -> Result<(), Error> {
+        self.access("", |_| {
+            let removed = self.path.with_file_name("removed");
+            if removed.exists() {
+                fs::remove_dir_all(&removed)?;
+            }
+            fs::rename(&self.path, &removed)?;
+            self.path.parent().map_or(Ok(()), sync_folder)?;
+            fs::remove_dir_all(removed)
+        })
+    }
+
     fn list(&self) -> Result<Vec<String>, Error> {
         self.access("", list)
     }

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
+use crate::lease::LAST_TAG_TIMEOUT;
 use crate::shared::{Job, Shared, joined};
 use crate::state::{Stage, Store};
 use crate::tables::{self, Pair};
@@ -60,9 +61,26 @@ async fn attempt(shared: &Arc<Shared>, pair: &Pair, store: &mut Store) -> Result
     tasks.spawn(refresh_tags(Arc::clone(&job)));
     let ended = work(&job, store, &mut tasks).await;
     tasks.shutdown().await;
+    note_gaps(&job, ended.as_ref().err()).await;
     job.publish(&store.state);
     job.report();
     ended
+}
+
+/// Tells a later promotion if the work has ended with missed records or refused items.
+pub(crate) async fn note_gaps(job: &Job, error: Option<&Error>) {
+    let has_gaps =
+        matches!(error, Some(Error::Missed(_))) || !job.writer.outcomes().refused.is_empty();
+    if has_gaps
+        && timeout(LAST_TAG_TIMEOUT, job.pair.lease.set_whole(false))
+            .await
+            .is_err()
+    {
+        job.shared.context.watcher.warn(&format!(
+            "{}: the target does not answer, so --promote may take this copy for whole",
+            job.pair.name
+        ));
+    }
 }
 
 type Tasks = JoinSet<Result<Infallible, Error>>;
@@ -121,6 +139,9 @@ async fn interruption(job: &Job, tasks: &mut Tasks) -> Result<Ended, Error> {
 
 /// Fixes the positions from which the records correct the copy.
 async fn start(job: &Job, store: &mut Store) -> Result<(), Error> {
+    if store.state.must_prune {
+        job.pair.lease.set_whole(false).await?;
+    }
     // Such a write can be older than the positions. Then no record would correct it.
     if let Some(until) = store.state.doubts.any_key_until(job.now()) {
         job.explain_wait(until);

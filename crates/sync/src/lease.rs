@@ -13,13 +13,15 @@ use tokio::sync::Mutex;
 use crate::Error;
 use crate::description::Description;
 use crate::side::{Backoff, Side};
-use crate::tags::{PROMOTED, Tags, WHOLE};
+use crate::tags::{DELETED, PROMOTED, Tags, WHOLE};
 
 const TERM_MILLIS: u64 = 3000;
 /// The time for a write that left at the end of a term.
 const MARGIN_MILLIS: u64 = 2000;
 /// How long other servers may show old tags. AWS states no bound.
 const STALE_MILLIS: u64 = 25_000;
+/// How long a table that ends tries to leave a tag. The next run tries again.
+pub(crate) const LAST_TAG_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn stale_millis(table: &Description) -> u64 {
     if table.is_ours() { 0 } else { STALE_MILLIS }
@@ -108,6 +110,12 @@ impl Lease {
     pub(crate) async fn set_whole(&self, is_whole: bool) -> Result<(), Error> {
         let value = if is_whole { self.id() } else { "no" };
         self.tag(Tags::default().with(WHOLE, value)).await
+    }
+
+    /// Tells a later promotion that the source has deleted the table.
+    pub(crate) async fn set_deleted(&self) -> Result<(), Error> {
+        let value = format!("{DELETED}{}", self.id());
+        self.tag(Tags::default().with(WHOLE, &value)).await
     }
 
     pub(crate) async fn tag(&self, tags: Tags) -> Result<(), Error> {

@@ -15,6 +15,7 @@
 mod mutant;
 
 mod apply;
+mod backlog;
 mod copy;
 mod description;
 mod directory;

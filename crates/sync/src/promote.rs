@@ -77,8 +77,11 @@ impl Follower {
             None if is_named => return Err(description::missing(target, name)),
             None => return Ok(None),
         };
-        let is_partial =
-            |tags: &Tags| !force && tags.owner().is_some_and(|it| tags.get(WHOLE) != Some(it));
+        let is_partial = |tags: &Tags| {
+            !force
+                && !tags.is_source_deleted()
+                && tags.owner().is_some_and(|it| tags.get(WHOLE) != Some(it))
+        };
         let mut tags = Tags::read(target, &table).await?;
         // The copy may have ended a moment ago.
         let visible_at = target.now_millis() + lease::stale_millis(&table);
@@ -93,8 +96,13 @@ impl Follower {
         }
         if is_partial(&tags) {
             return Err(Error::Unfit(format!(
-                "the copy of table `{name}` is not whole: let sync finish it, or accept missing items with --force"
+                "the copy of table `{name}` is not whole (it is unfinished, items were refused, or sync has missed records): let sync finish or repair it, or accept missing items with --force"
             )));
+        }
+        if tags.is_source_deleted() {
+            let text =
+                format!("{name}: the source has deleted this table, and its copy may lack items");
+            target.context().watcher.warn(&text);
         }
         let is_followed = tags
             .get(OWNER)

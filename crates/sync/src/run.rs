@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -14,7 +15,9 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::apply::ALL_ROUND_BYTES;
+use crate::description::Description;
 use crate::directory::{Directory, Folder};
+use crate::lease::LAST_TAG_TIMEOUT;
 use crate::limits::Memory;
 use crate::shared::{Shared, joined};
 use crate::side::Side;
@@ -22,7 +25,7 @@ use crate::state::Store;
 use crate::stream::Limits;
 use crate::tables::{self, Pair};
 use crate::write::ALL_REQUEST_BYTES;
-use crate::{Context, Error, Options, Progress, Server, follow};
+use crate::{Context, Error, Options, Progress, Server, backlog, follow};
 
 /// How many tables are checked or created at once.
 const PARALLEL_OPENS: usize = 8;
@@ -67,10 +70,22 @@ pub async fn run(
         requests: Arc::new(Memory::new(ALL_REQUEST_BYTES)),
         running: Mutex::default(),
     });
+    for name in &context.tables {
+        context.watcher.progress(name, &Progress::default());
+    }
+    let mut backlogs = Vec::new();
+    for folder in known.values() {
+        backlogs.push(backlog::run(&shared, directory.id(), folder.clone()));
+    }
+    join_all(backlogs)
+        .await
+        .into_iter()
+        .collect::<Result<(), _>>()?;
     let mut catalog = Catalog {
         shared: Arc::clone(&shared),
         directory,
         known,
+        listed: BTreeSet::new(),
     };
     let Some(opened) = stop.run_until_cancelled(catalog.open_first()).await else {
         return Ok(Ended::Stopped);
@@ -119,6 +134,7 @@ async fn supervise(
 async fn run_table(shared: Arc<Shared>, (pair, store): Opened) -> Result<Ended, Error> {
     match Box::pin(follow::table(&shared, &pair, store)).await {
         Err(error) if has_left(&shared, &pair.name, &error).await => {
+            let _ = timeout(LAST_TAG_TIMEOUT, pair.lease.set_deleted()).await;
             warn_deleted(&shared, &pair.name);
             shared.running.lock().remove(&pair.name);
             Ok(Ended::CaughtUp)
@@ -145,6 +161,12 @@ async fn has_left(shared: &Shared, name: &str, error: &Error) -> bool {
     }
 }
 
+async fn is_new_again(shared: &Shared, store: &Store) -> bool {
+    let (name, known) = (&store.state.table, &store.state.identities);
+    shared.context.tables.is_empty()
+        && tables::is_new_again(&shared.source, &shared.target, name, known).await == Ok(true)
+}
+
 fn warn_deleted(shared: &Shared, name: &str) {
     shared.context.watcher.forget(name);
     shared.context.watcher.warn(&format!(
@@ -158,39 +180,57 @@ struct Catalog {
     shared: Arc<Shared>,
     directory: Directory,
     known: BTreeMap<String, Folder>,
+    /// The names at the last look.
+    listed: BTreeSet<String>,
 }
 
 impl Catalog {
-    /// Opens the tables that exist at the start. No item is written unless all of them fit.
+    /// Returns the tables that don't run, and shows them as starting until they are deleted.
+    async fn list(&mut self) -> Result<Vec<String>, Error> {
+        let (shared, watcher) = (&self.shared, &self.shared.context.watcher);
+        let mut names = tables::names(&shared.source).await?;
+        let listed = names.iter().cloned().collect();
+        for name in self.listed.difference(&listed) {
+            watcher.forget(name);
+        }
+        self.listed = listed;
+        names.retain(|name| !shared.running.lock().contains_key(name));
+        for name in &names {
+            watcher.progress(name, &Progress::default());
+        }
+        Ok(names)
+    }
+
+    /// Opens the tables that the run begins with. None is copied unless all of them fit.
     async fn open_first(&mut self) -> Result<Vec<Opened>, Error> {
         let shared = Arc::clone(&self.shared);
         let takes_all = shared.context.tables.is_empty();
-        for name in &shared.context.tables {
-            shared.context.watcher.progress(name, &Progress::default());
+        let mut new = self.list().await?;
+        let mut old = new.clone();
+        old.retain(|name| self.known.contains_key(name));
+        // It may be another server. Nothing else would show that, or a promotion of the target.
+        if takes_all && old.is_empty() && !self.known.is_empty() {
+            return Err(Error::Unfit(format!(
+                "{} has none of the tables that {} follows; check --from, or give --state a \
+                 new directory",
+                shared.source,
+                shared.options.state.display()
+            )));
         }
-        let names: BTreeSet<_> = tables::names(&shared.source).await?.into_iter().collect();
-        for name in &names {
-            shared.context.watcher.progress(name, &Progress::default());
+        let mut options = shared.options.clone();
+        if new.is_empty() && options.until_caught_up {
+            return Err(Error::NoTable(format!(
+                "{} has no tables: check --from",
+                shared.source
+            )));
         }
-        let (old, new): (Vec<_>, Vec<_>) = names
-            .into_iter()
-            .partition(|name| self.known.contains_key(name));
+        // A promoted table must end the run before another one is created.
+        let mut opened = self.open(old, &options).await?;
+        new.retain(|name| !self.known.contains_key(name));
         if takes_all {
-            // It may be another server. Nothing else would show that, or a promotion of the target.
-            if old.is_empty() && !self.known.is_empty() {
-                return Err(Error::Unfit(format!(
-                    "{} has none of the tables that {} follows; check --from, or give --state a \
-                     new directory",
-                    shared.source,
-                    shared.options.state.display()
-                )));
-            }
-            for name in self.known.keys().filter(|name| !old.contains(name)) {
-                warn_deleted(&shared, name);
-            }
+            self.note_deleted().await?;
         }
         // A flag that stays in a service's command must not take a table months later.
-        let mut options = shared.options.clone();
         if takes_all && options.adopt && self.directory.has_adopted_all() {
             options.adopt = false;
             if !new.is_empty() {
@@ -199,15 +239,37 @@ impl Catalog {
                 );
             }
         }
-        // A promoted table must end the run before another one is created.
-        let mut opened = self.open(old, &options).await?;
-        opened.extend(self.open(new, &options).await?);
+        // A standby leaves new tables to `discover`, where they hold up no other.
+        if !takes_all || self.known.is_empty() || options.until_caught_up || options.adopt {
+            opened.extend(self.open(new, &options).await?);
+        }
         if takes_all && options.adopt && !opened.is_empty() {
             self.directory.note_adopted_all()?;
         }
         Ok(opened)
     }
 
+    /// Marks the copies of the known tables that did not open, because the source has deleted them.
+    async fn note_deleted(&self) -> Result<(), Error> {
+        let (shared, id) = (&self.shared, self.directory.id());
+        for (name, folder) in &self.known {
+            if shared.running.lock().contains_key(name) {
+                continue;
+            }
+            let state = Store::load(folder.clone(), &shared.context.clock)?.state;
+            let marking = async {
+                match tables::open_target(&shared.target, name, id, &state.identities).await? {
+                    Some(pair) => pair.lease.set_deleted().await,
+                    None => Ok(()),
+                }
+            };
+            let _ = timeout(LAST_TAG_TIMEOUT, marking).await;
+            warn_deleted(shared, name);
+        }
+        Ok(())
+    }
+
+    /// Forgets a known table that is new again, so that the next call opens it.
     async fn open(&mut self, names: Vec<String>, options: &Options) -> Result<Vec<Opened>, Error> {
         let (shared, id) = (&*self.shared, &self.directory.id().to_owned());
         let clock = &shared.context.clock;
@@ -225,7 +287,7 @@ impl Catalog {
             });
         }
         let mut openings = stream::iter(openings).buffer_unordered(PARALLEL_OPENS);
-        let mut opened = Vec::new();
+        let (mut opened, mut unmatched) = (Vec::new(), Vec::new());
         while let Some((name, pair, store)) = openings.next().await {
             match (pair, store) {
                 (Ok(pair), Some(store)) => opened.push((pair, store)),
@@ -233,6 +295,11 @@ impl Catalog {
                     let store = Store::create(self.directory.add_table()?, &pair, clock)?;
                     self.known.insert(name, store.folder.clone());
                     opened.push((pair, store));
+                }
+                (Err(error @ Error::Replaced(_)), Some(store))
+                    if is_new_again(shared, &store).await =>
+                {
+                    unmatched.push((store, error));
                 }
                 (Err(error), _) if has_left(shared, &name, &error).await => {
                     shared.context.watcher.forget(&name);
@@ -244,6 +311,14 @@ impl Catalog {
             .iter()
             .map(|(pair, _)| (pair.name.clone(), pair.lease.clone()));
         shared.running.lock().extend(leases);
+        for (store, error) in unmatched {
+            // Only another table's lease shows that the target was not promoted.
+            if shared.running.lock().is_empty() {
+                return Err(error);
+            }
+            store.folder.remove()?;
+            self.known.remove(&store.state.table);
+        }
         Ok(opened)
     }
 
@@ -257,9 +332,10 @@ impl Catalog {
         };
         let mut warned = BTreeMap::new();
         loop {
-            sleep(LIST_PAUSE).await;
-            for name in tables::names(&shared.source).await? {
-                if shared.running.lock().contains_key(&name) {
+            for name in self.list().await? {
+                if let Ok(Some(from)) = Description::now(&shared.source, &name).await
+                    && from.table["TableStatus"] == "CREATING"
+                {
                     continue;
                 }
                 // After a promotion, the old primary must not create a table in the new one.
@@ -284,6 +360,7 @@ impl Catalog {
                     }
                 }
             }
+            sleep(LIST_PAUSE).await;
         }
     }
 }

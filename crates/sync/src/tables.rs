@@ -140,6 +140,57 @@ pub(crate) async fn open(
     Ok(pair)
 }
 
+/// A pair that serves only to write the target, if that is still the known table.
+pub(crate) async fn open_target(
+    target: &Side,
+    name: &str,
+    id: &str,
+    known: &Identities,
+) -> Result<Option<Pair>, Error> {
+    let found = Description::now(target, name).await?;
+    Ok(found
+        .filter(|to| to.identity() == known.target)
+        .map(|to| Pair {
+            name: name.to_owned(),
+            schema: to.schema.clone(),
+            stream_arn: String::new(),
+            items: 0,
+            identities: known.clone(),
+            repair: false,
+            had_other_owner: false,
+            source_is_ours: false,
+            target_is_ours: to.is_ours(),
+            lease: Lease::new(target, &to, id),
+        }))
+}
+
+/// Waits for the source, and tells whether it has the known table with a stream.
+pub(crate) async fn has_source(
+    source: &Side,
+    name: &str,
+    known: &Identities,
+) -> Result<bool, Error> {
+    let Some(from) = Description::now(source, name).await? else {
+        return Ok(false);
+    };
+    // A router may describe a table from its cache, but `open` also needs the tags.
+    Tags::read(source, &from).await?;
+    Ok(from.identity() == known.source && from.stream().is_some())
+}
+
+/// Whether both known tables are gone, and only the source has a new one with their name.
+pub(crate) async fn is_new_again(
+    source: &Side,
+    target: &Side,
+    name: &str,
+    known: &Identities,
+) -> Result<bool, Error> {
+    Ok(Description::now(target, name).await?.is_none()
+        && Description::now(source, name)
+            .await?
+            .is_some_and(|it| it.identity() != known.source))
+}
+
 /// Brings the target's tags up to date with the source's settings.
 pub(crate) async fn refresh(source: &Side, pair: &Pair) -> Result<(), Error> {
     match Description::find(source, &pair.name).await? {

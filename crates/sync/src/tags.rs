@@ -15,6 +15,8 @@ use crate::side::Side;
 pub(crate) const OWNER: &str = "minidynamo:sync";
 /// The owner's id once its copy is whole. So a new owner does not inherit it.
 pub(crate) const WHOLE: &str = "minidynamo:sync-whole";
+/// Comes before the id in [`WHOLE`] once the source has deleted the table.
+pub(crate) const DELETED: &str = "deleted-";
 /// The id of the owner that the last promotion has ended. It stays.
 pub(crate) const PROMOTED: &str = "minidynamo:sync-promoted";
 /// The view of the source's stream.
@@ -129,6 +131,11 @@ impl Tags {
     /// Who may write. A late request that sets a promoted owner's tag again has no effect.
     pub(crate) fn owner(&self) -> Option<&str> {
         self.get(OWNER).filter(|it| self.get(PROMOTED) != Some(it))
+    }
+
+    pub(crate) fn is_source_deleted(&self) -> bool {
+        let id = self.get(WHOLE).and_then(|it| it.strip_prefix(DELETED));
+        id.is_some() && id == self.owner()
     }
 
     /// The identities of the tables whose changes reach this one.

@@ -32,5 +32,6 @@ mod mock;
 mod positions;
 mod simulation;
 mod sites;
+mod standby;
 mod time;
 mod verifying;

@@ -89,6 +89,7 @@ impl Mock {
 pub struct Screen {
     pub lines: Mutex<Vec<String>>,
     pub differences: Mutex<Vec<(Value, Difference)>>,
+    pub phases: Mutex<BTreeMap<String, Phase>>,
     progress: Mutex<Progress>,
 }
 
@@ -102,7 +103,12 @@ impl Watcher for Screen {
         self.say(&format!("warning: {text}"));
     }
 
+    fn forget(&self, table: &str) {
+        self.phases.lock().remove(table);
+    }
+
     fn progress(&self, table: &str, progress: &Progress) {
+        self.phases.lock().insert(table.into(), progress.phase);
         if table == TABLE {
             *self.progress.lock() = progress.clone();
         }

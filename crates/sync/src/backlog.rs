@@ -1,0 +1,76 @@
+//! Applies the records that an earlier run has left, while the source is gone.
+//!
+//! A table can't be opened without its source, but the directory may have the only copy of them.
+
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use crate::directory::Folder;
+use crate::shared::{Job, Shared};
+use crate::state::{Stage, Store};
+use crate::{Error, Progress, apply, follow, intake, tables};
+
+/// If the source answers in this time, the table's own task applies the records.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Ends when no record can be applied, the source answers, or the run is stopped.
+pub(crate) async fn run(shared: &Arc<Shared>, id: &str, folder: Folder) -> Result<(), Error> {
+    let context = &shared.context;
+    let mut store = Store::load(folder, &context.clock)?;
+    let (name, known) = (store.state.table.clone(), store.state.identities.clone());
+    let is_wanted = context.tables.is_empty() || context.tables.contains(&name);
+    if !is_wanted || shared.options.copy_again || store.state.stage < Stage::Completing {
+        return Ok(());
+    }
+    let (records, _) = intake::load(&store)?;
+    let waiting_bytes = records.end().saturating_sub(store.state.applied);
+    if waiting_bytes == 0 {
+        return Ok(());
+    }
+    context.watcher.progress(
+        &name,
+        &Progress {
+            waiting_bytes,
+            ..Progress::default()
+        },
+    );
+    let mut interruption = pin!(shared.stop.run_until_cancelled(async {
+        if tables::has_source(&shared.source, &name, &known).await != Ok(true) {
+            pending::<()>().await;
+        }
+    }));
+    let opening = async {
+        sleep(PATIENCE).await;
+        tables::open_target(&shared.target, &name, id, &known).await
+    };
+    let pair = tokio::select! {
+        biased;
+        _ = &mut interruption => None,
+        pair = opening => pair?,
+    };
+    let Some(pair) = pair else { return Ok(()) };
+    let job = Job::new(shared, &pair, &store.state);
+    job.status.lock().stored.end = records.end();
+    job.say("applies its waiting records without the source");
+    let records = Mutex::new(records);
+    let closing = async {
+        interruption.await;
+        job.writer.close().await
+    };
+    let (ended, is_answered) = tokio::select! {
+        biased;
+        is_answered = closing => (Ok(()), is_answered),
+        ended = apply::without_source(&job, &mut store, &records) => (ended, job.writer.close().await),
+    };
+    follow::note_gaps(&job, ended.as_ref().err()).await;
+    if is_answered {
+        store.end_writes(&job.writer)?;
+    }
+    store.save()?;
+    ended.and(records.lock().trim(store.state.applied))
+}
