@@ -27,6 +27,9 @@ const FOREIGN_GAP_MILLIS: u64 = 250;
 const IDLE_GAP_MILLIS: u64 = 1000;
 /// A record of this age is new. Its time is rounded down to seconds.
 const RECENT_MILLIS: u64 = 1500;
+/// A node of ours that is cut off answers with empty pages. So these count only for this time after
+/// a page from the shard's leader.
+const TRUST_MILLIS: u64 = 10_000;
 
 pub(super) struct Page {
     pub(super) changes: Vec<Change>,
@@ -111,6 +114,8 @@ pub(super) struct Cursor {
     limit: usize,
     is_full: bool,
     empty_pages: u32,
+    asks_leader: bool,
+    trusted_until: u64,
     due: Instant,
 }
 
@@ -130,6 +135,8 @@ impl Cursor {
             limit: if is_ours { MAX_RECORDS } else { 25 },
             is_full: false,
             empty_pages: 0,
+            asks_leader: proof == Proof::Wanted,
+            trusted_until: 0,
             due: Instant::now(),
         }
     }
@@ -230,7 +237,7 @@ impl Cursor {
     fn request(&mut self) -> Value {
         let mut request = json!({"ShardIterator": self.iterator.take(), "Limit": self.limit});
         if self.is_ours {
-            request["ConsistentRead"] = (self.step.proof == Proof::Wanted).into();
+            request["ConsistentRead"] = self.asks_leader.into();
         }
         if let Some(mark) = &self.mark {
             request["Mark"] = mark.as_str().into();
@@ -250,7 +257,12 @@ impl Cursor {
         self.is_full = count >= self.limit || bytes >= MIB / 2 || (count == 0 && number.is_some());
         let is_recent = |millis| self.is_ours && sent.wall_millis - millis <= RECENT_MILLIS;
         let count_if = |holds, pages: u32| if holds { pages.saturating_add(1) } else { 0 };
-        let is_calm = !self.is_full && written.is_none_or(is_recent);
+        if self.asks_leader {
+            self.trusted_until = sent.monotonic_millis + TRUST_MILLIS;
+        }
+        let may_be_stale =
+            self.is_ours && count == 0 && sent.monotonic_millis >= self.trusted_until;
+        let is_calm = !self.is_full && !may_be_stale && written.is_none_or(is_recent);
         step.calm_pages = count_if(is_calm, step.calm_pages);
         self.empty_pages = count_if(count == 0, self.empty_pages);
         if let Some(number) = number {
@@ -277,6 +289,7 @@ impl Cursor {
             };
         }
         self.mark = answer.mark.filter(|_| step.proof == Proof::Wanted);
+        self.asks_leader = may_be_stale || step.proof == Proof::Wanted;
         answer.records
     }
 
@@ -366,6 +379,30 @@ mod tests {
         assert_eq!(cursor.start().unwrap(), "5");
         answer(&mut cursor, removal(&json!(8)), 50);
         assert_eq!(cursor.gap_millis(), 100);
+    }
+
+    #[test]
+    fn our_empty_pages_count_only_soon_after_one_from_the_leader() {
+        let mut cursor = Cursor::new("s-1", true, None, Proof::Unwanted);
+        for (monotonic_millis, asks_leader, counts) in [
+            (0, false, false),
+            (0, true, true),
+            (TRUST_MILLIS - 1, false, true),
+            (TRUST_MILLIS, false, false),
+            (TRUST_MILLIS, true, true),
+        ] {
+            assert_eq!(cursor.request()["ConsistentRead"], asks_leader);
+            let page = serde_json::from_str(r#"{"Records": []}"#).unwrap();
+            cursor.advance(
+                page,
+                50,
+                Now {
+                    monotonic_millis,
+                    ..SENT
+                },
+            );
+            assert_eq!(cursor.step.calm_pages > 0, counts);
+        }
     }
 
     #[test]
