@@ -9,6 +9,9 @@ pub(super) fn of_exception(operation: &str, exception: &str, message: &str) -> F
         | "RequestLimitExceeded" => true,
         // Streams and tags are throttled under this name. For a table it can mean too few nodes.
         "LimitExceededException" => !matches!(operation, "CreateTable" | "UpdateTable"),
+        "ReplicatedWriteConflictException" | "RequestTimeoutException" => {
+            return Fault::Unknown(format!("{exception}: {message}"));
+        }
         _ => false,
     };
     if is_throttled {

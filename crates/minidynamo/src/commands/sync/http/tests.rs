@@ -174,6 +174,7 @@ async fn a_write_is_sent_once_and_its_fault_says_whether_it_may_have_an_effect()
         ("504 Late\r\n\r\nhush", "Unknown"),
         ("429 Slow\r\n\r\n", "Throttled"),
         (&error(500, "InternalServerError"), "Unknown"),
+        (&error(408, "RequestTimeoutException"), "Unknown"),
         (
             &error(400, "ProvisionedThroughputExceededException"),
             "Throttled",
@@ -250,6 +251,10 @@ async fn a_side_trusts_only_its_own_ca() {
         matches!(&result, Err(Fault::Denied(it)) if it.contains("--from-ca-file")),
         "{result:?}"
     );
+    // After an answer, a bad certificate is an outage of one router.
+    http.has_connected.store(true, Ordering::Relaxed);
+    let result = http.call("Scan", "{}".into()).await;
+    assert!(matches!(result, Err(Fault::Unsent(_))), "{result:?}");
 }
 
 fn role(token: &str) -> String {
