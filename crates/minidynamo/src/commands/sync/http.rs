@@ -183,7 +183,11 @@ impl Http {
         if checksum.is_some_and(|it| *it != HeaderValue::from(crc32fast::hash(&body))) {
             return Err(Fault::Unknown("an answer has a wrong checksum".to_owned()));
         }
-        if status == StatusCode::OK && body.trim_ascii_start().starts_with(b"{") {
+        let is_answer = match body.trim_ascii_start() {
+            [] => matches!(operation, "TagResource" | "UntagResource"),
+            json => json.starts_with(b"{"),
+        };
+        if status == StatusCode::OK && is_answer {
             return Ok(body.into());
         }
         Err(match exception(&body, keys) {

@@ -106,7 +106,7 @@ fn secured() -> (tempfile::NamedTempFile, tls::Secured) {
     let authority = tls::Authority::generate().unwrap();
     let ca = authority.certificate(0..1 << 32).unwrap();
     let tls::Issued { cert, key } = authority
-        .issue(&["127.0.0.1".to_owned()], 0..1 << 32)
+        .issue(&["127.0.0.1", tls::MEMBER].map(str::to_owned), 0..1 << 32)
         .unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, &ca).unwrap();
@@ -194,6 +194,10 @@ async fn a_write_is_sent_once_and_its_fault_says_whether_it_may_have_an_effect()
             "{answer}: {fault}"
         );
         assert!(mock.is_idle(), "{answer}");
+    }
+    for (operation, may_be_empty) in [("TagResource", true), ("BatchWriteItem", false)] {
+        let (result, _) = mock.exchange(&http, operation, "200 OK\r\n\r\n").await;
+        assert_eq!(result.is_ok(), may_be_empty);
     }
 }
 
