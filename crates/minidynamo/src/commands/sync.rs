@@ -30,6 +30,8 @@ use crate::{config, number, roles};
 
 /// Each thread keeps memory of its own in the allocator.
 const MAX_THREADS: usize = 4;
+/// For the files of all tables, and for looking up names.
+const MAX_BLOCKING_THREADS: usize = 8;
 
 const AFTER_HELP: &str = "\
 Keys: a side takes its profile, or ID:SECRET in MINIDYNAMO_FROM_KEY or MINIDYNAMO_TO_KEY.
@@ -107,6 +109,7 @@ pub fn run(args: &Args, client: &ClientArgs) -> Result<(), Failure> {
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(cores.min(MAX_THREADS))
+        .max_blocking_threads(MAX_BLOCKING_THREADS)
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("can't start: {error}")))?;
