@@ -27,6 +27,8 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(120);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Between two fetches, however many requests are refused.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
+/// The same after a failure, which can last until somebody logs in.
+const FAILURE_PAUSE: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
 pub(super) struct Keys {
@@ -78,7 +80,7 @@ pub(super) struct Keyring {
 struct State {
     keys: Option<Arc<Keys>>,
     renew_at: Option<Instant>,
-    fetched_at: Option<Instant>,
+    next_fetch: Option<Instant>,
     fetch: Option<Fetch>,
 }
 
@@ -141,11 +143,11 @@ impl Keyring {
 
     /// Starts a fetch, or joins the one under way. It continues if its callers leave.
     fn fetch(self: &Arc<Self>, state: &mut State) -> Fetch {
-        let (this, last) = (Arc::clone(self), state.fetched_at);
+        let (this, due) = (Arc::clone(self), state.next_fetch);
         let start = || {
             let task = tokio::spawn(async move {
-                if let Some(last) = last {
-                    tokio::time::sleep_until(last + MIN_PAUSE).await;
+                if let Some(due) = due {
+                    tokio::time::sleep_until(due).await;
                 }
                 this.store(this.provider.fetch().await)
             });
@@ -163,7 +165,8 @@ impl Keyring {
             .as_ref()
             .map_or(Some(RETRY_INTERVAL), Keys::renew_after);
         state.renew_at = pause.and_then(|pause| now.checked_add(pause));
-        (state.fetch, state.fetched_at) = (None, Some(now));
+        let least = fetched.as_ref().map_or(FAILURE_PAUSE, |_| MIN_PAUSE);
+        (state.fetch, state.next_fetch) = (None, Some(now + least));
         let Self { origin, advice, .. } = self;
         match fetched {
             Ok(keys) => Ok(Arc::clone(state.keys.insert(Arc::new(keys)))),
