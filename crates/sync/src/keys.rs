@@ -21,9 +21,19 @@ impl Key {
     }
 }
 
+/// The same JSON, with escapes for what a terminal or a one-line message would change.
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        let mut last = '{';
+        for c in self.0.chars() {
+            if c.is_control() || (c.is_whitespace() && (c != ' ' || last == ' ')) {
+                write!(f, "\\u{:04x}", u32::from(c))?;
+            } else {
+                write!(f, "{c}")?;
+            }
+            last = c;
+        }
+        Ok(())
     }
 }
 
@@ -124,6 +134,12 @@ impl<'de> Visitor<'de> for &Schema {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_is_shown_as_json_that_survives_a_terminal() {
+        let key = Key("{\"id\":{\"S\":\"é \u{9b}  \u{a0}\"}}".into());
+        assert_eq!(key.to_string(), r#"{"id":{"S":"é \u009b \u0020\u00a0"}}"#);
+    }
 
     #[test]
     fn a_key_has_one_spelling() {

@@ -149,7 +149,15 @@ impl Follower {
             .await
             .and(expiry)
         {
-            Ok(()) => self.untag(&tags.notes()).await,
+            // A repeated promotion finds no notes.
+            Ok(()) if tags.get(VIEW).is_none() => self.untag(&tags.notes()).await,
+            Ok(()) => {
+                let expiry = tags.expiry();
+                let expiry = expiry.map_or("stays off".to_owned(), |it| format!("uses `{it}`"));
+                let text = format!("{name}: its stream is on, and its expiry {expiry}");
+                self.target.context().watcher.say(&text);
+                self.untag(&tags.notes()).await
+            }
             Err(Error::Refused { message, .. }) => Err(Error::Failed(format!(
                 "table `{name}` is the primary and can take writes, but {message}: repeat --promote later"
             ))),

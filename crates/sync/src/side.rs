@@ -56,7 +56,7 @@ struct Shared {
     /// In this run or an earlier one, so the address is right.
     has_answered: AtomicBool,
     has_throttled: AtomicBool,
-    outage: Mutex<Weak<()>>,
+    outage: Mutex<Option<Weak<()>>>,
 }
 
 impl Side {
@@ -188,6 +188,10 @@ impl Side {
         let result = in_time(self.0.server.call(operation, request)).await;
         if !matches!(result, Err(Fault::Unsent(_) | Fault::Unknown(_))) {
             self.0.has_answered.store(true, Relaxed);
+            let ended = self.0.outage.lock().take_if(|it| it.strong_count() == 0);
+            if ended.is_some() {
+                self.0.context.watcher.say(&format!("{self} answers again"));
+            }
         }
         result
     }
@@ -218,7 +222,9 @@ impl Side {
             Fault::Unsent(reason) | Fault::Unknown(reason) => {
                 if self.0.has_answered.load(Relaxed) {
                     if lasts && self.join_outage(backoff) {
-                        watcher.warn(&format!("{self} is unavailable ({reason}): waiting for it"));
+                        watcher.warn(&format!(
+                            "{self} is unavailable for {operation} ({reason}): waiting for it"
+                        ));
                     }
                 } else if lasts && self.0.started.elapsed() >= FIRST_CONTACT {
                     return Err(Error::Unreachable(format!(
@@ -234,9 +240,11 @@ impl Side {
     /// Returns whether the outage is new.
     fn join_outage(&self, backoff: &mut Backoff) -> bool {
         let mut outage = self.0.outage.lock();
-        let present = outage.upgrade();
+        let present = outage.as_ref().and_then(Weak::upgrade);
         let is_new = present.is_none();
-        *outage = Arc::downgrade(backoff.outage.insert(present.unwrap_or_default()));
+        *outage = Some(Arc::downgrade(
+            backoff.outage.insert(present.unwrap_or_default()),
+        ));
         is_new
     }
 }

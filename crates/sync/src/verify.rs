@@ -271,7 +271,7 @@ impl Comparison {
                             self.side
                                 .context()
                                 .watcher
-                                .differs(&self.name, key.as_str(), how);
+                                .differs(&self.name, &key.to_string(), how);
                         } else {
                             self.enough.cancel();
                         }

@@ -50,6 +50,7 @@ fn an_outage_only_delays_also_across_a_restart() {
             side.heal();
             run.until(|| sites.equal()).await;
             sleep(MINUTE).await;
+            assert!(sites.lines_with("answers again") > 0);
         }
     });
 }
