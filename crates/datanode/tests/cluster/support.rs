@@ -182,7 +182,10 @@ impl Cluster {
 
     pub(crate) fn options(&self, number: usize) -> Options {
         let coordination: Arc<dyn Connect> = self.coordination.clone();
-        Options::new(coordination, self.data_dir(number), listen_anywhere())
+        let mut options = Options::new(coordination, self.data_dir(number), listen_anywhere());
+        // By default, a copy needs up to 40 GiB of this machine's disk to be free.
+        options.min_free_bytes = Some(0);
+        options
     }
 
     /// Starts a node on a copy of a running node's directory.
