@@ -1,7 +1,7 @@
 //! The right to write a target.
 //!
 //! A `sync` writes only within [`TERM_MILLIS`] after it has asked for the target's tags and found
-//! its own id. Whoever takes that tag away waits for longer, and then knows that the writes have
+//! its own id. A promotion removes that tag and waits for longer. It then knows that the writes have
 //! stopped.
 
 use std::sync::Arc;

@@ -27,7 +27,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(120);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Between two fetches, however many requests are refused.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-/// The same after a failure, which can last until somebody logs in.
+/// The same after a failure, which can last until the user logs in.
 const FAILURE_PAUSE: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
