@@ -31,7 +31,11 @@ pub enum Fault {
     /// The request may have had an effect, or may still have one.
     #[error("{0}")]
     Unknown(String),
-    /// The keys, their rights or the certificate are wrong. The text says what to do.
+    /// The request was not sent, for lack of keys or of a trusted certificate. That is a mistake
+    /// until the side has answered once, and then an outage. The text says what to do.
+    #[error("{0}")]
+    Unsecured(String),
+    /// The keys or their rights are wrong. The text says what to do.
     #[error("{0}")]
     Denied(String),
     /// The server refused the request.
@@ -42,4 +46,14 @@ pub enum Fault {
         /// The server's text.
         message: String,
     },
+}
+
+impl Fault {
+    /// Whether the server may be out of reach.
+    pub fn is_outage(&self) -> bool {
+        matches!(
+            self,
+            Self::Unsent(_) | Self::Unknown(_) | Self::Unsecured(_)
+        )
+    }
 }

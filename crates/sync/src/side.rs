@@ -186,7 +186,7 @@ impl Side {
         request: Bytes,
     ) -> Result<Bytes, Fault> {
         let result = in_time(self.0.server.call(operation, request)).await;
-        if !matches!(result, Err(Fault::Unsent(_) | Fault::Unknown(_))) {
+        if !result.as_ref().is_err_and(Fault::is_outage) {
             self.0.has_answered.store(true, Relaxed);
             let ended = self.0.outage.lock().take_if(|it| it.strong_count() == 0);
             if ended.is_some() {
@@ -205,8 +205,11 @@ impl Side {
     ) -> Result<(), Error> {
         let lasts = backoff.pauses >= QUIET_FAILURES;
         let watcher = &self.0.context.watcher;
+        let has_answered = self.0.has_answered.load(Relaxed);
+        let denied = |reason| Err(Error::Denied(format!("{self}: {reason}")));
         match fault {
-            Fault::Denied(reason) => return Err(Error::Denied(format!("{self}: {reason}"))),
+            Fault::Denied(reason) => return denied(reason),
+            Fault::Unsecured(reason) if !has_answered => return denied(reason),
             Fault::Refused { exception, message } => {
                 let message = format!("{self} refused {operation}: {exception}: {message}");
                 return Err(Error::Refused { exception, message });
@@ -219,8 +222,8 @@ impl Side {
                     ));
                 }
             }
-            Fault::Unsent(reason) | Fault::Unknown(reason) => {
-                if self.0.has_answered.load(Relaxed) {
+            Fault::Unsent(reason) | Fault::Unknown(reason) | Fault::Unsecured(reason) => {
+                if has_answered {
                     if lasts && self.join_outage(backoff) {
                         watcher.warn(&format!(
                             "{self} is unavailable for {operation} ({reason}): waiting for it"

@@ -275,7 +275,7 @@ fn may_land(fault: &Fault, writes: usize) -> bool {
         Fault::Unknown(_) => true,
         // This refusal of one write hides the outcomes of the others.
         Fault::Refused { exception, .. } => exception == COLLECTION_FULL && writes > 1,
-        Fault::Unsent(_) | Fault::Throttled(_) | Fault::Denied(_) => false,
+        Fault::Unsent(_) | Fault::Throttled(_) | Fault::Unsecured(_) | Fault::Denied(_) => false,
     }
 }
 

@@ -34,6 +34,32 @@ fn an_unreachable_side_and_wrong_keys_end_a_first_run() {
 }
 
 #[test]
+fn missing_keys_or_a_bad_certificate_end_only_a_first_run() {
+    between(&[Kind::Ours], async |sites| {
+        let unsecure = |side: &Mock| {
+            side.script(|_, _| Some(Trouble::Fails(Fault::Unsecured("give its CA".into()))));
+        };
+        for side in [&sites.source, &sites.target] {
+            unsecure(side);
+            sites.start(&[]).fails(Error::Denied, "give its CA").await;
+            side.heal();
+        }
+        let mut run = sites.follow().await;
+        for side in [&sites.source, &sites.target] {
+            sites.screen.lines.lock().clear();
+            unsecure(side);
+            sites.source.fill(0..10, now());
+            run.until(|| sites.lines_with("give its CA") == 1).await;
+            run.stop().await;
+            run = sites.start(&[]);
+            run.until(|| sites.lines_with("give its CA") == 2).await;
+            side.heal();
+            run.until(|| sites.equal()).await;
+        }
+    });
+}
+
+#[test]
 fn an_outage_only_delays_also_across_a_restart() {
     between(&[Kind::Aws, Kind::Ours], async |sites| {
         let mut run = sites.follow().await;

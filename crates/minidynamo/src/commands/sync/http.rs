@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
@@ -51,7 +51,6 @@ pub(super) struct Http {
     endpoints: Vec<Endpoint>,
     /// The endpoint in use, modulo their number.
     current: AtomicUsize,
-    has_connected: AtomicBool,
     region: String,
     keyring: Arc<Keyring>,
     client: Client,
@@ -66,7 +65,7 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     fn end(mut self, result: &Result<Bytes, Fault>) {
-        self.is_answered = !matches!(result, Err(Fault::Unsent(_) | Fault::Unknown(_)));
+        self.is_answered = !result.as_ref().is_err_and(Fault::is_outage);
     }
 }
 
@@ -94,7 +93,6 @@ impl Http {
             },
             flag: side.flag,
             current: AtomicUsize::new(0),
-            has_connected: AtomicBool::new(false),
             region: keys::region(side)?,
             keyring: Keyring::of(side)?,
             client: client(side, &endpoints)?,
@@ -138,14 +136,9 @@ impl Http {
     fn unconnected(&self, error: reqwest::Error) -> Fault {
         let (cause, flag) = (cause(error), self.flag);
         if cause.contains("certificate") {
-            let text =
-                format!("{cause}: check the host's name, and give its CA with --{flag}-ca-file");
-            // Then the settings are right. Another router may work, or this one after a renewal.
-            if self.has_connected.load(Ordering::Relaxed) {
-                Fault::Unsent(text)
-            } else {
-                Fault::Denied(text)
-            }
+            Fault::Unsecured(format!(
+                "{cause}: check the host's name, and give its CA with --{flag}-ca-file"
+            ))
         } else if cause.contains("corrupt message") {
             Fault::Unsent(
                 "it does not answer with TLS: check the port, or write http://".to_owned(),
@@ -161,7 +154,6 @@ impl Http {
         mut response: Response,
         keys: &Keys,
     ) -> Result<Bytes, Fault> {
-        self.has_connected.store(true, Ordering::Relaxed);
         let status = response.status();
         let limit = if status == StatusCode::OK {
             MAX_ANSWER_BYTES

@@ -170,11 +170,7 @@ impl Keyring {
         let Self { origin, advice, .. } = self;
         match fetched {
             Ok(keys) => Ok(Arc::clone(state.keys.insert(Arc::new(keys)))),
-            // A provider that has worked has an outage, or waits for a new login.
-            Err(why) if state.keys.is_some() => {
-                Err(Fault::Unsent(format!("can't renew {origin}: {why}")))
-            }
-            Err(why) => Err(Fault::Denied(format!(
+            Err(why) => Err(Fault::Unsecured(format!(
                 "can't get {origin}: {why}; you can {advice}"
             ))),
         }

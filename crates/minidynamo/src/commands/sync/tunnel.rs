@@ -31,7 +31,7 @@ fn fault(operation: &str, error: Error) -> Fault {
     let error = match error {
         Error::Service(error) => error,
         Error::Unreachable { cause, .. } if cause.contains("certificate") => {
-            return Fault::Denied(cause);
+            return Fault::Unsecured(cause);
         }
         Error::Unreachable { cause, .. } => return Fault::Unsent(cause),
         other => return Fault::Unknown(other.to_string()),

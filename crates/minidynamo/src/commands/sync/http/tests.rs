@@ -252,13 +252,9 @@ async fn a_side_trusts_only_its_own_ca() {
     );
     let result = http.call("Scan", "{}".into()).await;
     assert!(
-        matches!(&result, Err(Fault::Denied(it)) if it.contains("--from-ca-file")),
+        matches!(&result, Err(Fault::Unsecured(it)) if it.contains("--from-ca-file")),
         "{result:?}"
     );
-    // After an answer, a bad certificate is an outage of one router.
-    http.has_connected.store(true, Ordering::Relaxed);
-    let result = http.call("Scan", "{}".into()).await;
-    assert!(matches!(result, Err(Fault::Unsent(_))), "{result:?}");
 }
 
 fn role(token: &str) -> String {
@@ -275,7 +271,7 @@ async fn the_role_of_an_instance_is_asked_only_if_allowed_and_again_after_its_ke
     let allowed = format!("{forbidden} AWS_EC2_METADATA_DISABLED=false");
     assert!(matches!(
         mock.as_aws(&forbidden).prepare().await,
-        Err(Fault::Denied(_))
+        Err(Fault::Unsecured(_))
     ));
     open(&mock.url, &allowed).prepare().await.unwrap();
     assert!(metadata.is_idle());

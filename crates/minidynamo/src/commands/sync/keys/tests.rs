@@ -146,7 +146,7 @@ async fn keys_are_renewed_halfway_and_serve_while_that_fails() {
         keyring.state.lock().renew_at = Some(Instant::now());
         assert_eq!(keyring.ready().unwrap().id, "old");
         let fetch = keyring.state.lock().fetch.clone().unwrap();
-        assert!(matches!(fetch.await, Ok(_) | Err(Fault::Unsent(_))));
+        assert!(matches!(fetch.await, Ok(_) | Err(Fault::Unsecured(_))));
         assert_eq!(keyring.ready().unwrap().id, used);
     }
 }
