@@ -188,7 +188,7 @@ async fn execute(args: &Args, client: &ClientArgs, report: &Arc<Report>) -> Resu
         return match differences {
             0 => Ok(()),
             _ => Err(Failure::new(
-                "the target differs from the source: let `sync` catch up, or run it with --copy-again",
+                "the target differs from the source: let `sync` catch up, and correct any items that it names as refused; if differences stay, run it with --copy-again",
             )),
         };
     }

@@ -26,22 +26,23 @@ pub(super) struct Report {
     printed: Mutex<Printed>,
 }
 
-/// The last line of each table.
+/// The last line of each table: its phase, whether it had refused items, and its time.
 #[derive(Default)]
-struct Printed(BTreeMap<String, (Phase, Instant)>);
+struct Printed(BTreeMap<String, ((Phase, bool), Instant)>);
 
 impl Printed {
     /// Whether the table gets another line.
-    fn admit(&mut self, table: &str, phase: Phase, now: Instant) -> bool {
-        let interval = match phase {
+    fn admit(&mut self, table: &str, progress: &Progress, now: Instant) -> bool {
+        let state = (progress.phase, progress.refused > 0);
+        let interval = match progress.phase {
             Phase::Starting => return false,
             Phase::Following => FOLLOW_INTERVAL,
             _ => SCAN_INTERVAL,
         };
         let last = self.0.get(table);
-        let is_due = last.is_none_or(|&(shown, at)| shown != phase || now >= at + interval);
+        let is_due = last.is_none_or(|&(shown, at)| shown != state || now >= at + interval);
         if is_due {
-            self.0.insert(table.to_owned(), (phase, now));
+            self.0.insert(table.to_owned(), (state, now));
         }
         is_due
     }
@@ -134,12 +135,7 @@ impl Watcher for Report {
         self.tables
             .lock()
             .insert(table.to_owned(), progress.clone());
-        if self.bar.is_hidden()
-            && self
-                .printed
-                .lock()
-                .admit(table, progress.phase, Instant::now())
-        {
+        if self.bar.is_hidden() && self.printed.lock().admit(table, progress, Instant::now()) {
             let event = json!({
                 "event": "progress",
                 "table": table,
@@ -255,17 +251,25 @@ mod tests {
     #[test]
     fn a_pipe_gets_a_line_for_each_phase_and_few_others() {
         let (mut printed, start) = (Printed::default(), Instant::now());
-        for (second, phase, is_printed) in [
-            (0, Starting, false),
-            (1, Copying, true),
-            (30, Copying, false),
-            (31, Copying, true),
-            (32, Following, true),
-            (631, Following, false),
-            (632, Following, true),
+        for (second, phase, refused, is_printed) in [
+            (0, Starting, 0, false),
+            (1, Copying, 0, true),
+            (30, Copying, 0, false),
+            (31, Copying, 0, true),
+            (32, Following, 0, true),
+            (631, Following, 0, false),
+            (632, Following, 0, true),
+            (633, Following, 1, true),
+            (634, Following, 2, false),
+            (635, Following, 0, true),
         ] {
             let now = start + Duration::from_secs(second);
-            assert_eq!(printed.admit("t", phase, now), is_printed, "{second}");
+            let progress = Progress {
+                phase,
+                refused,
+                ..Progress::default()
+            };
+            assert_eq!(printed.admit("t", &progress, now), is_printed, "{second}");
         }
     }
 
