@@ -66,7 +66,7 @@ pub(crate) struct Harvest {
     pub(crate) proved_to: Option<u64>,
     /// False once it is known that the source gives no proof.
     pub(crate) can_prove: bool,
-    _memory: Vec<limits::Memory>,
+    _memory: Vec<crate::limits::Held>,
 }
 
 /// A table's place in all shards of its stream.

@@ -9,11 +9,12 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use super::limits::{MIB, Memory};
+use super::limits::MIB;
 use super::source::Source;
 use super::{After, Change, Effect, RETENTION_MILLIS};
 use crate::Error;
 use crate::keys::Schema;
+use crate::limits::Held;
 use crate::side::Backoff;
 
 pub(super) const TRIMMED: &str = "TrimmedDataAccessException";
@@ -34,7 +35,7 @@ const TRUST_MILLIS: u64 = 10_000;
 pub(super) struct Page {
     pub(super) changes: Vec<Change>,
     pub(super) bytes: usize,
-    pub(super) memory: Memory,
+    pub(super) memory: Held,
     pub(super) step: Step,
 }
 
@@ -311,7 +312,7 @@ async fn send(
     source: &Source,
     operation: &'static str,
     request: &Value,
-) -> Result<(Bytes, Memory, Now), Error> {
+) -> Result<(Bytes, Held, Now), Error> {
     let request = Bytes::from(request.to_string());
     let (mut backoff, mut is_stalled) = (Backoff::default(), false);
     loop {

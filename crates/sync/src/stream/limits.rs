@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
+
+use crate::limits::{Held, Memory};
 
 pub(super) const MIB: usize = 1 << 20;
 /// For the pages of all tables. One table gets half.
@@ -21,16 +23,16 @@ const LIST_GAP: Duration = Duration::from_millis(200);
 /// Clones share the limits.
 #[derive(Clone)]
 pub(crate) struct Limits {
-    all: Arc<Semaphore>,
-    stalled: Arc<Semaphore>,
+    all: Arc<Memory>,
+    stalled: Arc<Memory>,
     next_list: Arc<Mutex<Instant>>,
 }
 
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            all: Arc::new(Semaphore::new(ALL_BYTES)),
-            stalled: Arc::new(Semaphore::new(MAX_PAGE_BYTES)),
+            all: Arc::new(Memory::new(ALL_BYTES)),
+            stalled: Arc::new(Memory::new(MAX_PAGE_BYTES)),
             next_list: Arc::new(Mutex::new(Instant::now())),
         }
     }
@@ -39,18 +41,15 @@ impl Default for Limits {
 /// One table's part of the limits.
 pub(super) struct Share {
     limits: Limits,
-    own: Mutex<Arc<Semaphore>>,
+    own: Mutex<Memory>,
     page_bytes: AtomicUsize,
 }
-
-/// A reservation, until it is dropped.
-pub(super) struct Memory(Vec<OwnedSemaphorePermit>);
 
 impl Share {
     pub(super) fn new(limits: &Limits) -> Self {
         Self {
             limits: limits.clone(),
-            own: Mutex::new(Arc::new(Semaphore::new(ALL_BYTES / 2))),
+            own: Mutex::new(limits.all.half()),
             page_bytes: AtomicUsize::new(2 * MIB),
         }
     }
@@ -62,32 +61,25 @@ impl Share {
     }
 
     /// A shard is *stalled* if its last request failed slowly. It then competes only with its like.
-    pub(super) async fn reserve(&self, is_stalled: bool) -> Memory {
+    pub(super) async fn reserve(&self, is_stalled: bool) -> Held {
         if is_stalled {
-            return self.take(&[&self.limits.stalled]).await;
+            return self.limits.stalled.take(self.estimate()).await;
         }
         // Requests queue at the lock, so that each one uses the newest estimate.
         let own = self.own.lock().await;
-        self.take(&[&own, &self.limits.all]).await
+        own.take(self.estimate()).await
     }
 
-    async fn take(&self, pools: &[&Arc<Semaphore>]) -> Memory {
-        let bytes = (2 * self.page_bytes.load(Ordering::Relaxed)).clamp(MIB / 2, MAX_PAGE_BYTES);
-        let mut permits = Vec::new();
-        for pool in pools {
-            permits.extend(Arc::clone(pool).acquire_many_owned(bytes as u32).await);
-        }
-        Memory(permits)
+    fn estimate(&self) -> usize {
+        (2 * self.page_bytes.load(Ordering::Relaxed)).clamp(MIB / 2, MAX_PAGE_BYTES)
     }
 
     /// Shrinks a reservation to the size of its page.
-    pub(super) fn settle(&self, memory: &mut Memory, bytes: usize) {
+    pub(super) fn settle(&self, memory: &mut Held, bytes: usize) {
         let recent = self.page_bytes.load(Ordering::Relaxed);
         let recent = bytes.max(recent - recent / 32);
         self.page_bytes.store(recent, Ordering::Relaxed);
-        for permit in &mut memory.0 {
-            drop(permit.split(permit.num_permits().saturating_sub(bytes)));
-        }
+        memory.shrink_to(bytes);
     }
 }
 

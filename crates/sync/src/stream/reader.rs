@@ -9,12 +9,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::cursor::{Page, Proof};
-use super::limits::{MIB, Memory};
+use super::limits::MIB;
 use super::source::{REPLACED, Source, Status, TURNED_OFF};
 use super::tasks::{Event, Tasks};
 use super::tracker::Tracker;
 use super::{Change, Harvest, Limits, Positions};
 use crate::Error;
+use crate::limits::Held;
 use crate::side::Side;
 use crate::tables::Pair;
 
@@ -37,7 +38,7 @@ pub(crate) struct Reader {
     proof: Proof,
     read_to: Option<u64>,
     changes: Vec<Change>,
-    memory: Vec<Memory>,
+    memory: Vec<Held>,
     bytes: usize,
     harvested: Instant,
     gap: Duration,
