@@ -9,17 +9,23 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use crate::directory::Folder;
 use crate::shared::{Job, Shared};
 use crate::state::{Stage, Store};
 use crate::{Error, Progress, apply, follow, intake, tables};
 
-/// If the source answers in this time, the table's own task applies the records.
+/// If the table opens in this time, its own task applies the records.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Ends when no record can be applied, the source answers, or the run is stopped.
-pub(crate) async fn run(shared: &Arc<Shared>, id: &str, folder: Folder) -> Result<(), Error> {
+/// Ends when no record can be applied, the table is among those that `are_open`, or the run is stopped.
+pub(crate) async fn run(
+    shared: &Arc<Shared>,
+    id: &str,
+    folder: Folder,
+    are_open: &CancellationToken,
+) -> Result<(), Error> {
     let context = &shared.context;
     let mut store = Store::load(folder, &context.clock)?;
     let (name, known) = (store.state.table.clone(), store.state.identities.clone());
@@ -40,7 +46,8 @@ pub(crate) async fn run(shared: &Arc<Shared>, id: &str, folder: Folder) -> Resul
         },
     );
     let mut interruption = pin!(shared.stop.run_until_cancelled(async {
-        if tables::has_source(&shared.source, &name, &known).await != Ok(true) {
+        are_open.cancelled().await;
+        if !shared.running.lock().contains_key(&name) {
             pending::<()>().await;
         }
     }));
@@ -68,9 +75,5 @@ pub(crate) async fn run(shared: &Arc<Shared>, id: &str, folder: Folder) -> Resul
         ended = apply::without_source(&job, &mut store, &records) => (ended, job.writer.close().await),
     };
     follow::note_gaps(&job, ended.as_ref().err()).await;
-    if is_answered {
-        store.end_writes(&job.writer)?;
-    }
-    store.save()?;
-    ended.and(records.lock().trim(store.state.applied))
+    ended.and(store.close(&job.writer, is_answered, &records))
 }

@@ -117,14 +117,7 @@ async fn work(job: &Arc<Job>, store: &mut Store, tasks: &mut Tasks) -> Result<En
         closed = closing => closed,
         written = writing => (written.map(|()| Ended::CaughtUp), job.writer.close().await),
     };
-    let mut save = || {
-        if is_answered {
-            store.end_writes(&job.writer)?;
-        }
-        store.save()?;
-        records.lock().trim(store.state.applied)
-    };
-    let saved = save();
+    let saved = store.close(&job.writer, is_answered, &records);
     ended.and_then(|ended| saved.map(|()| ended))
 }
 

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -21,9 +21,9 @@ use crate::lease::LAST_TAG_TIMEOUT;
 use crate::limits::Memory;
 use crate::shared::{Shared, joined};
 use crate::side::Side;
-use crate::state::Store;
+use crate::state::{State, Store};
 use crate::stream::Limits;
-use crate::tables::{self, Pair};
+use crate::tables::{self, Identities, Pair};
 use crate::write::ALL_REQUEST_BYTES;
 use crate::{Context, Error, Options, Progress, Server, backlog, follow};
 
@@ -70,28 +70,17 @@ pub async fn run(
         requests: Arc::new(Memory::new(ALL_REQUEST_BYTES)),
         running: Mutex::default(),
     });
-    for name in &context.tables {
-        context.watcher.progress(name, &Progress::default());
-    }
-    let mut backlogs = Vec::new();
-    for folder in known.values() {
-        backlogs.push(backlog::run(&shared, directory.id(), folder.clone()));
-    }
-    join_all(backlogs)
-        .await
-        .into_iter()
-        .collect::<Result<(), _>>()?;
     let mut catalog = Catalog {
         shared: Arc::clone(&shared),
         directory,
         known,
         listed: BTreeSet::new(),
     };
-    let Some(opened) = stop.run_until_cancelled(catalog.open_first()).await else {
+    let Some(opened) = start(&shared, &mut catalog).await? else {
         return Ok(Ended::Stopped);
     };
     let mut tasks = JoinSet::new();
-    let mut ended = supervise(&shared, catalog, opened?, &mut tasks).await;
+    let mut ended = supervise(&shared, catalog, opened, &mut tasks).await;
     shared.stop.cancel();
     while let Some(result) = tasks.join_next().await {
         ended = ended.and_then(|ended| joined(result).map(|_| ended));
@@ -99,7 +88,30 @@ pub async fn run(
     ended
 }
 
-type Opened = (Pair, Store);
+type Opened = (Pair, Folder);
+
+/// Opens the first tables, and applies their backlogs meanwhile. Returns `None` after a stop.
+async fn start(shared: &Arc<Shared>, catalog: &mut Catalog) -> Result<Option<Vec<Opened>>, Error> {
+    let (id, are_open) = (catalog.directory.id().to_owned(), CancellationToken::new());
+    let mut backlogs = Vec::new();
+    for folder in catalog.known.values() {
+        let backlog = backlog::run(shared, &id, folder.clone(), &are_open);
+        backlogs.push(async { backlog.await.inspect_err(|_| shared.stop.cancel()) });
+    }
+    let opening = async { catalog.open_first().await.inspect(|_| are_open.cancel()) };
+    let (opened, applied) =
+        join(shared.stop.run_until_cancelled(opening), join_all(backlogs)).await;
+    applied.into_iter().collect::<Result<(), _>>()?;
+    let opened = opened.transpose()?;
+    if opened.is_some() && shared.context.tables.is_empty() {
+        shared
+            .stop
+            .run_until_cancelled(catalog.note_deleted())
+            .await
+            .transpose()?;
+    }
+    Ok(opened.filter(|_| !shared.stop.is_cancelled()))
+}
 
 /// Runs the tables until all have caught up, one fails, or the run is stopped.
 async fn supervise(
@@ -109,7 +121,6 @@ async fn supervise(
     tasks: &mut JoinSet<Result<Ended, Error>>,
 ) -> Result<Ended, Error> {
     let until_caught_up = shared.options.until_caught_up;
-    let takes_new_tables = shared.context.tables.is_empty() && !until_caught_up;
     let (sender, mut found) = mpsc::channel(1);
     let mut discovery = Box::pin(catalog.discover(sender));
     for table in opened {
@@ -125,13 +136,18 @@ async fn supervise(
                 }
             }
             Some(table) = found.recv() => drop(tasks.spawn(run_table(Arc::clone(shared), table))),
-            failed = &mut discovery, if takes_new_tables => match failed? {},
+            failed = &mut discovery, if takes_new_tables(shared) => match failed? {},
         }
     }
     Ok(Ended::CaughtUp)
 }
 
-async fn run_table(shared: Arc<Shared>, (pair, store): Opened) -> Result<Ended, Error> {
+fn takes_new_tables(shared: &Shared) -> bool {
+    shared.context.tables.is_empty() && !shared.options.until_caught_up
+}
+
+async fn run_table(shared: Arc<Shared>, (pair, folder): Opened) -> Result<Ended, Error> {
+    let store = Store::load(folder, &shared.context.clock)?;
     match Box::pin(follow::table(&shared, &pair, store)).await {
         Err(error) if has_left(&shared, &pair.name, &error).await => {
             let _ = timeout(LAST_TAG_TIMEOUT, pair.lease.set_deleted()).await;
@@ -161,8 +177,7 @@ async fn has_left(shared: &Shared, name: &str, error: &Error) -> bool {
     }
 }
 
-async fn is_new_again(shared: &Shared, store: &Store) -> bool {
-    let (name, known) = (&store.state.table, &store.state.identities);
+async fn is_new_again(shared: &Shared, name: &str, known: &Identities) -> bool {
     shared.context.tables.is_empty()
         && tables::is_new_again(&shared.source, &shared.target, name, known).await == Ok(true)
 }
@@ -227,9 +242,6 @@ impl Catalog {
         // A promoted table must end the run before another one is created.
         let mut opened = self.open(old, &options).await?;
         new.retain(|name| !self.known.contains_key(name));
-        if takes_all {
-            self.note_deleted().await?;
-        }
         // A flag that stays in a service's command must not take a table months later.
         if takes_all && options.adopt && self.directory.has_adopted_all() {
             options.adopt = false;
@@ -256,7 +268,7 @@ impl Catalog {
             if shared.running.lock().contains_key(name) {
                 continue;
             }
-            let state = Store::load(folder.clone(), &shared.context.clock)?.state;
+            let state = State::read(folder)?;
             let marking = async {
                 match tables::open_target(&shared.target, name, id, &state.identities).await? {
                     Some(pair) => pair.lease.set_deleted().await,
@@ -269,37 +281,41 @@ impl Catalog {
         Ok(())
     }
 
-    /// Forgets a known table that is new again, so that the next call opens it.
+    /// Forgets a known table that is new again, so that the next call opens it. It loads no
+    /// [`Store`], because a backlog may own it.
     async fn open(&mut self, names: Vec<String>, options: &Options) -> Result<Vec<Opened>, Error> {
         let (shared, id) = (&*self.shared, &self.directory.id().to_owned());
         let clock = &shared.context.clock;
         let mut openings = Vec::new();
         for name in names {
-            let folder = self.known.get(&name).cloned();
-            let store = folder
-                .map(|folder| Store::load(folder, clock))
-                .transpose()?;
+            let known = match self.known.get(&name) {
+                Some(folder) => Some((folder.clone(), State::read(folder)?.identities)),
+                None => None,
+            };
             openings.push(async move {
-                let known = store.as_ref().map(|store| &store.state.identities);
-                let pair =
-                    tables::open(&shared.source, &shared.target, &name, id, known, options).await;
-                (name, pair, store)
+                let (source, target) = (&shared.source, &shared.target);
+                let identities = known.as_ref().map(|(_, identities)| identities);
+                let pair = tables::open(source, target, &name, id, identities, options).await;
+                (name, pair, known)
             });
         }
         let mut openings = stream::iter(openings).buffer_unordered(PARALLEL_OPENS);
-        let (mut opened, mut unmatched) = (Vec::new(), Vec::new());
-        while let Some((name, pair, store)) = openings.next().await {
-            match (pair, store) {
-                (Ok(pair), Some(store)) => opened.push((pair, store)),
+        let (mut opened, mut unmatched, mut recreated) = (Vec::new(), Vec::new(), None);
+        while let Some((name, pair, known)) = openings.next().await {
+            match (pair, known) {
+                (Ok(pair), Some((folder, _))) => opened.push((pair, folder)),
                 (Ok(pair), None) => {
-                    let store = Store::create(self.directory.add_table()?, &pair, clock)?;
-                    self.known.insert(name, store.folder.clone());
-                    opened.push((pair, store));
+                    let folder = Store::create(self.directory.add_table()?, &pair, clock)?.folder;
+                    self.known.insert(name, folder.clone());
+                    opened.push((pair, folder));
                 }
-                (Err(error @ Error::Replaced(_)), Some(store))
-                    if is_new_again(shared, &store).await =>
+                (Err(error @ Error::Replaced(_)), Some((folder, identities)))
+                    if is_new_again(shared, &name, &identities).await =>
                 {
-                    unmatched.push((store, error));
+                    unmatched.push((name, folder, error));
+                }
+                (Err(error @ Error::Missed(_)), _) if takes_new_tables(shared) => {
+                    recreated = Some(error);
                 }
                 (Err(error), _) if has_left(shared, &name, &error).await => {
                     shared.context.watcher.forget(&name);
@@ -307,17 +323,21 @@ impl Catalog {
                 (Err(error), _) => return Err(error),
             }
         }
+        // Only another table shows that the source is the same server. Then `discover` warns.
+        if let Some(error) = recreated.filter(|_| opened.is_empty()) {
+            return Err(error);
+        }
         let leases = opened
             .iter()
             .map(|(pair, _)| (pair.name.clone(), pair.lease.clone()));
         shared.running.lock().extend(leases);
-        for (store, error) in unmatched {
+        for (name, folder, error) in unmatched {
             // Only another table's lease shows that the target was not promoted.
             if shared.running.lock().is_empty() {
                 return Err(error);
             }
-            store.folder.remove()?;
-            self.known.remove(&store.state.table);
+            folder.remove()?;
+            self.known.remove(&name);
         }
         Ok(opened)
     }

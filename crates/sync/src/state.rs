@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use environment::{Clock, Now};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
@@ -39,6 +40,13 @@ pub(crate) struct State {
     pub(crate) current_at: Option<u64>,
     /// The monotonic time and the wall time of the last save.
     saved_at: (u64, u64),
+}
+
+impl State {
+    /// The state as it was last saved. Unlike [`Store::load`], this changes no file.
+    pub(crate) fn read(folder: &Folder) -> Result<Self, Error> {
+        folder.load(STATE)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -102,7 +110,7 @@ impl Store {
 
     /// Loads the state, and doubts the writes that the last run left in flight.
     pub(crate) fn load(folder: Folder, clock: &Arc<dyn Clock>) -> Result<Self, Error> {
-        let mut state: State = folder.load(STATE)?;
+        let mut state = State::read(&folder)?;
         let (monotonic_millis, wall_millis) = state.saved_at;
         let now = clock.now();
         state.doubts.resume(
@@ -168,6 +176,20 @@ impl Store {
         self.note_outcomes(writer)?;
         self.state.in_flight = None;
         Ok(())
+    }
+
+    /// The last save, after [`Writer::close`] has returned `is_answered`.
+    pub(crate) fn close(
+        &mut self,
+        writer: &Writer,
+        is_answered: bool,
+        records: &Mutex<Journal>,
+    ) -> Result<(), Error> {
+        if is_answered {
+            self.end_writes(writer)?;
+        }
+        self.save()?;
+        records.lock().trim(self.state.applied)
     }
 
     /// Takes over what the writer has learned. It counts from the next save.

@@ -164,20 +164,6 @@ pub(crate) async fn open_target(
         }))
 }
 
-/// Waits for the source, and tells whether it has the known table with a stream.
-pub(crate) async fn has_source(
-    source: &Side,
-    name: &str,
-    known: &Identities,
-) -> Result<bool, Error> {
-    let Some(from) = Description::now(source, name).await? else {
-        return Ok(false);
-    };
-    // A router may describe a table from its cache, but `open` also needs the tags.
-    Tags::read(source, &from).await?;
-    Ok(from.identity() == known.source && from.stream().is_some())
-}
-
 /// Whether both known tables are gone, and only the source has a new one with their name.
 pub(crate) async fn is_new_again(
     source: &Side,

@@ -59,6 +59,39 @@ fn a_restart_applies_its_records_without_the_source() {
 }
 
 #[test]
+fn the_source_may_die_at_any_request_of_a_restart() {
+    for answers in 1..12 {
+        with_all(async |sites| {
+            leave_backlog(&sites).await;
+            sites.source.heal();
+            let mut calls = 0..;
+            sites
+                .source
+                .script(move |_, _| (calls.next() >= Some(answers)).then(Trouble::outage));
+            sites.start(&[]).until(|| sites.equal()).await;
+        });
+    }
+}
+
+#[test]
+fn the_records_of_a_deleted_table_reach_its_copy() {
+    for is_the_last in [false, true] {
+        with_all(async |sites| {
+            if !is_the_last {
+                add(&sites, OTHER, 0);
+            }
+            leave_backlog(&sites).await;
+            let items = sites.source.items();
+            sites.source.state().tables.remove(TABLE);
+            sites.source.heal();
+            let ended = sites.start(&[UntilCaughtUp]).end().await;
+            assert_eq!(ended.is_err(), is_the_last, "{ended:?}");
+            assert_eq!(sites.target.items(), items);
+        });
+    }
+}
+
+#[test]
 fn stored_records_do_not_reach_a_promoted_table() {
     everywhere(async |sites| {
         leave_backlog(&sites).await;
@@ -118,6 +151,32 @@ fn a_table_that_both_sides_deleted_can_return_until_a_promotion() {
         sites.source.state().tables.remove(TABLE);
         sites.start(&[]).fails(Error::Replaced, OTHER).await;
         assert!(!sites.target.state().tables.contains_key(OTHER));
+    });
+}
+
+#[test]
+fn a_table_that_the_source_created_again_holds_up_no_restart() {
+    with_all(async |sites| {
+        add(&sites, OTHER, 0);
+        sites.catch_up(&[]).await;
+        add(&sites, OTHER, 1);
+        sites
+            .start(&[UntilCaughtUp])
+            .fails(Error::Missed, OTHER)
+            .await;
+        sites.source.delete(0);
+        let run = sites.start(&[]);
+        run.until(|| sites.target.get(0).is_none() && sites.lines_with("other is not copied") == 1)
+            .await;
+        assert_eq!(sites.screen.phases.lock()[OTHER], Phase::Starting);
+        sites.target.state().tables.remove(OTHER);
+        run.until(|| sites.equal()).await;
+        run.stop().await;
+
+        // If no table is the same, it may be another server.
+        add(&sites, OTHER, 2);
+        add(&sites, TABLE, 2);
+        sites.start(&[]).fails(Error::Missed, "--from").await;
     });
 }
 
