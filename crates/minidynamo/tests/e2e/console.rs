@@ -45,7 +45,7 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
         .arg(format!("http://{}", admin_address(&cluster.routers[0])))
         .arg(victim.id().to_string())
         .env("NODE_PATH", own.join("../../target/programs/node_modules"));
-    let output = Output::of_command(node).await;
+    let output = Output::of_scenario(node).await;
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
 
     let audit = fs::read_to_string(audit).unwrap();

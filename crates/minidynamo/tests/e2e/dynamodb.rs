@@ -295,7 +295,7 @@ async fn a_shop_loses_nothing_while_a_data_node_and_its_router_are_killed_and_co
             .env("AWS_SECRET_ACCESS_KEY", "any")
             .env("AWS_REGION", "local")
             .env("AWS_DEFAULT_REGION", "local");
-        tokio::spawn(Output::of_command(command))
+        tokio::spawn(Output::of_scenario(command))
     };
     let python = run("python3", "shop.py", ["--orders", "200"]);
     let javascript = run("node", "shop.mjs", ["--orders", "200"]);

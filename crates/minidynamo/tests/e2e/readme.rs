@@ -7,12 +7,12 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 async fn run(pages: &[&str], options: &[&str]) -> Output {
     let mut script = tokio::process::Command::new("python3");
     // The script must end its processes before the test gives up on it.
-    script.args(["scripts/console-session", "--timeout", "85"]);
+    script.args(["scripts/console-session", "--timeout", "600"]);
     for page in pages {
         script.arg("--page").arg(page);
     }
     script.args(options).arg(BINARY).current_dir(ROOT);
-    Output::of_command(script).await
+    Output::of_scenario(script).await
 }
 
 async fn check(directory: &Directory, pages: &[&str], options: &[&str]) {

@@ -19,9 +19,8 @@ async fn the_installed_packages_serve_jest_vitest_and_pytest_and_leave_no_proces
     let mut check = Command::new("python3");
     check.arg(here.join("tests/e2e/runners/check.py"));
     for mut command in [release, check] {
-        // Each case has its own time limit.
-        let output = command.arg(&packages).kill_on_drop(true).output().await;
-        let output = Output::from(output.unwrap());
+        command.arg(&packages);
+        let output = Output::of_scenario(command).await;
         assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
     }
 }

@@ -3,6 +3,8 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use futures::future::try_join3;
+use tokio::io::copy;
 use tokio::process::Command;
 
 use super::process::BINARY;
@@ -56,11 +58,40 @@ impl Output {
     }
 
     /// Runs a command to its end.
-    pub(crate) async fn of_command(mut command: Command) -> Self {
+    pub(crate) async fn of_command(command: Command) -> Self {
+        Self::within(Duration::from_secs(90), command).await
+    }
+
+    /// Runs a program of many steps, whose total time depends on the machine's speed.
+    pub(crate) async fn of_scenario(command: Command) -> Self {
+        Self::within(Duration::from_mins(11), command).await
+    }
+
+    /// Fails with the output so far if the command hangs.
+    async fn within(limit: Duration, mut command: Command) -> Self {
         command.stdin(Stdio::null()).kill_on_drop(true);
-        let output = tokio::time::timeout(Duration::from_secs(90), command.output()).await;
-        let output = output.unwrap_or_else(|_| panic!("not done within 90 s: {command:?}"));
-        Self::from(output.unwrap())
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        let mut pipes = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+        let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+        let ended = try_join3(
+            child.wait(),
+            copy(&mut pipes.0, &mut stdout),
+            copy(&mut pipes.1, &mut stderr),
+        );
+        let Ok(ended) = tokio::time::timeout(limit, ended).await else {
+            let output = [stdout, stderr].concat();
+            panic!(
+                "not done within {limit:?}: {command:?}\n{}",
+                String::from_utf8_lossy(&output)
+            );
+        };
+        let (status, ..) = ended.unwrap();
+        Self::from(std::process::Output {
+            status,
+            stdout,
+            stderr,
+        })
     }
 
     /// Runs any program. The first word is its name.
