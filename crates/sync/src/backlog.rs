@@ -30,21 +30,20 @@ pub(crate) async fn run(
     let mut store = Store::load(folder, &context.clock)?;
     let (name, known) = (store.state.table.clone(), store.state.identities.clone());
     let is_wanted = context.tables.is_empty() || context.tables.contains(&name);
-    if !is_wanted || shared.options.copy_again || store.state.stage < Stage::Completing {
+    if !is_wanted {
+        return Ok(());
+    }
+    let mut progress = Progress::default();
+    if shared.options.copy_again || store.state.stage < Stage::Completing {
+        context.watcher.progress(&name, &progress);
         return Ok(());
     }
     let (records, _) = intake::load(&store)?;
-    let waiting_bytes = records.end().saturating_sub(store.state.applied);
-    if waiting_bytes == 0 {
+    progress.waiting_bytes = records.end().saturating_sub(store.state.applied);
+    context.watcher.progress(&name, &progress);
+    if progress.waiting_bytes == 0 {
         return Ok(());
     }
-    context.watcher.progress(
-        &name,
-        &Progress {
-            waiting_bytes,
-            ..Progress::default()
-        },
-    );
     let mut interruption = pin!(shared.stop.run_until_cancelled(async {
         are_open.cancelled().await;
         if !shared.running.lock().contains_key(&name) {

@@ -16,6 +16,7 @@ mod mutant;
 
 mod apply;
 mod backlog;
+mod catalog;
 mod copy;
 mod description;
 mod directory;

@@ -1,37 +1,25 @@
 //! A run: it opens the directory and the tables, and gives each table a task.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::future::{join, join_all};
-use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::apply::ALL_ROUND_BYTES;
-use crate::description::Description;
-use crate::directory::{Directory, Folder};
+use crate::catalog::{self, Catalog, Opened, has_left, takes_new_tables, warn_deleted};
+use crate::directory::Directory;
 use crate::lease::LAST_TAG_TIMEOUT;
 use crate::limits::Memory;
 use crate::shared::{Shared, joined};
 use crate::side::Side;
-use crate::state::{State, Store};
+use crate::state::Store;
 use crate::stream::Limits;
-use crate::tables::{self, Identities, Pair};
 use crate::write::ALL_REQUEST_BYTES;
-use crate::{Context, Error, Options, Progress, Server, backlog, follow};
-
-/// How many tables are checked or created at once.
-const PARALLEL_OPENS: usize = 8;
-/// The pause between two looks for new tables.
-const LIST_PAUSE: Duration = Duration::from_secs(30);
-const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::{Context, Error, Options, Server, follow};
 
 /// Why a run has ended without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,13 +58,8 @@ pub async fn run(
         requests: Arc::new(Memory::new(ALL_REQUEST_BYTES)),
         running: Mutex::default(),
     });
-    let mut catalog = Catalog {
-        shared: Arc::clone(&shared),
-        directory,
-        known,
-        listed: BTreeSet::new(),
-    };
-    let Some(opened) = start(&shared, &mut catalog).await? else {
+    let mut catalog = Catalog::new(&shared, directory, known);
+    let Some(opened) = catalog::start(&shared, &mut catalog).await? else {
         return Ok(Ended::Stopped);
     };
     let mut tasks = JoinSet::new();
@@ -86,31 +69,6 @@ pub async fn run(
         ended = ended.and_then(|ended| joined(result).map(|_| ended));
     }
     ended
-}
-
-type Opened = (Pair, Folder);
-
-/// Opens the first tables, and applies their backlogs meanwhile. Returns `None` after a stop.
-async fn start(shared: &Arc<Shared>, catalog: &mut Catalog) -> Result<Option<Vec<Opened>>, Error> {
-    let (id, are_open) = (catalog.directory.id().to_owned(), CancellationToken::new());
-    let mut backlogs = Vec::new();
-    for folder in catalog.known.values() {
-        let backlog = backlog::run(shared, &id, folder.clone(), &are_open);
-        backlogs.push(async { backlog.await.inspect_err(|_| shared.stop.cancel()) });
-    }
-    let opening = async { catalog.open_first().await.inspect(|_| are_open.cancel()) };
-    let (opened, applied) =
-        join(shared.stop.run_until_cancelled(opening), join_all(backlogs)).await;
-    applied.into_iter().collect::<Result<(), _>>()?;
-    let opened = opened.transpose()?;
-    if opened.is_some() && shared.context.tables.is_empty() {
-        shared
-            .stop
-            .run_until_cancelled(catalog.note_deleted())
-            .await
-            .transpose()?;
-    }
-    Ok(opened.filter(|_| !shared.stop.is_cancelled()))
 }
 
 /// Runs the tables until all have caught up, one fails, or the run is stopped.
@@ -142,10 +100,6 @@ async fn supervise(
     Ok(Ended::CaughtUp)
 }
 
-fn takes_new_tables(shared: &Shared) -> bool {
-    shared.context.tables.is_empty() && !shared.options.until_caught_up
-}
-
 async fn run_table(shared: Arc<Shared>, (pair, folder): Opened) -> Result<Ended, Error> {
     let store = Store::load(folder, &shared.context.clock)?;
     match Box::pin(follow::table(&shared, &pair, store)).await {
@@ -156,231 +110,5 @@ async fn run_table(shared: Arc<Shared>, (pair, folder): Opened) -> Result<Ended,
             Ok(Ended::CaughtUp)
         }
         ended => ended,
-    }
-}
-
-/// Whether the error comes from a table that `--all` does not include, because it was deleted.
-async fn has_left(shared: &Shared, name: &str, error: &Error) -> bool {
-    if !shared.context.tables.is_empty() || matches!(error, Error::Replaced(_) | Error::Failed(_)) {
-        return false;
-    }
-    let request = json!({ "TableName": name });
-    match timeout(
-        DESCRIBE_TIMEOUT,
-        shared.source.ask::<Value>("DescribeTable", &request),
-    )
-    .await
-    {
-        Ok(Ok(answer)) => answer["Table"]["TableStatus"] == "DELETING",
-        Ok(Err(error)) => error.is("ResourceNotFoundException"),
-        Err(_) => false,
-    }
-}
-
-async fn is_new_again(shared: &Shared, name: &str, known: &Identities) -> bool {
-    shared.context.tables.is_empty()
-        && tables::is_new_again(&shared.source, &shared.target, name, known).await == Ok(true)
-}
-
-fn warn_deleted(shared: &Shared, name: &str) {
-    shared.context.watcher.forget(name);
-    shared.context.watcher.warn(&format!(
-        "{name}: the table was deleted in {}; its copy stays in the target until you delete it",
-        shared.source
-    ));
-}
-
-/// Decides which tables run, and notes new ones in the directory.
-struct Catalog {
-    shared: Arc<Shared>,
-    directory: Directory,
-    known: BTreeMap<String, Folder>,
-    /// The names at the last look.
-    listed: BTreeSet<String>,
-}
-
-impl Catalog {
-    /// Returns the tables that don't run, and shows them as starting until they are deleted.
-    async fn list(&mut self) -> Result<Vec<String>, Error> {
-        let (shared, watcher) = (&self.shared, &self.shared.context.watcher);
-        let mut names = tables::names(&shared.source).await?;
-        let listed = names.iter().cloned().collect();
-        for name in self.listed.difference(&listed) {
-            watcher.forget(name);
-        }
-        self.listed = listed;
-        names.retain(|name| !shared.running.lock().contains_key(name));
-        for name in &names {
-            watcher.progress(name, &Progress::default());
-        }
-        Ok(names)
-    }
-
-    /// Opens the tables that the run begins with. None is copied unless all of them fit.
-    async fn open_first(&mut self) -> Result<Vec<Opened>, Error> {
-        let shared = Arc::clone(&self.shared);
-        let takes_all = shared.context.tables.is_empty();
-        let mut new = self.list().await?;
-        let mut old = new.clone();
-        old.retain(|name| self.known.contains_key(name));
-        // It may be another server. Nothing else would show that, or a promotion of the target.
-        if takes_all && old.is_empty() && !self.known.is_empty() {
-            return Err(Error::Unfit(format!(
-                "{} has none of the tables that {} follows; check --from, or give --state a \
-                 new directory",
-                shared.source,
-                shared.options.state.display()
-            )));
-        }
-        let mut options = shared.options.clone();
-        if new.is_empty() && options.until_caught_up {
-            return Err(Error::NoTable(format!(
-                "{} has no tables: check --from",
-                shared.source
-            )));
-        }
-        // A promoted table must end the run before another one is created.
-        let mut opened = self.open(old, &options).await?;
-        new.retain(|name| !self.known.contains_key(name));
-        // A flag that stays in a service's command must not take a table months later.
-        if takes_all && options.adopt && self.directory.has_adopted_all() {
-            options.adopt = false;
-            if !new.is_empty() {
-                shared.context.watcher.say(
-                    "--all adopts tables only at its first start; to adopt another one, name it",
-                );
-            }
-        }
-        // A standby leaves new tables to `discover`, where they hold up no other.
-        if !takes_all || self.known.is_empty() || options.until_caught_up || options.adopt {
-            opened.extend(self.open(new, &options).await?);
-        }
-        if takes_all && options.adopt && !opened.is_empty() {
-            self.directory.note_adopted_all()?;
-        }
-        Ok(opened)
-    }
-
-    /// Marks the copies of the known tables that did not open, because the source has deleted them.
-    async fn note_deleted(&self) -> Result<(), Error> {
-        let (shared, id) = (&self.shared, self.directory.id());
-        for (name, folder) in &self.known {
-            if shared.running.lock().contains_key(name) {
-                continue;
-            }
-            let state = State::read(folder)?;
-            let marking = async {
-                match tables::open_target(&shared.target, name, id, &state.identities).await? {
-                    Some(pair) => pair.lease.set_deleted().await,
-                    None => Ok(()),
-                }
-            };
-            let _ = timeout(LAST_TAG_TIMEOUT, marking).await;
-            warn_deleted(shared, name);
-        }
-        Ok(())
-    }
-
-    /// Forgets a known table that is new again, so that the next call opens it. It loads no
-    /// [`Store`], because a backlog may own it.
-    async fn open(&mut self, names: Vec<String>, options: &Options) -> Result<Vec<Opened>, Error> {
-        let (shared, id) = (&*self.shared, &self.directory.id().to_owned());
-        let clock = &shared.context.clock;
-        let mut openings = Vec::new();
-        for name in names {
-            let known = match self.known.get(&name) {
-                Some(folder) => Some((folder.clone(), State::read(folder)?.identities)),
-                None => None,
-            };
-            openings.push(async move {
-                let (source, target) = (&shared.source, &shared.target);
-                let identities = known.as_ref().map(|(_, identities)| identities);
-                let pair = tables::open(source, target, &name, id, identities, options).await;
-                (name, pair, known)
-            });
-        }
-        let mut openings = stream::iter(openings).buffer_unordered(PARALLEL_OPENS);
-        let (mut opened, mut unmatched, mut recreated) = (Vec::new(), Vec::new(), None);
-        while let Some((name, pair, known)) = openings.next().await {
-            match (pair, known) {
-                (Ok(pair), Some((folder, _))) => opened.push((pair, folder)),
-                (Ok(pair), None) => {
-                    let folder = Store::create(self.directory.add_table()?, &pair, clock)?.folder;
-                    self.known.insert(name, folder.clone());
-                    opened.push((pair, folder));
-                }
-                (Err(error @ Error::Replaced(_)), Some((folder, identities)))
-                    if is_new_again(shared, &name, &identities).await =>
-                {
-                    unmatched.push((name, folder, error));
-                }
-                (Err(error @ Error::Missed(_)), _) if takes_new_tables(shared) => {
-                    recreated = Some(error);
-                }
-                (Err(error), _) if has_left(shared, &name, &error).await => {
-                    shared.context.watcher.forget(&name);
-                }
-                (Err(error), _) => return Err(error),
-            }
-        }
-        // Only another table shows that the source is the same server. Then `discover` warns.
-        if let Some(error) = recreated.filter(|_| opened.is_empty()) {
-            return Err(error);
-        }
-        let leases = opened
-            .iter()
-            .map(|(pair, _)| (pair.name.clone(), pair.lease.clone()));
-        shared.running.lock().extend(leases);
-        for (name, folder, error) in unmatched {
-            // Only another table's lease shows that the target was not promoted.
-            if shared.running.lock().is_empty() {
-                return Err(error);
-            }
-            folder.remove()?;
-            self.known.remove(&name);
-        }
-        Ok(opened)
-    }
-
-    /// Opens the tables that appear later. One that does not fit holds up no other.
-    async fn discover(mut self, found: mpsc::Sender<Opened>) -> Result<Infallible, Error> {
-        let shared = Arc::clone(&self.shared);
-        let options = Options {
-            adopt: false,
-            copy_again: false,
-            ..shared.options.clone()
-        };
-        let mut warned = BTreeMap::new();
-        loop {
-            for name in self.list().await? {
-                if let Ok(Some(from)) = Description::now(&shared.source, &name).await
-                    && from.table["TableStatus"] == "CREATING"
-                {
-                    continue;
-                }
-                // After a promotion, the old primary must not create a table in the new one.
-                let lease = shared.running.lock().values().next().cloned();
-                if let Some(lease) = lease {
-                    lease.hold().await?;
-                }
-                match self.open(vec![name.clone()], &options).await {
-                    Ok(opened) => {
-                        for table in opened {
-                            drop(found.send(table).await);
-                        }
-                    }
-                    Err(error @ Error::Failed(_)) => return Err(error),
-                    Err(error) if warned.get(&name) == Some(&error) => {}
-                    Err(error) => {
-                        shared
-                            .context
-                            .watcher
-                            .warn(&format!("{name} is not copied: {error}"));
-                        warned.insert(name, error);
-                    }
-                }
-            }
-            sleep(LIST_PAUSE).await;
-        }
     }
 }

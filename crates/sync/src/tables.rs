@@ -89,13 +89,13 @@ pub(crate) async fn open(
         _ => None,
     };
     let from = Description::get(source, name).await?;
-    if let Some(found) = &found {
-        from.check_target(found)?;
-    }
     if known.is_some_and(|it| it.source != from.identity()) && !options.copy_again {
         return Err(Error::Missed(format!(
             "table `{name}` in {source} is not the one that was copied: check --from, or replace the target's items with --copy-again"
         )));
+    }
+    if let Some(found) = &found {
+        from.check_target(found)?;
     }
     let identity = found.as_ref().map(Description::identity);
     let notes = notes_about(source, &from, identity.as_deref()).await?;

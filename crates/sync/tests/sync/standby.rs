@@ -68,7 +68,10 @@ fn the_source_may_die_at_any_request_of_a_restart() {
             sites
                 .source
                 .script(move |_, _| (calls.next() >= Some(answers)).then(Trouble::outage));
-            sites.start(&[]).until(|| sites.equal()).await;
+            let run = sites.start(&[]);
+            sleep(SECOND).await;
+            assert!(sites.progress().waiting_bytes > 0 || sites.equal());
+            run.until(|| sites.equal()).await;
         });
     }
 }
@@ -86,6 +89,7 @@ fn the_records_of_a_deleted_table_reach_its_copy() {
             sites.source.heal();
             let ended = sites.start(&[UntilCaughtUp]).end().await;
             assert_eq!(ended.is_err(), is_the_last, "{ended:?}");
+            assert_eq!(sites.lines_with("ends once") > 0, is_the_last);
             assert_eq!(sites.target.items(), items);
         });
     }
@@ -98,6 +102,28 @@ fn stored_records_do_not_reach_a_promoted_table() {
         sites.promote(false).await.unwrap();
         sites.start(&[]).fails(Error::Replaced, TABLE).await;
         assert_eq!(sites.target.get(0), Some(item(0, 0)));
+    });
+}
+
+#[test]
+fn a_promoted_table_does_not_strand_the_records_of_another() {
+    with_all(async |mut sites| {
+        add(&sites, OTHER, 0);
+        let run = sites.follow().await;
+        sites.target.fail();
+        for table in sites.source.state().tables.values_mut() {
+            table.write(&item(0, 1), Some(&item(0, 1)));
+        }
+        sleep(MINUTE).await;
+        sites.source.fail();
+        run.kill().await;
+        sites.target.heal();
+        sites.tables = vec![OTHER.into()];
+        sites.promote(false).await.unwrap();
+        sites.tables.clear();
+        sites.target.once("BatchWriteItem", Trouble::Hangs);
+        sites.start(&[]).fails(Error::Replaced, OTHER).await;
+        assert_eq!(sites.target.get(0), Some(item(0, 1)));
     });
 }
 
@@ -169,6 +195,7 @@ fn a_table_that_the_source_created_again_holds_up_no_restart() {
         run.until(|| sites.target.get(0).is_none() && sites.lines_with("other is not copied") == 1)
             .await;
         assert_eq!(sites.screen.phases.lock()[OTHER], Phase::Starting);
+        assert_not_whole(&sites).await;
         sites.target.state().tables.remove(OTHER);
         run.until(|| sites.equal()).await;
         run.stop().await;

@@ -1,0 +1,314 @@
+//! Decides which tables run: at the start, and while the source creates and deletes tables.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use futures::{FutureExt, StreamExt, stream};
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::description::Description;
+use crate::directory::{Directory, Folder};
+use crate::lease::{LAST_TAG_TIMEOUT, Lease};
+use crate::shared::Shared;
+use crate::state::{State, Store};
+use crate::tables::{self, Identities, Pair};
+use crate::{Error, Options, Progress, backlog};
+
+/// How many tables are checked or created at once.
+const PARALLEL_OPENS: usize = 8;
+/// The pause between two looks for new tables.
+const LIST_PAUSE: Duration = Duration::from_secs(30);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) type Opened = (Pair, Folder);
+
+/// Opens the first tables, and applies their backlogs meanwhile. Returns `None` after a stop.
+pub(crate) async fn start(
+    shared: &Arc<Shared>,
+    catalog: &mut Catalog,
+) -> Result<Option<Vec<Opened>>, Error> {
+    let (id, are_open) = (catalog.directory.id().to_owned(), CancellationToken::new());
+    // A backlog that fails ends the opening, but not the other backlogs.
+    let give_up = shared.stop.child_token();
+    let mut backlogs = Vec::new();
+    for folder in catalog.known.values() {
+        let backlog = backlog::run(shared, &id, folder.clone(), &are_open);
+        backlogs.push(async { backlog.await.inspect_err(|_| give_up.cancel()) });
+    }
+    let backlogs = join_all(backlogs).shared();
+    let opening = async {
+        let opened = give_up.run_until_cancelled(catalog.open_first()).await;
+        match &opened {
+            Some(Ok(_)) => are_open.cancel(),
+            Some(Err(error)) if backlogs.peek().is_none() => {
+                let text = format!("ends once its waiting records are applied: {error}");
+                shared.context.watcher.warn(&text);
+            }
+            _ => {}
+        }
+        opened
+    };
+    let (applied, opened) = join(backlogs.clone(), opening).await;
+    applied.into_iter().collect::<Result<(), _>>()?;
+    let opened = opened.transpose()?;
+    if opened.is_some() && shared.context.tables.is_empty() {
+        give_up.run_until_cancelled(catalog.note_deleted()).await;
+    }
+    Ok(opened.filter(|_| !shared.stop.is_cancelled()))
+}
+
+pub(crate) fn takes_new_tables(shared: &Shared) -> bool {
+    shared.context.tables.is_empty() && !shared.options.until_caught_up
+}
+
+/// Whether the error comes from a table that `--all` does not include, because it was deleted.
+pub(crate) async fn has_left(shared: &Shared, name: &str, error: &Error) -> bool {
+    if !shared.context.tables.is_empty() || matches!(error, Error::Replaced(_) | Error::Failed(_)) {
+        return false;
+    }
+    let request = json!({ "TableName": name });
+    match timeout(
+        DESCRIBE_TIMEOUT,
+        shared.source.ask::<Value>("DescribeTable", &request),
+    )
+    .await
+    {
+        Ok(Ok(answer)) => answer["Table"]["TableStatus"] == "DELETING",
+        Ok(Err(error)) => error.is("ResourceNotFoundException"),
+        Err(_) => false,
+    }
+}
+
+async fn is_new_again(shared: &Shared, name: &str, known: &Identities) -> bool {
+    shared.context.tables.is_empty()
+        && tables::is_new_again(&shared.source, &shared.target, name, known).await == Ok(true)
+}
+
+pub(crate) fn warn_deleted(shared: &Shared, name: &str) {
+    shared.context.watcher.forget(name);
+    shared.context.watcher.warn(&format!(
+        "{name}: the table was deleted in {}; its copy stays in the target until you delete it",
+        shared.source
+    ));
+}
+
+/// The tables of the directory, and those of the source.
+pub(crate) struct Catalog {
+    shared: Arc<Shared>,
+    directory: Directory,
+    known: BTreeMap<String, Folder>,
+    /// The names at the last look.
+    listed: BTreeSet<String>,
+}
+
+impl Catalog {
+    pub(crate) fn new(
+        shared: &Arc<Shared>,
+        directory: Directory,
+        known: BTreeMap<String, Folder>,
+    ) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            directory,
+            known,
+            listed: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the tables that don't run, and shows new ones as starting until they are deleted.
+    async fn list(&mut self) -> Result<Vec<String>, Error> {
+        let (shared, watcher) = (&self.shared, &self.shared.context.watcher);
+        let mut names = tables::names(&shared.source).await?;
+        let listed = names.iter().cloned().collect();
+        for name in self.listed.difference(&listed) {
+            watcher.forget(name);
+        }
+        self.listed = listed;
+        names.retain(|name| !shared.running.lock().contains_key(name));
+        for name in names.iter().filter(|it| !self.known.contains_key(*it)) {
+            watcher.progress(name, &Progress::default());
+        }
+        Ok(names)
+    }
+
+    /// Opens the tables that the run begins with. None is copied unless all of them fit.
+    async fn open_first(&mut self) -> Result<Vec<Opened>, Error> {
+        let shared = Arc::clone(&self.shared);
+        let takes_all = shared.context.tables.is_empty();
+        let mut new = self.list().await?;
+        let mut old = new.clone();
+        old.retain(|name| self.known.contains_key(name));
+        // It may be another server. Nothing else would show that, or a promotion of the target.
+        if takes_all && old.is_empty() && !self.known.is_empty() {
+            return Err(Error::Unfit(format!(
+                "{} has none of the tables that {} follows; check --from, or give --state a \
+                 new directory",
+                shared.source,
+                shared.options.state.display()
+            )));
+        }
+        let mut options = shared.options.clone();
+        if new.is_empty() && options.until_caught_up {
+            return Err(Error::NoTable(format!(
+                "{} has no tables: check --from",
+                shared.source
+            )));
+        }
+        // A promoted table must end the run before another one is created.
+        let mut opened = self.open(old, &options).await?;
+        new.retain(|name| !self.known.contains_key(name));
+        // A flag that stays in a service's command must not take a table months later.
+        if takes_all && options.adopt && self.directory.has_adopted_all() {
+            options.adopt = false;
+            if !new.is_empty() {
+                shared.context.watcher.say(
+                    "--all adopts tables only at its first start; to adopt another one, name it",
+                );
+            }
+        }
+        // A standby leaves new tables to `discover`, where they hold up no other.
+        if !takes_all || self.known.is_empty() || options.until_caught_up || options.adopt {
+            opened.extend(self.open(new, &options).await?);
+        }
+        if takes_all && options.adopt && !opened.is_empty() {
+            self.directory.note_adopted_all()?;
+        }
+        Ok(opened)
+    }
+
+    /// Marks the copies of the known tables that the source has deleted.
+    async fn note_deleted(&self) {
+        for name in self.known.keys().filter(|it| !self.listed.contains(*it)) {
+            let marking = async { self.lease(name).await?.set_deleted().await.ok() };
+            let _ = timeout(LAST_TAG_TIMEOUT, marking).await;
+            warn_deleted(&self.shared, name);
+        }
+    }
+
+    /// For a known table that does not run, if its copy is still there.
+    async fn lease(&self, name: &str) -> Option<Lease> {
+        let known = State::read(self.known.get(name)?).ok()?.identities;
+        let pair = tables::open_target(&self.shared.target, name, self.directory.id(), &known);
+        Some(pair.await.ok()??.lease)
+    }
+
+    /// Forgets a known table that is new again, so that the next call opens it. It loads no
+    /// [`Store`], because a backlog may own it.
+    async fn open(&mut self, names: Vec<String>, options: &Options) -> Result<Vec<Opened>, Error> {
+        let (shared, id) = (&*self.shared, &self.directory.id().to_owned());
+        let clock = &shared.context.clock;
+        let mut openings = Vec::new();
+        for name in names {
+            let known = match self.known.get(&name) {
+                Some(folder) => Some((folder.clone(), State::read(folder)?.identities)),
+                None => None,
+            };
+            openings.push(async move {
+                let (source, target) = (&shared.source, &shared.target);
+                let identities = known.as_ref().map(|(_, identities)| identities);
+                let pair = tables::open(source, target, &name, id, identities, options).await;
+                (name, pair, known)
+            });
+        }
+        let mut openings = stream::iter(openings).buffer_unordered(PARALLEL_OPENS);
+        let (mut opened, mut unmatched, mut recreated) = (Vec::new(), Vec::new(), None);
+        while let Some((name, pair, known)) = openings.next().await {
+            match (pair, known) {
+                (Ok(pair), Some((folder, _))) => opened.push((pair, folder)),
+                (Ok(pair), None) => {
+                    let folder = Store::create(self.directory.add_table()?, &pair, clock)?.folder;
+                    self.known.insert(name, folder.clone());
+                    opened.push((pair, folder));
+                }
+                (Err(error @ Error::Replaced(_)), Some((folder, identities)))
+                    if is_new_again(shared, &name, &identities).await =>
+                {
+                    unmatched.push((name, folder, error));
+                }
+                (Err(error @ Error::Missed(_)), _) if takes_new_tables(shared) => {
+                    recreated = Some(error);
+                }
+                (Err(error), _) if has_left(shared, &name, &error).await => {
+                    shared.context.watcher.forget(&name);
+                    self.listed.remove(&name);
+                }
+                (Err(error), _) => return Err(error),
+            }
+        }
+        // Only another table shows that the source is the same server. Then `discover` warns.
+        if let Some(error) = recreated.filter(|_| opened.is_empty()) {
+            return Err(error);
+        }
+        let leases = opened
+            .iter()
+            .map(|(pair, _)| (pair.name.clone(), pair.lease.clone()));
+        shared.running.lock().extend(leases);
+        for (name, folder, error) in unmatched {
+            // Only another table's lease shows that the target was not promoted.
+            if shared.running.lock().is_empty() {
+                return Err(error);
+            }
+            folder.remove()?;
+            self.known.remove(&name);
+        }
+        Ok(opened)
+    }
+
+    /// Opens the tables that appear later. One that does not fit holds up no other.
+    pub(crate) async fn discover(
+        mut self,
+        found: mpsc::Sender<Opened>,
+    ) -> Result<Infallible, Error> {
+        let shared = Arc::clone(&self.shared);
+        let options = Options {
+            adopt: false,
+            copy_again: false,
+            ..shared.options.clone()
+        };
+        let mut warned = BTreeMap::new();
+        loop {
+            for name in self.list().await? {
+                shared.context.watcher.progress(&name, &Progress::default());
+                if let Ok(Some(from)) = Description::now(&shared.source, &name).await
+                    && from.table["TableStatus"] == "CREATING"
+                {
+                    continue;
+                }
+                // After a promotion, the old primary must not create a table in the new one.
+                let lease = shared.running.lock().values().next().cloned();
+                if let Some(lease) = lease {
+                    lease.hold().await?;
+                }
+                match self.open(vec![name.clone()], &options).await {
+                    Ok(opened) => {
+                        for table in opened {
+                            drop(found.send(table).await);
+                        }
+                    }
+                    Err(error @ Error::Failed(_)) => return Err(error),
+                    Err(error) if warned.get(&name) == Some(&error) => {}
+                    Err(error) => {
+                        // Its old copy must not pass for the table that now has this name.
+                        if matches!(error, Error::Missed(_))
+                            && let Some(lease) = self.lease(&name).await
+                        {
+                            let _ = lease.set_whole(false).await;
+                        }
+                        shared
+                            .context
+                            .watcher
+                            .warn(&format!("{name} is not copied: {error}"));
+                        warned.insert(name, error);
+                    }
+                }
+            }
+            sleep(LIST_PAUSE).await;
+        }
+    }
+}
