@@ -28,6 +28,8 @@ const ALL_TYPES = {
 
 let page;
 const click = (name) => page.getByRole("button", { name, exact: true }).last().click();
+// For a button that moves while the cards above it load.
+const press = (name) => page.getByRole("button", { name, exact: true }).first().press("Enter");
 const follow = (name) => page.getByRole("link", { name, exact: true }).click();
 const fill = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
 const see = (text) => page.getByText(text).first().waitFor();
@@ -75,6 +77,7 @@ async function createsATable() {
   await fill("Shards", "6");
   await click("Create");
   await see("6 shards with 3 replicas each. Every shard has a leader.");
+  await page.locator(".facts").getByText("active").waitFor();
 }
 
 async function editsAnItem() {
@@ -158,7 +161,7 @@ async function pagesQueriesAndFilters() {
   await see("3 items of 30 that were read");
 
   await follow("Details");
-  await click("Add index");
+  await press("Add index");
   await fill("Name", "by-team");
   await fill("Partition key", "team");
   await click("Add");
@@ -221,7 +224,7 @@ async function findsSimilarItems() {
   const put = (id, n) => dynamodb("PutItem", { Item: { ...key(id, n), age: { N: `${n}` }, taste: { L: [{ N: `${3 * n}` }, { N: `${4 * n}` }] } } });
   await Promise.all([put("kim", 1), put("kim", 2), put("kim", 4), put("lee", 2)]);
   await open("#/tables/people");
-  await click("Add vector index");
+  await press("Add vector index");
   for (const entry of Object.entries({ Name: "by-taste", "Attribute with the vector": "taste", Dimensions: "2", "Partition key": "id" })) await fill(...entry);
   await page.getByRole("combobox", { name: "Score" }).selectOption("EUCLIDEAN");
   await click("Add filter");
@@ -253,7 +256,7 @@ async function findsSimilarItems() {
 async function changesSettingsAndWatchesTheStream() {
   await open("#/tables/people");
   for (const setting of ["the stream", "the time to live", "deletion protection"]) {
-    await click(`Change ${setting}`);
+    await press(`Change ${setting}`);
     if (setting === "the time to live") await page.getByLabel("Attribute with the expiry").fill("expires");
     await click("Turn on");
     await see(`Turned on ${setting}`);
@@ -306,7 +309,7 @@ async function isRefusedWithoutTheRight() {
 }
 
 async function drainsANode() {
-  await page.getByRole("button", { name: /^Drain / }).first().click();
+  await press(/^Drain /);
   await click("Drain");
   await page.getByRole("button", { name: /^Stop draining / }).click();
   await click("Stop draining");
@@ -354,9 +357,11 @@ async function keepsAForeignPageOut() {
 }
 
 async function seesAHotKey() {
-  await Promise.all(Array.from({ length: 20 }, () => stored({ ...KEY, id: { S: MARKUP } })));
   await follow("Top");
-  await page.getByRole("rowheader", { name: MARKUP }).waitFor();
+  // The router remembers only the last seconds.
+  const shown = page.getByRole("rowheader", { name: MARKUP }).waitFor().then(() => true);
+  const read = () => stored({ ...KEY, id: { S: MARKUP } }).then(() => false);
+  while (!(await Promise.race([shown, read()])));
   await page.goBack();
 }
 
