@@ -13,6 +13,7 @@ use self::shared::Shared;
 use crate::background::reporter::Reports;
 use crate::data_nodes::DataNodes;
 use crate::directory::Directory;
+use crate::functions::Function;
 use crate::options::Options;
 use crate::session::Sessions;
 
@@ -30,6 +31,11 @@ impl Admin {
     /// The wall-clock time in milliseconds since the Unix epoch.
     pub(crate) fn now_millis(&self) -> u64 {
         self.options.environment.clock.now().wall_millis
+    }
+
+    /// `None` if this router has no address for the name.
+    pub(crate) fn function(&self, name: &str) -> Option<Function> {
+        self.options.functions.as_ref()?.find(name)
     }
 
     /// How long to wait for ZooKeeper if the router could also answer from its directory.

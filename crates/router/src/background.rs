@@ -11,6 +11,7 @@
 //! | [`share`] | says what this router offers, and which work it owns |
 //! | [`reporter`] | repeats a step, and notes why it waits |
 //! | [`report`] | brings these notes to all routers, for `status` |
+//! | [`trigger_health`] | tells each trigger's lag and last error |
 //! | [`shards`] | sends to the present shards of a table |
 //! | [`changes`] | reads and settles their change logs |
 //! | [`reader`] | reads all items of a table |
@@ -25,6 +26,7 @@ pub(crate) mod reporter;
 pub(crate) mod roster;
 pub(crate) mod shards;
 pub(crate) mod share;
+pub(crate) mod trigger_health;
 
 /// Why a step has failed.
 #[derive(Debug, Clone, thiserror::Error)]

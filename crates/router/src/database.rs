@@ -49,7 +49,7 @@ pub(crate) use self::streams::image_bytes;
 use crate::access::insecure::Insecure;
 use crate::activity::Activity;
 use crate::admin::Admin;
-use crate::background::report;
+use crate::background::{report, trigger_health};
 use crate::cluster::status::{self, Status};
 use crate::cluster::survey::Surveys;
 use crate::data_nodes::DataNodes;
@@ -155,7 +155,7 @@ impl Database {
             replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
             moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
             backups: report::tables(&self.admin),
-            triggers: self.admin.trigger_health(),
+            triggers: trigger_health::all(&self.admin),
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
             down_zookeeper_servers: self.zookeeper_troubles().count(),
             has_backup_store_trouble: self.backup_store_trouble().is_some(),

@@ -45,12 +45,14 @@ use crate::access::visit::{Operation, Visit};
 use crate::database::Database;
 use crate::database::call::{Call, Caller};
 use crate::database::gate::OpenTable;
+use crate::triggers::Triggers;
 use error::Failure;
 use retries::Retries;
 
 /// See the [module](self).
 pub(crate) struct Service {
     pub(crate) database: Arc<Database>,
+    pub(crate) triggers: Arc<Triggers>,
     retries: Retries,
     pub(crate) grpc_port: grpc_port::GrpcPort,
 }
@@ -84,9 +86,10 @@ impl<'a> Context<'a> {
 type Tables = BTreeMap<TableName, OpenTable>;
 
 impl Service {
-    pub(crate) fn new(database: Arc<Database>) -> Self {
+    pub(crate) fn new(database: Arc<Database>, triggers: Arc<Triggers>) -> Self {
         Self {
             database,
+            triggers,
             retries: Retries::default(),
             grpc_port: grpc_port::GrpcPort::default(),
         }

@@ -61,10 +61,12 @@ mod cluster;
 mod controller;
 mod data_nodes;
 mod database;
+mod delete_table;
 mod directory;
 mod duties;
 mod dynamodb;
 mod fresh_index;
+mod functions;
 mod grpc;
 mod health;
 mod jobs;
@@ -99,4 +101,5 @@ pub use options::{
 };
 pub use router::{RouterService, Stopped, start};
 
-pub use self::triggers::{Function, Functions, TriggerHealth};
+pub use background::trigger_health::TriggerHealth;
+pub use functions::{Function, Functions};

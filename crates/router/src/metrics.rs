@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::activity::series::TableMetrics;
 use crate::background::report::TableBackups;
-use crate::triggers::TriggerHealth;
+use crate::background::trigger_health::TriggerHealth;
 
 /// What a router reports for monitoring.
 #[derive(Debug, Clone)]

@@ -9,8 +9,8 @@ use environment::Environment;
 use crate::access::Access;
 use crate::access::sources::Sources;
 use crate::activity::slow::SlowLog;
+use crate::functions::Functions;
 use crate::own_writes;
-use crate::triggers::Functions;
 
 /// Keeps requests below 512 MiB: a request that is being forwarded is in memory twice for a moment.
 pub const DEFAULT_REQUEST_MEMORY: usize = 256 * 1024 * 1024;

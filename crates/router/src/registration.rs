@@ -41,11 +41,12 @@ use crate::duties;
 use crate::health;
 use crate::session::Session;
 use crate::transaction::takeover;
-use crate::triggers::supervisor;
+use crate::triggers::{Triggers, supervisor};
 
 /// Runs until `stop` is cancelled, then ends the session.
 pub(crate) async fn run(
     database: Arc<Database>,
+    triggers: Arc<Triggers>,
     mut record: RouterRecord,
     stop: CancellationToken,
 ) {
@@ -61,7 +62,7 @@ pub(crate) async fn run(
         info!(router = %session.router, cluster = %session.cluster, "registered in ZooKeeper");
         database.sessions.begin(&session);
         let end = stop
-            .run_until_cancelled(serve(&database, &session, &record))
+            .run_until_cancelled(serve(&database, &triggers, &session, &record))
             .await;
         database.sessions.end();
         session.store.close().await;
@@ -191,7 +192,12 @@ async fn is_ours(database: &Database, store: &dyn Coordination) -> Result<bool, 
 }
 
 /// Runs all tasks of a session. Returns the reason why it ended.
-async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &RouterRecord) -> String {
+async fn serve(
+    database: &Arc<Database>,
+    triggers: &Arc<Triggers>,
+    session: &Arc<Session>,
+    record: &RouterRecord,
+) -> String {
     let sync = DirectorySync {
         directory: &database.directory,
         nodes: &database.data_nodes.pool,
@@ -205,7 +211,7 @@ async fn serve(database: &Arc<Database>, session: &Arc<Session>, record: &Router
         () = Box::pin(controller::driver::run(database, session)) => "the controller has ended".to_owned(),
         () = Box::pin(duties::run(database.own_admin(), session)) =>
             "the session has expired".to_owned(),
-        () = Box::pin(supervisor::run(database, session)) => "the session has expired".to_owned(),
+        () = Box::pin(supervisor::run(database, triggers, session)) => "the session has expired".to_owned(),
         () = Box::pin(follow(database.own_admin(), &*session.store)) =>
             "the reports on backups have ended".to_owned(),
         () = takeover::run(&database.transactions, session) =>

@@ -24,6 +24,7 @@ use crate::health::{self, Health};
 use crate::metrics::Metrics;
 use crate::options::{DynamoDb, Options, StartError};
 use crate::registration;
+use crate::triggers::Triggers;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the router has been shut down")]
@@ -35,6 +36,7 @@ pub struct RouterService {
     address: SocketAddr,
     dynamodb_address: Option<SocketAddr>,
     database: Arc<Database>,
+    triggers: Arc<Triggers>,
     services: Services,
     server: JoinHandle<()>,
     dynamodb: Option<JoinHandle<()>>,
@@ -104,11 +106,13 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     }
 
     let database = Arc::new(Database::new(options, no_dynamodb));
+    let triggers = Arc::new(Triggers::default());
+    let service = || dynamodb::Service::new(Arc::clone(&database), Arc::clone(&triggers));
     let [stop_server, stop_session] = [(); 2].map(|()| CancellationToken::new());
     let reporter = HealthReporter::new();
     let services = Services {
         database: Arc::clone(&database),
-        dynamodb: Arc::new(dynamodb::Service::new(Arc::clone(&database))),
+        dynamodb: Arc::new(service()),
         closing: CancellationToken::new(),
     };
     let serving = server::serve(&services, incoming, reporter.clone(), stop_server.clone())?;
@@ -123,7 +127,7 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     let dynamodb = dynamodb
         .filter(|_| dynamodb_address.is_some())
         .map(|options| {
-            let mut service = dynamodb::Service::new(Arc::clone(&database));
+            let mut service = service();
             let advertised = advertised.clone();
             service.grpc_port = dynamodb::grpc_port::GrpcPort { bound, advertised };
             let (open, stop) = (open_dynamodb.clone(), stop_server.clone());
@@ -133,7 +137,12 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     let health = server::report_health(reporter, database.health.subscribe());
     let health = tokio::spawn(health);
     let record = first_record(&database.options, &advertised, dynamodb_address);
-    let session = registration::run(Arc::clone(&database), record, stop_session.clone());
+    let session = registration::run(
+        Arc::clone(&database),
+        Arc::clone(&triggers),
+        record,
+        stop_session.clone(),
+    );
     let session = async {
         session.await;
         Ok(())
@@ -144,6 +153,7 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         address,
         dynamodb_address,
         database,
+        triggers,
         services,
         server,
         dynamodb,
@@ -321,7 +331,7 @@ impl RouterService {
     /// [`Timing::shutdown_grace`]: crate::Timing::shutdown_grace
     pub async fn shutdown(mut self) {
         health::close(&self.database.health);
-        self.database.own_admin().shared.triggers.release().await;
+        self.triggers.release().await;
         self.stop.send_replace(true);
         self.stop_server.cancel();
         let grace = self.database.options.timing.shutdown_grace;

@@ -12,14 +12,10 @@
 //! | [`supervisor`] | follows the records, and starts a runner for each trigger of this router |
 //! | [`runner`] | holds the [claim], starts a task for each shard, and saves what they [note](run) |
 //! | [`shard`] | that task. It uses the [reader] and the [sender] |
-//! | [`functions`] | names the functions, and calls them |
-//! | [`health`] | tells each trigger's lag and last error |
 
 pub(crate) mod calls;
 mod catalog;
 mod claim;
-mod functions;
-mod health;
 mod positions;
 mod reader;
 mod record;
@@ -41,10 +37,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-pub use self::functions::{Function, Functions};
-pub use self::health::TriggerHealth;
-pub(crate) use self::record::Trigger;
-use crate::admin::Admin;
+use self::record::{Known, Trigger};
 
 /// How long a router that shuts down waits for its calls.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -53,7 +46,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(crate) struct Triggers {
     /// All triggers of the cluster, by their UUIDs.
-    known: watch::Sender<BTreeMap<String, health::Known>>,
+    known: watch::Sender<BTreeMap<String, Known>>,
     /// The permits for calls, by target.
     calls: Mutex<BTreeMap<String, Arc<Semaphore>>>,
     /// Keeps this router's changes of the catalog from competing with each other.
@@ -70,12 +63,5 @@ impl Triggers {
         if timeout(RELEASE_TIMEOUT, self.tasks.wait()).await.is_err() {
             warn!("some triggers were not released in time: their last batches will be sent again");
         }
-    }
-}
-
-impl Admin {
-    /// `None` if this router has no address for the name.
-    pub(crate) fn function(&self, name: &str) -> Option<Function> {
-        self.options.functions.as_ref()?.find(name)
     }
 }

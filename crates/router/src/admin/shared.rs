@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::background::share::Share;
-use crate::triggers::Triggers;
 
 /// The permits bound the memory: each one stands for a few files.
 pub(crate) struct Shared {
@@ -17,7 +16,6 @@ pub(crate) struct Shared {
     pub(crate) round_ids: RoundIds,
     pub(crate) mark: KnownMark,
     pub(crate) share: Share,
-    pub(crate) triggers: Triggers,
     /// Why this router can't use the backup store.
     pub(crate) store_trouble: Mutex<Option<String>>,
 }
@@ -31,7 +29,6 @@ impl Default for Shared {
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
             share: Share::default(),
-            triggers: Triggers::default(),
             store_trouble: Mutex::default(),
         }
     }

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::backoff::Backoff;
+use super::trigger_health::TriggerReport;
 
 /// The record names this many troubles of each kind, of at most this many characters. So it fits
 /// into a znode.
@@ -52,6 +53,8 @@ pub(crate) struct Reports {
     pub(super) restorable: Mutex<BTreeMap<TableId, u64>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
     pub(crate) splits: Mutex<Splits>,
+    /// All triggers of the cluster, by their UUIDs.
+    pub(crate) triggers: Mutex<BTreeMap<String, TriggerReport>>,
     reporters: AtomicU64,
     /// The record as it was last read.
     pub(super) published: Mutex<BackupsRecord>,

@@ -19,13 +19,13 @@ use crate::access::last_used;
 use crate::admin::Admin;
 use crate::background::report::{self, TableBackups};
 use crate::background::share::read_controller;
+use crate::background::trigger_health::{self, TriggerHealth};
 use crate::data_nodes::describe::Answers;
 use crate::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::placement::{Cluster, too_many_away};
 use crate::session::Session;
 use crate::tables::quarantined::{by_table, table_of};
 use crate::transaction::counters::{Counters, Counts};
-use crate::triggers::TriggerHealth;
 
 /// After this time, the status shows what the router last read about background work.
 const BACKUPS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -134,7 +134,7 @@ pub(crate) async fn status(
         transactions: counters.show(),
         in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
         backups: report::tables(admin),
-        triggers: admin.trigger_health(),
+        triggers: trigger_health::all(admin),
         access_keys,
         notices,
         outdated,

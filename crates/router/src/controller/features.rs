@@ -39,11 +39,12 @@ use super::pace::Pace;
 use crate::data_nodes::describe::Answers;
 use crate::database::Database;
 use crate::database::call::Call;
+use crate::delete_table;
 use crate::directory::{Snapshot, TableEntry, read, unavailable};
 use crate::session::Session;
 use crate::tables::create::{self, NewTable};
 use crate::tables::quarantined::is_held;
-use crate::tables::{Wait, delete, settings};
+use crate::tables::{Wait, settings};
 
 /// The first and the longest pause between two checks.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(1));
@@ -203,7 +204,7 @@ async fn delete_orphan(
             }
         }
     }
-    delete::delete(database.own_admin(), &index.name, Wait::No, soon()).await
+    delete_table::delete(database.own_admin(), &index.name, Wait::No, soon()).await
 }
 
 fn call() -> Call<'static> {

@@ -20,8 +20,9 @@ use crate::background::backoff::Backoff;
 use crate::background::roster::Demand;
 use crate::background::shards::soon;
 use crate::background::share;
+use crate::delete_table;
 use crate::jobs;
-use crate::tables::{Wait, delete};
+use crate::tables::Wait;
 
 /// How many jobs of a router move items at a time. It bounds their memory and disk space.
 const TURNS: usize = 2;
@@ -166,7 +167,7 @@ async fn work(admin: Admin, duty: Duty, turns: Arc<Semaphore>) {
         }
         Duty::DeleteTable(job, name) => {
             if has_ended(&admin, job).await {
-                drop(delete::delete(&admin, &name, Wait::No, soon()).await);
+                drop(delete_table::delete(&admin, &name, Wait::No, soon()).await);
             }
         }
     }

@@ -114,7 +114,15 @@ impl Service {
             deadline,
             waits_for_leader: true,
         };
-        let result = calls::execute(&self.database, call, action, parameters, body).await;
+        let result = calls::execute(
+            &self.database,
+            &self.triggers,
+            call,
+            action,
+            parameters,
+            body,
+        )
+        .await;
         visit.end(match &result {
             Ok(_) => Outcome::Ok,
             Err(error) if error.exception == Exception::Service => Outcome::Unknown,

@@ -16,9 +16,10 @@ use super::{Context, Service};
 use crate::backups::deletion::HELD_BY_BACKUP;
 use crate::database::call::Call;
 use crate::database::gate::OpenTable;
+use crate::delete_table;
 use crate::directory::{TableEntry, unavailable};
 use crate::tables::create::{self, NewTable};
-use crate::tables::{Wait, delete, settings};
+use crate::tables::{Wait, settings};
 
 impl Service {
     pub(super) async fn administer(
@@ -172,7 +173,7 @@ impl Service {
             )
             .await?;
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
-        let deleted = delete::delete(admin, &name, Wait::AMoment, call.deadline).await;
+        let deleted = delete_table::delete(admin, &name, Wait::AMoment, call.deadline).await;
         deleted.map_err(|error| {
             if error.metadata.contains_key(HELD_BY_BACKUP) {
                 Failure::reported_as(Exception::ResourceInUse, error)

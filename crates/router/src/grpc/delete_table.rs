@@ -5,7 +5,8 @@ use api::{Error, convert};
 
 use crate::database::Database;
 use crate::database::call::Call;
-use crate::tables::{Wait, delete};
+use crate::delete_table;
+use crate::tables::Wait;
 
 pub(crate) async fn delete_table(
     database: &Database,
@@ -14,6 +15,6 @@ pub(crate) async fn delete_table(
 ) -> Result<DeleteTableResponse, Error> {
     let name = convert::table_name("name", &request.name)?;
     let admin = database.admin_to_delete(call, &name).await?;
-    delete::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
+    delete_table::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
     Ok(DeleteTableResponse {})
 }

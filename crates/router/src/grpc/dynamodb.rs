@@ -25,6 +25,7 @@ pub(super) async fn dynamodb(
         let (action, parameters) = (Action::Mapping(operation), serde_json::Map::new());
         let body = calls::execute(
             &service.database,
+            &service.triggers,
             accepted.call(),
             action,
             parameters,

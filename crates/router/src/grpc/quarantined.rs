@@ -20,9 +20,10 @@ use super::describe_table::description;
 use crate::admin::Admin;
 use crate::database::Database;
 use crate::database::call::Call;
+use crate::delete_table;
 use crate::directory::unavailable;
+use crate::tables::Wait;
 use crate::tables::quarantined::{Replicas, by_table, table_of};
-use crate::tables::{Wait, delete};
 
 /// The pause between two checks whether a table is listed.
 const POLL: Duration = Duration::from_millis(50);
@@ -77,7 +78,7 @@ pub(crate) async fn drop_quarantined(
         let message = format!("table {id} is listed as {}: use delete-table", table.name);
         return Err(Error::new(Reason::ConditionFailed, message));
     };
-    delete::delete(admin, &table.name, Wait::UntilDone, call.deadline).await?;
+    delete_table::delete(admin, &table.name, Wait::UntilDone, call.deadline).await?;
     Ok(DropQuarantinedResponse {
         destroyed: quarantined.nodes.into_iter().map(|node| node.id).collect(),
         ..DropQuarantinedResponse::default()

@@ -8,10 +8,10 @@ use api::v1::{
 use model::TableState;
 
 use super::nodes::node_status;
+use crate::background::trigger_health::TriggerHealth;
 use crate::cluster::list_nodes::NodeReport;
 use crate::database::Database;
 use crate::database::call::Call;
-use crate::triggers::TriggerHealth;
 
 pub(crate) async fn status(
     database: &Database,

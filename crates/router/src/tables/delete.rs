@@ -1,5 +1,4 @@
-//! Deletes a table: sets it to `deleting`, which can't be undone. Then waits until the controller
-//! has removed it.
+//! Removes an unused table, and waits for the controller to remove any other.
 //!
 //! A table that is still being created has served no client. It needs no seals, and is removed at once.
 
@@ -9,13 +8,12 @@ use std::time::Duration;
 use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
 use futures::future::join_all;
-use model::{NodeId, Table, TableId, TableName, TableState};
-use tokio::time::{Instant, timeout, timeout_at};
+use model::{NodeId, TableId, TableName, TableState};
+use tokio::time::{Instant, timeout_at};
 
-use super::{A_MOMENT, Wait, describe, lost_settings, progress};
+use super::{describe, progress};
 use crate::admin::Admin;
-use crate::backups::deletion;
-use crate::directory::{TableEntry, nodes_of, not_found, read, unavailable};
+use crate::directory::{TableEntry, nodes_of, read};
 use crate::session::Session;
 
 /// Time reserved at the end of the deadline, to find out what the deletion waits for.
@@ -23,90 +21,9 @@ const LOOK_FOR: Duration = Duration::from_secs(1);
 /// Interval between checks of a table that is missing in the directory, but not in the store.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
-/// Deletes a table. If the table is already being deleted, waits for that deletion.
-pub(crate) async fn delete(
-    admin: &Admin,
-    name: &TableName,
-    wait: Wait,
-    deadline: Instant,
-) -> Result<(), Error> {
-    let id = begin(admin, name, deadline).await?;
-    match wait {
-        Wait::No => {}
-        // `gone` asks all data nodes for the reason shortly before its own deadline. That is not
-        // needed here.
-        Wait::AMoment => drop(timeout(A_MOMENT, gone(admin, name, id, deadline)).await),
-        Wait::UntilDone => {
-            if !mutant!(DeleteAnsweredEarly) {
-                gone(admin, name, id, deadline).await?;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Returns once the deletion is certain. The controller then removes the table.
-async fn begin(admin: &Admin, name: &TableName, deadline: Instant) -> Result<TableId, Error> {
-    let session = admin.sessions.connected()?;
-    let condemned = timeout_at(deadline, condemn(admin, &session, name, deadline)).await;
-    let table = condemned.unwrap_or_else(|_| {
-        Err(Error::outcome_unknown(format_args!(
-            "ZooKeeper did not confirm the deletion of table {name} in time"
-        )))
-    })?;
-    deletion::conclude(admin, &table).await;
-    Ok(table.id)
-}
-
-async fn condemn(
-    admin: &Admin,
-    session: &Session,
-    name: &TableName,
-    deadline: Instant,
-) -> Result<Table, Error> {
-    let store = &*session.store;
-    read::sync(store).await.map_err(unavailable)?;
-    loop {
-        let table = registry::find_table(store, name).await;
-        let Some(table) = table.map_err(unavailable)? else {
-            return Err(not_found(name));
-        };
-        if table.value.state == TableState::Deleting {
-            return Ok(table.value);
-        }
-        let was_outdated = lost_settings::check(admin, store, &table).await;
-        if was_outdated.map_err(unavailable)? {
-            continue;
-        }
-        if table.value.settings.protected {
-            let message = format!(
-                "table {name} is protected against deletion: switch that off with UpdateTable of \
-                 DynamoDB's protocol"
-            );
-            return Err(Error::invalid("name", message).with("table", name));
-        }
-        Box::pin(deletion::prepare(admin, &table.value, deadline)).await?;
-        let begun = if is_unused(admin, &table).await {
-            remove(admin, session, &table).await
-        } else {
-            registry::set_table_state(store, &table, TableState::Deleting)
-                .await
-                .map(drop)
-        };
-        match begun {
-            Ok(()) => return Ok(table.value),
-            // The controller has made the table available, or another caller has started the
-            // deletion. Try again.
-            Err(RegistryError::Changed { .. }) => {}
-            Err(error) if error.outcome_unknown() => return Err(Error::outcome_unknown(error)),
-            Err(error) => return Err(unavailable(error)),
-        }
-    }
-}
-
 /// Whether a table is being created and has no items. With items it is in use, and ZooKeeper was
 /// restored from an old backup.
-async fn is_unused(admin: &Admin, table: &TableEntry) -> bool {
+pub(crate) async fn is_unused(admin: &Admin, table: &TableEntry) -> bool {
     if table.value.state != TableState::Creating {
         return false;
     }
@@ -119,7 +36,11 @@ async fn is_unused(admin: &Admin, table: &TableEntry) -> bool {
 }
 
 /// Replaces a table's record by tombstones, and waits for the live nodes to destroy their replicas.
-async fn remove(admin: &Admin, session: &Session, table: &TableEntry) -> Result<(), RegistryError> {
+pub(crate) async fn remove(
+    admin: &Admin,
+    session: &Session,
+    table: &TableEntry,
+) -> Result<(), RegistryError> {
     let live = admin.directory.snapshot().live.clone();
     let nodes = &nodes_of(&table.value) | &live;
     registry::remove_table(&*session.store, table, &nodes, &BTreeSet::new()).await?;
@@ -129,7 +50,7 @@ async fn remove(admin: &Admin, session: &Session, table: &TableEntry) -> Result<
 }
 
 /// Waits until the table is removed.
-async fn gone(
+pub(crate) async fn gone(
     admin: &Admin,
     name: &TableName,
     id: TableId,

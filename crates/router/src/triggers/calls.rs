@@ -10,8 +10,8 @@ use ::triggers::{
 use serde_json::{Map, Value, json};
 use tokio::time::timeout_at;
 
-use super::Trigger;
-use crate::admin::Admin;
+use super::catalog::Catalog;
+use super::{Trigger, Triggers};
 use crate::database::Database;
 use crate::database::call::Call;
 
@@ -50,6 +50,7 @@ impl Action {
 /// Executes a call and returns the body of the response. `parameters` replace members of `body`.
 pub(crate) async fn execute(
     database: &Database,
+    shared: &Triggers,
     call: Call<'_>,
     action: Action,
     parameters: Map<String, Value>,
@@ -58,7 +59,7 @@ pub(crate) async fn execute(
     let admin = database.admin(call, None, Right::Admin).map_err(denied)?;
     let calls = Calls {
         database,
-        admin,
+        catalog: Catalog { admin, shared },
         call,
     };
     let answer = async {
@@ -104,13 +105,13 @@ fn denied(error: api::Error) -> Error {
 /// The calls of one caller.
 struct Calls<'a> {
     database: &'a Database,
-    admin: &'a Admin,
+    catalog: Catalog<'a>,
     call: Call<'a>,
 }
 
 impl Calls<'_> {
     async fn mappings(&self, operation: Operation, request: &Value) -> Result<String, Error> {
-        let (admin, scheduler) = (self.admin, self.database.scheduler());
+        let (catalog, scheduler) = (&self.catalog, self.database.scheduler());
         let trigger = match scheduler
             .compute(|| Request::parse(operation, request))
             .await?
@@ -119,16 +120,16 @@ impl Calls<'_> {
                 let table = settings.stream()?.table;
                 self.permit(table.as_str(), Right::Admin)?;
                 self.permit_targets(table.as_str(), &settings)?;
-                admin.create_trigger(settings, self.call.deadline).await?
+                catalog.create_trigger(settings, self.call.deadline).await?
             }
             Request::List(list) => {
-                let mut all = admin.triggers().await?;
+                let mut all = catalog.triggers().await?;
                 all.retain(|it| {
                     self.call
                         .caller
                         .allows(Right::Admin, Some(it.table.as_str()))
                 });
-                let answer = || list.answer(all.iter().map(|it| admin.mapping(it)).collect());
+                let answer = || list.answer(all.iter().map(|it| catalog.mapping(it)).collect());
                 return Ok(scheduler.compute(|| answer().to_string()).await);
             }
             Request::Get(uuid) => self.open(&uuid).await?,
@@ -142,14 +143,14 @@ impl Calls<'_> {
                     }
                     Ok(settings)
                 };
-                admin.update_trigger(&uuid, edit).await?
+                catalog.update_trigger(&uuid, edit).await?
             }
             Request::Delete(uuid) => {
                 self.open(&uuid).await?;
-                admin.delete_trigger(&uuid).await?
+                catalog.delete_trigger(&uuid).await?
             }
         };
-        let mut mapping = admin.mapping(&trigger);
+        let mut mapping = catalog.mapping(&trigger);
         mapping.is_deleted = operation == Operation::Delete;
         Ok(mapping.answer().to_string())
     }
@@ -173,13 +174,13 @@ impl Calls<'_> {
             }
             Ok(settings)
         };
-        self.admin.update_trigger(&trigger.uuid, edit).await?;
+        self.catalog.update_trigger(&trigger.uuid, edit).await?;
         Ok(String::new())
     }
 
     /// A trigger of a table that the caller administers. A refusal does not name the table.
     async fn open(&self, uuid: &str) -> Result<Trigger, Error> {
-        let trigger = self.admin.trigger(uuid).await?;
+        let trigger = self.catalog.trigger(uuid).await?;
         let message =
             "the access key lacks the right `admin` for this trigger's table: use another key";
         let permitted = self.permit(trigger.table.as_str(), Right::Admin);
@@ -196,7 +197,7 @@ impl Calls<'_> {
     /// A refusal does not show whether a function exists.
     fn permit_targets(&self, table: &str, settings: &Settings) -> Result<(), Error> {
         let lists_table = |name: &str| {
-            let function = self.admin.function(name);
+            let function = self.catalog.admin.function(name);
             function.is_some_and(|it| it.tables.iter().any(|pattern| matches(pattern, table)))
         };
         let unlisted = |name: &str| format!("function {name} does not list the table");

@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::triggers::{Destination, Error, Exception, Settings};
+use ::triggers::{Destination, Error, Exception, Mapping, Settings};
 use api::Reason;
 use bytes::Bytes;
 use coordination::records::encode_body;
@@ -16,9 +16,8 @@ use coordination::{ANY_VERSION, CreateMode, MultiOp, SharedCoordination, path};
 use model::{Level, TableState};
 use tokio::time::{Instant, timeout};
 
-use super::health::Known;
-use super::record::{self, State, Trigger};
-use super::start;
+use super::record::{self, Known, State, Trigger};
+use super::{Triggers, start};
 use crate::admin::Admin;
 use crate::background::share;
 
@@ -29,30 +28,62 @@ const MAX_ATTEMPTS: usize = 50;
 /// How long an answer waits for its change to take effect.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Admin {
+/// The triggers of the cluster, for a caller that has passed the gate.
+pub(super) struct Catalog<'a> {
+    pub(super) admin: &'a Admin,
+    pub(super) shared: &'a Triggers,
+}
+
+impl Catalog<'_> {
+    /// A trigger as Lambda's calls describe it.
+    pub(super) fn mapping(&self, trigger: &Trigger) -> Mapping {
+        let reports = self.admin.reports.triggers.lock();
+        let report = reports.get(&trigger.uuid);
+        Mapping {
+            uuid: trigger.uuid.clone(),
+            settings: trigger.settings.clone(),
+            modified_millis: trigger.modified_millis,
+            is_deleted: false,
+            last_result: report.map(|it| it.health.last_result).unwrap_or_default(),
+            lag_seconds: report.map(|it| it.lag(self.admin.now_millis()).as_secs()),
+            last_error: report.and_then(|it| it.health.last_error.clone()),
+            dropped_batches: report.map(|it| it.health.dropped_batches),
+        }
+    }
+
     /// Each write after the answer reaches the function.
-    pub(crate) async fn create_trigger(
+    pub(super) async fn create_trigger(
         &self,
         settings: Settings,
         deadline: Instant,
     ) -> Result<Trigger, Error> {
         let name = settings.stream()?;
-        self.check_level(Level::TRIGGERS, deadline)
+        self.admin
+            .check_level(Level::TRIGGERS, deadline)
             .await
             .map_err(translate)?;
         let no_stream = || Error::no_stream(&settings.stream_arn);
-        let entry = self.directory.look_up(name.table.clone(), deadline).await;
+        let entry = self
+            .admin
+            .directory
+            .look_up(name.table.clone(), deadline)
+            .await;
         let entry = entry.map_err(translate)?.ok_or_else(no_stream)?;
         let table = &entry.value;
         if table.state == TableState::Deleting || table.is_hidden() {
             return Err(no_stream());
         }
         let stream = name
-            .find(table, self.now_millis())
+            .find(table, self.admin.now_millis())
             .map_err(|_| no_stream())?
             .id;
         self.check_addresses(&settings, None)?;
-        let positions = start::positions(self, table.clone(), (stream, settings.start), deadline);
+        let positions = start::positions(
+            self.admin,
+            table.clone(),
+            (stream, settings.start),
+            deadline,
+        );
         let positions = Box::pin(positions).await;
         let positions = positions.map_err(|it| Error::new(Exception::Service, it))?;
         let uuid = ::triggers::uuid(rand::random());
@@ -62,7 +93,7 @@ impl Admin {
             table: name.table,
             table_id: table.id,
             stream,
-            modified_millis: self.now_millis(),
+            modified_millis: self.admin.now_millis(),
         };
         let create = |(node, data): (Node, Bytes)| {
             MultiOp::create(node.path(), data, CreateMode::Persistent)
@@ -96,7 +127,7 @@ impl Admin {
         Ok(trigger)
     }
 
-    pub(crate) async fn trigger(&self, uuid: &str) -> Result<Trigger, Error> {
+    pub(super) async fn trigger(&self, uuid: &str) -> Result<Trigger, Error> {
         // It becomes a part of a path.
         if uuid.len() != 36 || !uuid.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-') {
             return Err(Error::not_found());
@@ -106,13 +137,13 @@ impl Admin {
         Ok(found.map_err(failed)?.ok_or_else(Error::not_found)?.value)
     }
 
-    pub(crate) async fn triggers(&self) -> Result<Vec<Trigger>, Error> {
+    pub(super) async fn triggers(&self) -> Result<Vec<Trigger>, Error> {
         let store = self.synced_store().await?;
         record::read_all(&*store).await.map_err(failed)
     }
 
     /// `edit` may get its own result again.
-    pub(crate) async fn update_trigger(
+    pub(super) async fn update_trigger(
         &self,
         uuid: &str,
         edit: impl Fn(&Trigger) -> Result<Settings, Error>,
@@ -121,7 +152,7 @@ impl Admin {
             let old = find(all, uuid)?;
             let new = Trigger {
                 settings: edit(old)?,
-                modified_millis: self.now_millis().max(old.modified_millis + 1),
+                modified_millis: self.admin.now_millis().max(old.modified_millis + 1),
                 ..old.clone()
             };
             self.check_addresses(&new.settings, Some(&old.settings))?;
@@ -140,7 +171,7 @@ impl Admin {
         Ok(new)
     }
 
-    pub(crate) async fn delete_trigger(&self, uuid: &str) -> Result<Trigger, Error> {
+    pub(super) async fn delete_trigger(&self, uuid: &str) -> Result<Trigger, Error> {
         let trigger = self.trigger(uuid).await?;
         let nodes = [Node::TriggerPositions, Node::TriggerState, Node::Trigger];
         let writes = nodes.map(|node| MultiOp::delete(node(uuid.to_owned()).path(), ANY_VERSION));
@@ -157,7 +188,7 @@ impl Admin {
         plan: impl Fn(&[Trigger]) -> Result<(T, Vec<MultiOp>), Error>,
     ) -> Result<T, Error> {
         use coordination::Error::{BadVersion, ConnectionLoss, NodeExists};
-        let _alone = self.shared.triggers.changing.lock().await;
+        let _alone = self.shared.changing.lock().await;
         let parent = Node::Triggers.path();
         for _ in 0..MAX_ATTEMPTS {
             let store = self.synced_store().await?;
@@ -181,29 +212,29 @@ impl Admin {
     }
 
     async fn synced_store(&self) -> Result<SharedCoordination, Error> {
-        let store = Arc::clone(&self.sessions.connected().map_err(translate)?.store);
+        let store = Arc::clone(&self.admin.sessions.connected().map_err(translate)?.store);
         store.sync(path::ROOT).await.map_err(failed)?;
         Ok(store)
     }
 
     async fn await_effect(&self, uuid: &str, holds: impl Fn(Option<&Known>) -> bool) {
-        let mut known = self.shared.triggers.known.subscribe();
+        let mut known = self.shared.known.subscribe();
         drop(timeout(EFFECT_TIMEOUT, known.wait_for(|all| holds(all.get(uuid)))).await);
     }
 
     /// Checks only what differs from `old`, so that a trigger without its function can be disabled.
     fn check_addresses(&self, new: &Settings, old: Option<&Settings>) -> Result<(), Error> {
         if old.is_none_or(|it| it.function != new.function)
-            && !share::anyone_has_function(self, &new.function)
+            && !share::anyone_has_function(self.admin, &new.function)
         {
             return Err(Error::no_function());
         }
         let is_new = old.is_none_or(|it| it.on_failure != new.on_failure);
         let (name, flag) = match new.destination().filter(|_| is_new) {
-            Some(Destination::Bucket(name)) if !share::anyone_has_bucket(self, &name) => {
+            Some(Destination::Bucket(name)) if !share::anyone_has_bucket(self.admin, &name) => {
                 (name, "--export-buckets")
             }
-            Some(Destination::Function(name)) if !share::anyone_has_function(self, &name) => {
+            Some(Destination::Function(name)) if !share::anyone_has_function(self.admin, &name) => {
                 (name, "--function")
             }
             _ => return Ok(()),

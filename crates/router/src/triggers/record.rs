@@ -6,6 +6,8 @@
 //! | [`State`] | the owner | all routers |
 //! | [`Positions`](super::positions::Positions) | the owner, together with the state | the next owner |
 
+use std::time::Duration;
+
 use ::triggers::{LastResult, Settings};
 use coordination::Coordination;
 use coordination::records::decode_body;
@@ -18,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use crate::background::shards::AT_ONCE;
+use crate::background::trigger_health::{TriggerHealth, TriggerReport};
 
 /// What a client has asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +56,37 @@ pub(super) struct Owner {
     pub(super) timeout_millis: u64,
     /// Identifies the settings that it uses.
     pub(super) modified_millis: u64,
+}
+
+/// This router's copy of a trigger's records.
+pub(super) struct Known {
+    pub(super) trigger: Trigger,
+    pub(super) state: State,
+}
+
+impl Known {
+    pub(super) fn report(&self, unowned_millis: Option<u64>) -> TriggerReport {
+        let Self { trigger, state } = self;
+        let health = TriggerHealth {
+            uuid: trigger.uuid.clone(),
+            table: trigger.table.to_string(),
+            function: trigger.settings.function.clone(),
+            enabled: trigger.settings.enabled,
+            router: None,
+            lag: Duration::ZERO,
+            last_result: state.last_result,
+            last_error: state.last_error.clone(),
+            is_failing: state.is_failing && trigger.settings.enabled,
+            dropped_batches: state.dropped_batches,
+            gaps: state.gaps,
+        };
+        TriggerReport {
+            health,
+            owner: state.owner.map(|it| it.router),
+            behind_millis: state.behind_millis,
+            unowned_millis,
+        }
+    }
 }
 
 pub(super) async fn read<T: DeserializeOwned>(

@@ -9,6 +9,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use super::Triggers;
 use super::claim::Lease;
 use super::positions::Positions;
 use super::record::{State, Trigger};
@@ -26,6 +27,7 @@ const MAX_ERROR_CHARS: usize = 500;
 
 pub(super) struct Run {
     pub(super) database: Arc<Database>,
+    pub(super) shared: Arc<Triggers>,
     pub(super) session: Arc<Session>,
     pub(super) trigger: Trigger,
     /// Once it is cancelled, no read and no call begins.

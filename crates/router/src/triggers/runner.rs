@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use super::claim::{Claim, Lease};
 use super::record::{Owner, State, Trigger};
 use super::run::{Progress, Run, ShardHealth};
-use super::shard;
+use super::{Triggers, shard};
 use crate::background::shards::soon;
 use crate::database::Database;
 use crate::session::Session;
@@ -31,12 +31,14 @@ const READS: usize = 8;
 /// router's.
 pub(super) async fn run(
     database: Arc<Database>,
+    shared: Arc<Triggers>,
     session: Arc<Session>,
     trigger: Trigger,
     stop: CancellationToken,
 ) {
     let run = Arc::new(Run {
         database,
+        shared,
         session,
         trigger,
         stop,

@@ -31,9 +31,7 @@ pub(super) async fn invoke(
         ))
     };
     let calls = Arc::clone(
-        admin
-            .shared
-            .triggers
+        run.shared
             .calls
             .lock()
             .entry(function.target)

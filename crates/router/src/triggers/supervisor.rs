@@ -13,13 +13,12 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::health::Known;
-use super::record::{State, Trigger, read_usable};
-use super::runner;
+use super::record::{Known, State, Trigger, read_usable};
+use super::{Triggers, runner};
 use crate::admin::Admin;
 use crate::background::backoff::Backoff;
 use crate::background::shards::AT_ONCE;
-use crate::background::share;
+use crate::background::{share, trigger_health};
 use crate::database::Database;
 use crate::session::Session;
 
@@ -30,9 +29,8 @@ struct Task {
 }
 
 /// Runs until the session has expired. Dropping it ends all tasks.
-pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
+pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, session: &Arc<Session>) {
     let (admin, store) = (database.own_admin(), &*session.store);
-    let shared = &admin.shared.triggers;
     let mut watch = share::watch(store, &Node::Triggers).await;
     let mut roster = admin.shared.share.roster.subscribe();
     let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, Task>::new());
@@ -42,7 +40,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
         if let Some(change) = change.take() {
             let mut backoff = Backoff::new();
             may_move = loop {
-                match refresh(admin, store, &change).await {
+                match refresh(admin, shared, store, &change).await {
                     Ok(has_new_settings) => break has_new_settings,
                     Err(error) => debug!(%error, "can't read the triggers now"),
                 }
@@ -50,7 +48,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             };
         }
         if may_move && !shared.closing.is_cancelled() {
-            let own = own_triggers(admin, session);
+            let own = own_triggers(admin, shared, session);
             running.retain(|_, task| !task.handle.is_finished());
             for (uuid, task) in &running {
                 if own
@@ -66,6 +64,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
                         (trigger.modified_millis, shared.closing.child_token());
                     let run = runner::run(
                         Arc::clone(database),
+                        Arc::clone(shared),
                         Arc::clone(session),
                         trigger,
                         stop.clone(),
@@ -79,7 +78,9 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
                 });
             }
         }
-        publish(admin);
+        trigger_health::note_unowned(admin);
+        // Wakes the calls that wait for a change to take effect.
+        shared.known.send_modify(|_| {});
         tokio::select! {
             biased;
             Some(_) = tasks.join_next() => {}
@@ -92,8 +93,8 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
     }
 }
 
-fn own_triggers(admin: &Admin, session: &Session) -> BTreeMap<String, Trigger> {
-    let all = admin.shared.triggers.known.borrow();
+fn own_triggers(admin: &Admin, shared: &Triggers, session: &Session) -> BTreeMap<String, Trigger> {
+    let all = shared.known.borrow();
     let enabled = all
         .values()
         .map(|it| &it.trigger)
@@ -106,25 +107,14 @@ fn own_triggers(admin: &Admin, session: &Session) -> BTreeMap<String, Trigger> {
         .collect()
 }
 
-/// Notes which triggers no router runs, and wakes those who wait for a change to take effect.
-fn publish(admin: &Admin) {
-    admin.shared.triggers.known.send_modify(|all| {
-        let roster = admin.shared.share.roster.borrow();
-        for known in all.values_mut() {
-            let is_unowned = known.trigger.settings.enabled && known.router(&roster).is_none();
-            let since = || known.unowned_millis.unwrap_or_else(|| admin.now_millis());
-            known.unowned_millis = is_unowned.then(since);
-        }
-    });
-}
-
 /// Updates the router's copy. Returns whether a trigger was created, updated or deleted.
 async fn refresh(
     admin: &Admin,
+    shared: &Triggers,
     store: &dyn Coordination,
     change: &Change,
 ) -> Result<bool, registry::Error> {
-    let (known, mut uuids) = (&admin.shared.triggers.known, BTreeSet::new());
+    let (known, mut uuids) = (&shared.known, BTreeSet::new());
     if let Change::Paths(paths) = change {
         for path in paths {
             if let Ok(Node::Trigger(uuid) | Node::TriggerState(uuid)) = Node::parse(path) {
@@ -155,19 +145,15 @@ async fn refresh(
         for (uuid, trigger, state) in found {
             let old = all.remove(&uuid);
             has_new_settings |= old.as_ref().map(|it| &it.trigger) != trigger.as_ref();
-            let unowned_millis = old.and_then(|it| it.unowned_millis);
-            all.extend(trigger.map(|trigger| {
-                (
-                    uuid,
-                    Known {
-                        trigger,
-                        state,
-                        unowned_millis,
-                    },
-                )
-            }));
+            let mut reports = admin.reports.triggers.lock();
+            let unowned_millis = reports.remove(&uuid).and_then(|it| it.unowned_millis);
+            if let Some(trigger) = trigger {
+                let known = Known { trigger, state };
+                reports.insert(uuid.clone(), known.report(unowned_millis));
+                all.insert(uuid, known);
+            }
         }
-        // `publish` tells the readers, once outdated tasks have been asked to stop.
+        // `run` tells the readers, once outdated tasks have been asked to stop.
         false
     });
     Ok(has_new_settings)
