@@ -10,12 +10,12 @@ use futures::FutureExt as _;
 use model::{Consistency, Key, NodeId, Operation, Read, ShardId, Table};
 use tokio::time::Instant;
 
-pub use crate::controller::repair::sample::time_plans;
-use crate::data_nodes::DataNodes;
-use crate::data_nodes::policy::{AfterSplit, Event, Policy, Step};
-use crate::data_nodes::run::Request;
-use crate::directory::{Directory, Snapshot, TableEntry, nodes_of};
-use crate::options::Timing;
+use crate::core::data_nodes::DataNodes;
+use crate::core::data_nodes::policy::{AfterSplit, Event, Policy, Step};
+use crate::core::data_nodes::run::Request;
+use crate::core::directory::{Directory, Snapshot, TableEntry, nodes_of};
+use crate::core::options::Timing;
+pub use crate::work::controller::repair::sample::time_plans;
 
 pub struct Routing {
     directory: Directory,

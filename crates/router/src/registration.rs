@@ -29,19 +29,19 @@ use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::access::last_used;
-use crate::background::backoff::Backoff;
-use crate::background::report::follow;
-use crate::background::share;
-use crate::backups::store_check;
-use crate::controller;
-use crate::database::Database;
-use crate::directory::sync::DirectorySync;
-use crate::duties;
-use crate::health;
-use crate::session::Session;
-use crate::transaction::takeover;
-use crate::triggers::{Triggers, supervisor};
+use crate::core::access::last_used;
+use crate::core::background::backoff::Backoff;
+use crate::core::background::report::follow;
+use crate::core::background::share;
+use crate::core::database::Database;
+use crate::core::directory::sync::DirectorySync;
+use crate::core::health;
+use crate::core::session::Session;
+use crate::core::transaction::takeover;
+use crate::work::backups::store_check;
+use crate::work::controller;
+use crate::work::duties;
+use crate::work::triggers::{Triggers, supervisor};
 
 /// Runs until `stop` is cancelled, then ends the session.
 pub(crate) async fn run(

@@ -14,17 +14,17 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 use tracing::{info, warn};
 
-use crate::access::keyring::Keyring;
-use crate::database::Database;
-use crate::dynamodb;
-use crate::grpc::Services;
-use crate::grpc::in_process::InProcess;
-use crate::grpc::server;
-use crate::health::{self, Health};
-use crate::metrics::Metrics;
-use crate::options::{DynamoDb, Options, StartError};
+use crate::core::access::keyring::Keyring;
+use crate::core::database::Database;
+use crate::core::health::{self, Health};
+use crate::core::metrics::Metrics;
+use crate::core::options::{DynamoDb, Options, StartError};
+use crate::front::dynamodb;
+use crate::front::grpc::Services;
+use crate::front::grpc::in_process::InProcess;
+use crate::front::grpc::server;
 use crate::registration;
-use crate::triggers::Triggers;
+use crate::work::triggers::Triggers;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the router has been shut down")]

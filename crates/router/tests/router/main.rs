@@ -13,6 +13,7 @@ mod data;
 mod direct;
 mod features;
 mod jobs;
+mod layers;
 mod life;
 mod listener;
 mod memory;

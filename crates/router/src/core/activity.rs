@@ -1,0 +1,173 @@
+//! Who causes a router's load: for `top`, the metrics of tables, and the log of slow requests.
+//!
+//! Tables and access keys are few, so their requests are counted exactly. That takes one lock and no
+//! allocation. Shards and partition keys are many. So only a sample of the requests goes to a
+//! sketch, which keeps the busiest. No task or timer runs for any of this.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`load`] | sums up requests over the last seconds |
+//! | [`report`] | lists the busiest, with their names |
+//! | [`series`] | counts for the metrics of a bounded number of tables |
+//! | [`sketch`] | samples requests, and finds the busiest among many |
+//! | [`slow`] | logs slow requests |
+
+pub(crate) mod load;
+pub(crate) mod report;
+pub(crate) mod series;
+mod sketch;
+pub(crate) mod slow;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use model::{KeyHash, TableId};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use self::load::{Load, Window, slot_at};
+use self::series::{AllSeries, Series, TableMetrics};
+use self::sketch::{Sampler, Sketch};
+use crate::core::directory::Directory;
+
+/// What a request reads or writes.
+#[derive(Clone, Copy)]
+pub(crate) struct Target<'a> {
+    pub(crate) table: &'a str,
+    /// The table that has the entries, if the request reads an index.
+    pub(crate) entries: Option<TableId>,
+    pub(crate) part: Part<'a>,
+}
+
+/// The part of a table at which a request begins.
+#[derive(Clone, Copy)]
+pub(crate) enum Part<'a> {
+    PartitionKey(&'a [u8]),
+    Hash(KeyHash),
+    Shard(u32),
+}
+
+/// See the [module](self).
+pub(crate) struct Activity {
+    directory: Arc<Directory>,
+    started: Instant,
+    counts: Mutex<Counts>,
+    sketches: Mutex<Window<Sketches>>,
+}
+
+#[derive(Default)]
+struct Counts {
+    tables: HashMap<Arc<str>, TableCounts>,
+    access_keys: HashMap<String, Window<Load>>,
+    series: AllSeries,
+    sampler: Sampler,
+    /// With this many entries in both maps, those of the past are removed.
+    prune_at: usize,
+}
+
+#[derive(Default)]
+struct TableCounts {
+    recent: Window<Load>,
+    series: Option<Box<Series>>,
+}
+
+#[derive(Default, Clone)]
+struct Sketches {
+    /// By number.
+    shards: Sketch,
+    /// By hash.
+    partition_keys: Sketch,
+}
+
+impl Activity {
+    pub(crate) fn new(directory: Arc<Directory>) -> Self {
+        Self {
+            directory,
+            started: Instant::now(),
+            counts: Mutex::default(),
+            sketches: Mutex::default(),
+        }
+    }
+
+    /// Counts one request that has ended `now`.
+    pub(crate) fn count(&self, target: Target<'_>, key: Option<&str>, load: Load, now: Instant) {
+        let slot = slot_at(now - self.started);
+        let mut guard = self.counts.lock();
+        let counts = &mut *guard;
+        if counts.tables.len() + counts.access_keys.len() > counts.prune_at {
+            self.prune(counts, slot);
+        }
+        if let Some(key) = key {
+            match counts.access_keys.get_mut(key) {
+                Some(recent) => *recent.at(slot) += load,
+                None => *counts.access_keys.entry(key.into()).or_default().at(slot) += load,
+            }
+        }
+        let table = match counts.tables.get_mut(target.table) {
+            Some(table) => table,
+            // Clients can send any name.
+            None if self.directory.snapshot().by_name(target.table).is_none() => return,
+            None => counts.tables.entry(target.table.into()).or_default(),
+        };
+        *table.recent.at(slot) += load;
+        counts.series.count(&mut table.series, load, slot);
+        let weight = counts.sampler.weight(slot, load.work);
+        drop(guard);
+        if let Some(weight) = weight
+            && let Some((table, shard)) = self.shard_of(target)
+        {
+            let mut sketches = self.sketches.lock();
+            let sketches = sketches.at(slot);
+            sketches
+                .shards
+                .add((table, shard.into()), &[], load, weight);
+            if let Part::PartitionKey(key) = target.part {
+                let id = (table, KeyHash::of(key).0);
+                sketches.partition_keys.add(id, key, load, weight);
+            }
+        }
+    }
+
+    /// Forgets deleted tables, and access keys without recent requests.
+    fn prune(&self, counts: &mut Counts, slot: u64) {
+        let snapshot = self.directory.snapshot();
+        counts.tables.retain(|name, table| {
+            let exists = snapshot.by_name(name).is_some();
+            counts.series.reclaim(&mut table.series, exists, slot);
+            exists
+        });
+        counts.access_keys.retain(|_, it| it.sum(slot).work > 0);
+        counts.prune_at = 2 * (counts.tables.len() + counts.access_keys.len());
+    }
+
+    fn shard_of(&self, target: Target<'_>) -> Option<(TableId, u32)> {
+        let snapshot = self.directory.snapshot();
+        let table = match target.entries {
+            Some(id) => &snapshot.by_id(id)?.value,
+            None => &snapshot.by_name(target.table)?.value,
+        };
+        let hash = match target.part {
+            Part::PartitionKey(key) => KeyHash::of(key),
+            Part::Hash(hash) => hash,
+            Part::Shard(number) => return Some((table.id, number)),
+        };
+        Some((table.id, table.shard_of(hash)?.1.number))
+    }
+
+    /// The name of a table that was counted, without an allocation.
+    pub(crate) fn shared_name(&self, table: &str) -> Option<Arc<str>> {
+        let counts = self.counts.lock();
+        Some(Arc::clone(counts.tables.get_key_value(table)?.0))
+    }
+
+    pub(crate) fn metrics(&self) -> Vec<TableMetrics> {
+        let mut counts = self.counts.lock();
+        self.prune(&mut counts, slot_at(self.started.elapsed()));
+        let tables = counts.tables.iter();
+        let named = tables.filter_map(|(name, table)| Some(table.series.as_ref()?.show(name)));
+        let mut all: Vec<_> = named.chain([counts.series.show_others()]).collect();
+        drop(counts);
+        all.sort_unstable_by(|a, b| a.table.cmp(&b.table));
+        all
+    }
+}

@@ -1,0 +1,65 @@
+//! What all background work in one router shares.
+
+use std::sync::Arc;
+
+use model::RoundId;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use crate::core::background::share::Share;
+
+/// The permits bound the memory: each one stands for a few files.
+pub(crate) struct Shared {
+    pub(crate) rounds: Semaphore,
+    pub(crate) copies: Arc<Semaphore>,
+    pub(crate) loads: Semaphore,
+    pub(crate) round_ids: RoundIds,
+    pub(crate) mark: KnownMark,
+    pub(crate) share: Share,
+    /// Why this router can't use the backup store.
+    pub(crate) store_trouble: Mutex<Option<String>>,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        Self {
+            rounds: Semaphore::new(3),
+            copies: Arc::new(Semaphore::new(3)),
+            loads: Semaphore::new(2),
+            round_ids: RoundIds::new(),
+            mark: KnownMark::default(),
+            share: Share::default(),
+            store_trouble: Mutex::default(),
+        }
+    }
+}
+
+/// The mark of the backup store, as this router knows it. It outlives sessions.
+#[derive(Default)]
+pub(crate) struct KnownMark {
+    pub(crate) path: Mutex<Option<String>>,
+    /// Held while the record is read or written, so that an old answer never replaces a newer one.
+    pub(crate) updating: tokio::sync::Mutex<()>,
+}
+
+/// Names the rounds of this process.
+pub(crate) struct RoundIds(Mutex<RoundId>);
+
+impl RoundIds {
+    fn new() -> Self {
+        Self(Mutex::new(RoundId {
+            number: 0,
+            writer: rand::random(),
+        }))
+    }
+
+    pub(crate) fn is_own(&self, round: RoundId) -> bool {
+        self.0.lock().writer == round.writer
+    }
+
+    pub(crate) fn next(&self, now_millis: u64) -> RoundId {
+        let mut last = self.0.lock();
+        last.number = now_millis.max(last.number + 1);
+        *last
+    }
+}

@@ -1,0 +1,362 @@
+//! Reports the processes of the cluster, and the shards that can't serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::Error;
+use coordination::records::{EntryState, MemberRecord, RouterRecord, RouterSecurity};
+use coordination::{Server, registry};
+use model::{ClusterId, NodeId, RouterId, Table, TableState};
+use tokio::time::{Instant, timeout_at};
+
+use super::list_nodes::NodeReport;
+use super::security;
+use super::shards::Shards;
+use super::splits::{self, SplitCounts};
+use super::survey::{Survey, Surveys};
+use crate::core::access::last_used;
+use crate::core::admin::Admin;
+use crate::core::background::report::{self, TableBackups};
+use crate::core::background::share::read_controller;
+use crate::core::background::trigger_health::{self, TriggerHealth};
+use crate::core::data_nodes::describe::Answers;
+use crate::core::directory::{Snapshot, nodes_of, read, unavailable};
+use crate::core::placement::{Cluster, too_many_away};
+use crate::core::session::Session;
+use crate::core::tables::quarantined::{by_table, table_of};
+use crate::core::transaction::counters::{Counters, Counts};
+
+/// After this time, the status shows what the router last read about background work.
+const BACKUPS_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(crate) struct Status {
+    pub(crate) cluster: Option<ClusterId>,
+    pub(crate) routers: BTreeMap<RouterId, RouterRecord>,
+    pub(crate) controller: Option<RouterId>,
+    pub(crate) nodes: Vec<NodeReport>,
+    pub(crate) zookeeper: Vec<Server>,
+    /// Has the tables.
+    pub(crate) snapshot: Arc<Snapshot>,
+    pub(crate) shards: Shards,
+    pub(crate) splits: SplitCounts,
+    /// This router's transactions.
+    pub(crate) transactions: Counts,
+    /// The ages of all routers' pending transactions.
+    pub(crate) in_doubt_millis: Vec<u64>,
+    pub(crate) backups: Vec<TableBackups>,
+    pub(crate) triggers: Vec<TriggerHealth>,
+    /// Each with the time of its last use.
+    pub(crate) access_keys: Vec<(String, Option<u64>)>,
+    /// What operators should know, apart from problems.
+    pub(crate) notices: Vec<String>,
+    /// Why the status may be outdated, or empty.
+    pub(crate) outdated: String,
+}
+
+/// `counters`, `notices` and `security` are those of this router.
+pub(crate) async fn status(
+    admin: &Admin,
+    surveys: &Surveys,
+    counters: &Counters,
+    mut notices: Vec<String>,
+    security: RouterSecurity,
+    deadline: Instant,
+) -> Result<Status, Error> {
+    let (mut cluster, outdated) = match processes(admin, deadline).await {
+        Ok(cluster) => (cluster, String::new()),
+        Err(error) => {
+            let (snapshot, reason) = admin.directory.remembered(error)?;
+            (Processes::from(&*snapshot), reason)
+        }
+    };
+    if outdated.is_empty()
+        && let Ok(session) = admin.sessions.connected()
+    {
+        let deadline = deadline.min(Instant::now() + BACKUPS_TIMEOUT);
+        let _ = timeout_at(deadline, report::refresh(admin, &*session.store)).await;
+    }
+    let mut access_keys = Vec::new();
+    if outdated.is_empty() {
+        access_keys = last_used::list(admin, deadline).await;
+    }
+    let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
+    let Survey {
+        snapshot,
+        mut answers,
+        shards,
+    } = surveys.get(admin, members, deadline).await;
+    let mut tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
+    tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    let placed = Cluster::new(&snapshot, &answers);
+    if let Some(own) = admin
+        .sessions
+        .router()
+        .and_then(|id| cluster.routers.get_mut(&id))
+    {
+        own.security = security;
+        own.backup_store_trouble
+            .clone_from(&admin.shared.store_trouble.lock());
+    }
+    let zookeeper = admin.options.coordination.servers();
+    let down = zookeeper.iter().filter_map(zookeeper_trouble);
+    notices.extend(down.map(|trouble| format!("{trouble}. Start it, or replace it.")));
+    notices.extend(backup_stores(&cluster));
+    notices.extend(security::notices(
+        &cluster.routers,
+        &cluster.members,
+        &answers,
+    ));
+    notices.extend(held_back(&tables, &cluster));
+    notices.extend(upgrade(&cluster));
+    notices.extend(repairs(&placed));
+    let (splits, about_splits) = splits::examine(&placed, &admin.reports.oversized());
+    notices.extend(about_splits);
+    notices.extend(without_room(&placed));
+    notices.extend(unreadable_indexes(&tables));
+    notices.extend(report::notices(admin));
+    notices.extend(unlisted(&snapshot, &answers));
+    let nodes = cluster.members.into_iter().map(|member| NodeReport {
+        is_live: cluster.live.contains(&member.id),
+        answer: answers.remove(&member.id).and_then(Result::ok),
+        member,
+    });
+    let age = |started| admin.now_millis().saturating_sub(started);
+    Ok(Status {
+        cluster: admin.sessions.cluster().copied(),
+        routers: cluster.routers,
+        controller: cluster.controller,
+        nodes: nodes.collect(),
+        zookeeper,
+        snapshot,
+        shards,
+        splits,
+        transactions: counters.show(),
+        in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
+        backups: report::tables(admin),
+        triggers: trigger_health::all(admin),
+        access_keys,
+        notices,
+        outdated,
+    })
+}
+
+/// Names a server of ZooKeeper if it does not serve.
+pub(crate) fn zookeeper_trouble(server: &Server) -> Option<String> {
+    let (address, trouble) = (&server.address, server.trouble.as_ref()?);
+    Some(format!("ZooKeeper server {address} is down: {trouble}"))
+}
+
+/// Names the routers that can't use the cluster's backup store, with each reason once.
+fn backup_stores(cluster: &Processes) -> Vec<String> {
+    let mut troubles = BTreeMap::<&str, Vec<&str>>::new();
+    for router in cluster.routers.values() {
+        if let Some(trouble) = &router.backup_store_trouble {
+            troubles.entry(trouble).or_default().push(&router.address);
+        }
+    }
+    let notice = |(trouble, routers)| format!("Router {}: {trouble}.", security::named(routers));
+    troubles.into_iter().map(notice).collect()
+}
+
+/// Says so if the controller replaces no replicas, because too many nodes are away.
+fn held_back(tables: &[&Table], cluster: &Processes) -> Option<String> {
+    let placed: BTreeSet<NodeId> = tables.iter().flat_map(|table| nodes_of(table)).collect();
+    let members = cluster.members.iter().map(|member| member.id);
+    let away = members.filter(|node| placed.contains(node) && !cluster.live.contains(node));
+    too_many_away(away.count(), cluster.members.len())
+}
+
+/// Names the processes that an upgrade has not reached yet.
+fn upgrade(cluster: &Processes) -> Option<String> {
+    let nodes = cluster
+        .members
+        .iter()
+        .map(|node| (node.address.clone(), node.level));
+    let routers = cluster.routers.values();
+    let all = nodes.chain(routers.map(|router| (router.address.clone(), router.level)));
+    let newest = all.clone().map(|(_, level)| level).max()?;
+    let older: Vec<_> = all
+        .filter(|(_, level)| *level < newest)
+        .map(|(address, _)| address)
+        .collect();
+    (!older.is_empty()).then(|| {
+        format!(
+            "These processes run an older version: {}.",
+            older.join(", ")
+        )
+    })
+}
+
+/// The progress of repairs, moves and drains.
+fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
+    let Snapshot { members, live, .. } = cluster.snapshot;
+    let stays = |node: &&NodeId| {
+        live.contains(node) && members.get(node).is_some_and(|member| !member.draining)
+    };
+    let (mut moving, mut waiting, mut stuck) = (0, 0, 0);
+    let mut needed = BTreeSet::new();
+    for table in cluster.tables() {
+        for (id, shard) in table.shard_ids() {
+            let Some((_, group)) = cluster.group(id) else {
+                continue;
+            };
+            if shard.incoming.is_some() || group.learner.is_some() {
+                moving += 1;
+            } else if shard.nodes.iter().filter(stays).count() < table.replicas as usize {
+                if cluster.takers(id, shard).next().is_some() {
+                    waiting += 1;
+                } else {
+                    stuck += 1;
+                    let could_hold =
+                        |node: &NodeId| shard.nodes.contains(node) || cluster.has_room(id, *node);
+                    needed.extend(live.iter().copied().filter(could_hold));
+                }
+            }
+        }
+    }
+    let say = |(count, what)| match count {
+        0 => None,
+        1 => Some(format!("1 shard is {what}.")),
+        many => Some(format!("{many} shards are {what}.")),
+    };
+    let all = [
+        (moving, "getting a new replica"),
+        (waiting, "waiting for a new replica, or for a node's return"),
+        (
+            stuck,
+            "without a data node that has room for a new replica: add a node",
+        ),
+    ];
+    let mut notices: Vec<String> = all.into_iter().filter_map(say).collect();
+    notices.extend(draining(cluster, &needed));
+    notices
+}
+
+/// Names the nodes that are being drained, and says when they are empty. `needed` are the nodes
+/// that could hold a replica for which there is no other place.
+fn draining(cluster: &Cluster<'_>, needed: &BTreeSet<NodeId>) -> impl Iterator<Item = String> {
+    let members = cluster.snapshot.members.values();
+    members.filter(|node| node.draining).map(|node| {
+        let MemberRecord { id, address, .. } = node;
+        if needed.contains(id) {
+            format!(
+                "Data node {address} is being drained, but shards need it: run drain-node {id} \
+                 --undo, or add a node."
+            )
+        } else if cluster.tables().any(|table| nodes_of(table).contains(id)) {
+            format!("Data node {address} is being drained.")
+        } else {
+            format!("Data node {address} is empty: stop it, then run forget-node {id}.")
+        }
+    })
+}
+
+/// Names the nodes that have far fewer replicas than others, and no room for more.
+fn without_room(cluster: &Cluster<'_>) -> impl Iterator<Item = String> {
+    let members = cluster
+        .snapshot
+        .members
+        .values()
+        .filter(|node| !node.draining);
+    let most = members.clone().map(|node| cluster.load(node.id)).max();
+    members
+        .filter(move |node| cluster.is_full(node.id) && Some(2 * cluster.load(node.id)) < most)
+        .map(|node| {
+            format!(
+                "Data node {} has too little free disk space to get replicas: free some, or lower its \
+                 --min-free-space.",
+                node.address
+            )
+        })
+}
+
+/// Names the global indexes that are new or were given up.
+fn unreadable_indexes(tables: &[&Table]) -> Vec<String> {
+    let mut notices = Vec::new();
+    for table in tables {
+        for global in &table.features.global {
+            if table.state == TableState::Available && global.serving.is_none() {
+                notices.push(format!(
+                    "Index {} of table {} can't be read until it is built.",
+                    global.index.name, table.name
+                ));
+            }
+        }
+    }
+    notices
+}
+
+/// Says why tables with quarantined replicas are not listed again.
+fn unlisted(snapshot: &Snapshot, answers: &Answers) -> impl Iterator<Item = String> {
+    let tables = by_table(answers).into_iter();
+    let lost = tables.filter(|(id, _)| snapshot.by_id(*id).is_none());
+    lost.filter_map(|(id, replicas)| {
+        let obstacle = table_of(id, &replicas, &snapshot.live).err()?;
+        let name = &replicas.first()?.1.table_name;
+        Some(format!(
+            "Table {name} ({id}) is missing in ZooKeeper and stays in quarantine: {obstacle}."
+        ))
+    })
+}
+
+/// The cluster's processes according to the coordination store.
+struct Processes {
+    routers: BTreeMap<RouterId, RouterRecord>,
+    controller: Option<RouterId>,
+    members: Vec<MemberRecord>,
+    live: BTreeSet<NodeId>,
+    /// The start times of the pending transactions in the ledger.
+    in_doubt: Vec<u64>,
+}
+
+impl From<&Snapshot> for Processes {
+    /// Uses only the directory. It does not contain other routers or the ledger, because the router
+    /// does not need them to serve.
+    fn from(snapshot: &Snapshot) -> Self {
+        Self {
+            routers: BTreeMap::new(),
+            controller: None,
+            members: snapshot.members.values().cloned().collect(),
+            live: snapshot.live.clone(),
+            in_doubt: Vec::new(),
+        }
+    }
+}
+
+async fn processes(admin: &Admin, deadline: Instant) -> Result<Processes, Error> {
+    let session = admin.sessions.connected()?;
+    match timeout_at(admin.store_deadline(deadline), read_cluster(&session)).await {
+        Ok(read) => read.map_err(unavailable),
+        Err(_) => Err(unavailable("it did not answer in time")),
+    }
+}
+
+async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
+    let store = &*session.store;
+    read::sync(store).await?;
+    let routers = registry::read_routers(store).await?.entries;
+    let routers = routers.into_iter().map(|(id, record)| (id, record.value));
+    let controller = read_controller(store).await?;
+    let members = registry::read_members(store).await?.entries.into_values();
+    let live = registry::read_live_nodes(store).await?.entries.into_keys();
+    Ok(Processes {
+        routers: routers.collect(),
+        controller,
+        members: members.map(|member| member.value).collect(),
+        live: live.collect(),
+        in_doubt: in_doubt(session).await?,
+    })
+}
+
+async fn in_doubt(session: &Session) -> Result<Vec<u64>, registry::Error> {
+    let store = &*session.store;
+    let ids = registry::list_transactions(store).await?;
+    let entries = registry::read_transactions(store, ids).await?;
+    let pending = entries
+        .into_iter()
+        .filter(|(_, entry)| entry.value.state == EntryState::Pending);
+    Ok(pending
+        .map(|(_, entry)| entry.value.started_millis)
+        .collect())
+}

@@ -1,0 +1,83 @@
+//! Executes an operation on one of a shard's replicas, exactly once and before its deadline.
+//!
+//! [`policy`] decides, as a pure state machine: its inputs are outcomes and the time, its output is
+//! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
+//! [`leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
+//! new changes.
+//!
+//! Two questions determine this code: **may the router send this operation again, and what may it
+//! tell the caller?**
+//!
+//! | result of an attempt | was the write applied? | sent again |
+//! |---|---|---|
+//! | `NO_LEADER`, `NO_QUORUM`, `SHARD_NOT_HOSTED`, `OVERLOADED`, not sent | certainly not by this attempt | yes |
+//! | `OUTCOME_UNKNOWN`, a lost connection, no answer yet | perhaps, or it may be applied later | yes: its request id ensures that it takes effect once |
+//! | `MOVED` | certainly not by this attempt | by the caller, to a child |
+//! | success | yes | – |
+//!
+//! The router reports "not applied" only if *every* attempt was certainly not applied. Otherwise
+//! the result is `OUTCOME_UNKNOWN`, unless a later attempt succeeds: all attempts have the same
+//! request id, so that success is the write's own. Reads change nothing, so their outcome is never
+//! unknown.
+//!
+//! # Caveats
+//!
+//! The router does not cancel an attempt that takes too long. It asks the next replica as well and
+//! uses the first answer. Under overload this can double the load, which is why the timeout doubles
+//! too.
+
+pub(crate) mod changes;
+pub(crate) mod describe;
+pub(crate) mod leaders;
+pub(crate) mod policy;
+pub(crate) mod replicas;
+pub(crate) mod run;
+
+use api::{Error, Reason};
+use environment::Scheduler;
+use model::NodeId;
+use rpc::ConnectionPool;
+
+use crate::core::options::Timing;
+use leaders::Leaders;
+
+/// Sends operations to data nodes.
+#[derive(Debug)]
+pub(crate) struct DataNodes {
+    pub(crate) pool: ConnectionPool,
+    pub(crate) leaders: Leaders,
+    watches: changes::Watches,
+    scheduler: Scheduler,
+    timing: Timing,
+}
+
+impl DataNodes {
+    /// Opens no connections yet.
+    pub(crate) fn new(pool: ConnectionPool, scheduler: Scheduler, timing: &Timing) -> Self {
+        Self {
+            pool,
+            leaders: Leaders::default(),
+            watches: changes::Watches::default(),
+            scheduler,
+            timing: timing.clone(),
+        }
+    }
+
+    /// How many of these nodes can't be reached or don't answer.
+    pub(crate) fn silent<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> usize {
+        let patience = self.timing.connections.patience;
+        nodes
+            .filter(|node| self.pool.is_suspect(**node, patience))
+            .count()
+    }
+}
+
+/// The error for a data node's response that does not fit the operation.
+pub(crate) fn unexpected_response(operation: &str) -> Error {
+    Error::new(
+        Reason::OutcomeUnknown,
+        format!(
+            "a data node gave an invalid answer to a {operation}: read the items before you retry"
+        ),
+    )
+}

@@ -1,0 +1,233 @@
+//! The router's core: the operations on items, tables and data nodes, on our own types. The front
+//! ends, [`grpc`](crate::front::grpc) and [`dynamodb`](crate::front::dynamodb), only translate.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`admission`] | admits connections, and counts refusals |
+//! | [`call`] | says who asks, and waits for a leader if the caller wants that |
+//! | [`gate`] | checks the caller's rights, and opens tables |
+//! | [`items`](self::items) | reads and writes items, alone or in transactions |
+//! | [`measure`] | counts each operation for its table and its access key |
+//! | [`pages`] | reads pages of tables and indexes |
+//! | [`route`] | sends an operation to its shard |
+//! | [`searches`] | searches vector indexes |
+//! | [`streams`] | reads the shards of streams |
+//! | [`turn`] | lets a request wait for its turn |
+//!
+//! The modules [`transaction`](crate::core::transaction), [`tables`](crate::core::tables) and
+//! [`cluster`](crate::core::cluster) do the work of their operations. They get the parts that they need,
+//! and don't depend on the [`Database`].
+//!
+//! All of its state is in memory and can be rebuilt.
+
+mod admission;
+pub(crate) mod call;
+pub(crate) mod gate;
+mod items;
+mod measure;
+mod pages;
+mod proofs;
+mod route;
+mod searches;
+mod streams;
+pub(crate) mod turn;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ::dynamodb::access::Right;
+use api::Error;
+use environment::Memory;
+use model::{Consistency, Table, TableState};
+use rpc::ConnectionPool;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::call::Call;
+use self::items::RequestIds;
+pub(crate) use self::streams::image_bytes;
+use crate::core::access::insecure::Insecure;
+use crate::core::activity::Activity;
+use crate::core::admin::Admin;
+use crate::core::background::{report, trigger_health};
+use crate::core::cluster::status::{self, Status};
+use crate::core::cluster::survey::Surveys;
+use crate::core::data_nodes::DataNodes;
+use crate::core::directory::Directory;
+use crate::core::health::Health;
+use crate::core::metrics::{Metrics, Requests};
+use crate::core::options::Options;
+use crate::core::own_writes::OwnWrites;
+use crate::core::session::Sessions;
+use crate::core::tables::describe;
+use crate::core::transaction::Transactions;
+
+/// See the [module](self).
+pub(crate) struct Database {
+    pub(crate) options: Options,
+    /// Tables and nodes, copied from ZooKeeper.
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) data_nodes: Arc<DataNodes>,
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) transactions: Arc<Transactions>,
+    admin: Admin,
+    own_writes: Arc<OwnWrites>,
+    /// The memory limit for requests and responses.
+    pub(crate) memory: Arc<Memory>,
+    pub(crate) health: watch::Sender<Health>,
+    pub(crate) requests: Requests,
+    pub(crate) activity: Activity,
+    pub(crate) insecure: Insecure,
+    /// Why the router does not speak DynamoDB's protocol, although it should.
+    no_dynamodb: Option<String>,
+    request_ids: RequestIds,
+    surveys: Surveys,
+}
+
+impl Database {
+    pub(crate) fn new(options: Options, no_dynamodb: Option<String>) -> Self {
+        let memory = Memory::new(options.request_memory);
+        let directory = Arc::new(Directory::new());
+        let network = Arc::clone(&options.environment.network);
+        let pool = ConnectionPool::new(network, options.timing.connections.clone())
+            .counting(Arc::clone(&memory))
+            .with_local(options.local_nodes.clone());
+        let scheduler = options.environment.scheduler.clone();
+        let data_nodes = Arc::new(DataNodes::new(pool, scheduler, &options.timing));
+        let sessions = Arc::new(Sessions::default());
+        let clock = Arc::clone(&options.environment.clock);
+        let own_writes = Arc::new(OwnWrites::new(Arc::clone(&clock), options.recent_writes));
+        Self {
+            transactions: Arc::new(Transactions::new(
+                Arc::clone(&directory),
+                Arc::clone(&data_nodes),
+                Arc::clone(&sessions),
+                Arc::clone(&own_writes),
+                &options,
+            )),
+            admin: Admin {
+                options: options.clone(),
+                directory: Arc::clone(&directory),
+                data_nodes: Arc::clone(&data_nodes),
+                sessions: Arc::clone(&sessions),
+                reports: Arc::default(),
+                shared: Arc::default(),
+            },
+            surveys: Surveys::default(),
+            activity: Activity::new(Arc::clone(&directory)),
+            own_writes,
+            directory,
+            data_nodes,
+            sessions,
+            memory,
+            health: watch::Sender::new(Health::starting()),
+            requests: Requests::default(),
+            insecure: Insecure::default(),
+            no_dynamodb,
+            request_ids: RequestIds::new(clock),
+            options,
+        }
+    }
+
+    /// The wall-clock time in milliseconds since the Unix epoch.
+    pub(crate) fn now_millis(&self) -> u64 {
+        self.admin.now_millis()
+    }
+
+    pub(crate) fn metrics(&self) -> Metrics {
+        let snapshot = self.directory.snapshot();
+        let tables = snapshot.tables().map(|entry| &entry.value);
+        let available = tables.filter(|table| table.state == TableState::Available);
+        let shards: Vec<_> = available.flat_map(|table| &table.shards).collect();
+        let (splitting_shards, oversized_shards) = {
+            let splits = self.admin.reports.splits.lock();
+            (splits.splitting, splits.oversized.len())
+        };
+        Metrics {
+            splitting_shards,
+            oversized_shards,
+            requests: self.requests.show(),
+            tables: self.activity.metrics(),
+            scheduler: self.options.environment.scheduler.counts(),
+            in_flight: self.data_nodes.pool.operations(),
+            request_bytes: self.memory.used(),
+            shards: shards.len(),
+            replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
+            moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
+            backups: report::tables(&self.admin),
+            triggers: trigger_health::all(&self.admin),
+            unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
+            down_zookeeper_servers: self.zookeeper_troubles().count(),
+            has_backup_store_trouble: self.backup_store_trouble().is_some(),
+        }
+    }
+
+    /// Problems to report even though the router may serve.
+    pub(crate) fn trouble(&self) -> Vec<String> {
+        let snapshot = self.directory.snapshot();
+        let silent = self.data_nodes.silent(snapshot.members.keys());
+        let mut troubles = Vec::new();
+        if silent > 0 {
+            let of = snapshot.members.len();
+            troubles.push(format!("{silent} of {of} data nodes can't be reached"));
+        }
+        if self.memory.is_full() {
+            troubles.push(
+                "requests and answers use up --request-memory: large requests are refused"
+                    .to_owned(),
+            );
+        }
+        troubles.extend(self.zookeeper_troubles());
+        troubles.extend(self.backup_store_trouble());
+        troubles.extend(self.notices());
+        troubles
+    }
+
+    fn zookeeper_troubles(&self) -> impl Iterator<Item = String> {
+        let servers = self.options.coordination.servers().into_iter();
+        servers.filter_map(|server| status::zookeeper_trouble(&server))
+    }
+
+    /// Why this router can't use the cluster's backup store.
+    pub(crate) fn backup_store_trouble(&self) -> Option<String> {
+        self.admin.shared.store_trouble.lock().clone()
+    }
+
+    /// What this router does not do, and why.
+    fn notices(&self) -> Vec<String> {
+        self.no_dynamodb.iter().cloned().collect()
+    }
+
+    /// The number of items and their size: of the table, and of each index by name.
+    pub(crate) async fn table_sizes(
+        &self,
+        call: Call<'_>,
+        table: &Table,
+    ) -> Result<((u64, u64), BTreeMap<String, (u64, u64)>), Error> {
+        let admin = self.admin(call, Some(&table.name), Right::Read)?;
+        let progress =
+            |shard, deadline| admin.read_progress(table, shard, Consistency::Strong, deadline);
+        let indexes = describe::index_sizes(admin, table, progress, call.deadline);
+        Ok(tokio::join!(describe::size(admin, table), indexes))
+    }
+
+    pub(crate) async fn status(&self, call: Call<'_>) -> Result<Status, Error> {
+        let admin = self.admin(call, None, Right::Operator)?;
+        let counters = &self.transactions.counters;
+        status::status(
+            admin,
+            &self.surveys,
+            counters,
+            self.notices(),
+            self.security(),
+            call.deadline,
+        )
+        .await
+    }
+}
+
+/// The deadline for a consistent read in place of an eventual one. If the shard has no leader, there
+/// must be time left for the eventual answer.
+fn before(deadline: Instant) -> Instant {
+    deadline - deadline.saturating_duration_since(Instant::now()) / 5
+}

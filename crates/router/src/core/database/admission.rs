@@ -1,0 +1,58 @@
+//! Admits connections, and turns away requests without a valid key.
+
+use std::net::SocketAddr;
+
+use api::Reason;
+use coordination::records::RouterSecurity;
+use environment::Connection;
+
+use super::Database;
+use crate::core::access::Demands;
+use crate::core::access::audit::{Entry, Outcome};
+use crate::core::metrics::Kind;
+
+impl Database {
+    /// Whether a request may come over this connection.
+    pub(crate) fn admits(&self, connection: &Connection) -> bool {
+        match self.options.access.demands {
+            Demands::Nothing => true,
+            _ if connection.is_private() => true,
+            Demands::ValidKeys => {
+                self.insecure.add(connection.peer());
+                true
+            }
+            Demands::KeysAndTls => false,
+        }
+    }
+
+    /// Counts and records a request that has not shown a valid key. `id` is the key that it names.
+    pub(crate) fn turn_away(&self, peer: Option<SocketAddr>, operation: &str, id: Option<&str>) {
+        let reason = Reason::Unauthenticated;
+        self.requests.begin(Kind::Refused).end(Some(reason));
+        let access = &self.options.access;
+        if let Some(log) = &access.audit_log {
+            // An unknown id may be a secret in the wrong place.
+            let is_known = |id: &&str| access.keyring.as_ref().is_some_and(|keys| keys.knows(id));
+            log.refuse(&Entry {
+                millis: self.now_millis(),
+                key: id.filter(is_known),
+                peer,
+                operation,
+                table: None,
+                outcome: Outcome::Unauthenticated,
+            });
+        }
+    }
+
+    /// What this router tells the others for `status`.
+    pub(crate) fn security(&self) -> RouterSecurity {
+        let access = &self.options.access;
+        let mut protection = self.options.environment.network.protection();
+        protection.warnings.extend(self.insecure.warning());
+        RouterSecurity {
+            tls: protection.tls,
+            keys: access.keyring.as_ref().map(|keys| keys.checksum()),
+            warnings: protection.warnings,
+        }
+    }
+}

@@ -1,0 +1,340 @@
+//! The gate: the one place that checks a caller's rights.
+//!
+//! Operations on items need an [`OpenTable`] or a [`TableRef`], and administration needs the
+//! [`Admin`]. Only this module hands them out, so code that skips the check does not compile.
+//!
+//! The gate checks the right before it looks for the table. So a refusal does not show whether the
+//! table exists.
+//!
+//! The name of a hidden table gives no rights. An index table has those of its *owner*, the table
+//! whose index it holds. Only operators may use other hidden tables.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use ::dynamodb::access::Right;
+use api::{Error, Reason};
+use items::KeySchema;
+use model::limits::MAX_LIST_PAGE;
+use model::{Features, Table, TableId, TableName, Write};
+
+use super::Database;
+use super::call::Call;
+use crate::core::access::limits::Use;
+use crate::core::access::visit::Visit;
+use crate::core::admin::Admin;
+use crate::core::directory::{Routes, Snapshot, TableEntry, not_found};
+use crate::core::metrics::Kind;
+use crate::core::tables::list::TablePage;
+use crate::core::tables::{describe, list};
+
+/// The record of a table that the caller may use.
+#[derive(Clone)]
+pub(crate) struct OpenTable {
+    entry: Arc<TableEntry>,
+    right: Right,
+}
+
+impl OpenTable {
+    pub(crate) fn reference(&self) -> TableRef<'_> {
+        TableRef {
+            name: self.value.name.as_str(),
+            schema: &self.value.settings.schema,
+            features: Some(&self.value.features),
+            right: self.right,
+        }
+    }
+}
+
+impl Deref for OpenTable {
+    type Target = TableEntry;
+
+    fn deref(&self) -> &TableEntry {
+        &self.entry
+    }
+}
+
+/// A table that the caller may use, by its name and key attributes. An operation goes to whichever
+/// table has the name by then. It is refused if that table has other key attributes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TableRef<'a> {
+    name: &'a str,
+    schema: &'a KeySchema,
+    /// `None` if it was opened without its record.
+    features: Option<&'a Features>,
+    right: Right,
+}
+
+impl<'a> TableRef<'a> {
+    pub(crate) fn name(self) -> &'a str {
+        self.name
+    }
+
+    pub(crate) fn check(&self, found: &TableEntry) -> Result<(), Error> {
+        if found.value.is_index() {
+            let message = format!("{} holds an index: read it through its table", self.name);
+            return Err(Error::invalid("table", message));
+        }
+        if found.value.is_hidden() {
+            return Err(not_found(&found.value.name));
+        }
+        if found.value.settings.schema == *self.schema {
+            return Ok(());
+        }
+        Err(other_schema(self.name))
+    }
+
+    /// Refuses keys that don't fit an index. The shard does so too, but names no attribute.
+    pub(super) fn check_indexes(&self, write: &Write) -> Result<(), Error> {
+        let check = |features| ::dynamodb::index::check(write, features);
+        let checked = self.features.map_or(Ok(()), check);
+        checked.map_err(|error| Error::new(Reason::InvalidRequest, error.message))
+    }
+
+    pub(super) fn check_writable(&self) -> Result<(), Error> {
+        if self.right >= Right::Write {
+            return Ok(());
+        }
+        let message = format!("table {} was opened only for reading", self.name);
+        Err(Error::new(Reason::PermissionDenied, message))
+    }
+}
+
+impl Database {
+    /// Fails unless the caller has this right, for this table if the operation is about one.
+    pub(crate) fn permit(
+        &self,
+        call: Call<'_>,
+        table: Option<&str>,
+        right: Right,
+    ) -> Result<(), Error> {
+        self.check(call, |visit| visit.demand(right, table))
+    }
+
+    /// The same for a table that may be hidden.
+    fn permit_table(&self, call: Call<'_>, table: &Table, right: Right) -> Result<(), Error> {
+        let snapshot = self.directory.snapshot();
+        let owners = if table.is_index() {
+            owners(&snapshot)
+        } else {
+            Owners::new()
+        };
+        let (right, name) = needed(table, right, &owners);
+        self.permit(call, Some(name.as_str()), right)
+    }
+
+    /// Fails while the caller's key is in debt. Only the beginning of an operation checks this.
+    pub(super) fn check_rate(&self, call: Call<'_>, of: Use) -> Result<(), Error> {
+        self.check(call, |visit| visit.check_rate(of))
+    }
+
+    fn check(
+        &self,
+        call: Call<'_>,
+        rule: impl FnOnce(&Visit) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let checked = call.caller.visit().map_or(Ok(()), rule);
+        checked.inspect_err(|error| self.requests.begin(Kind::Refused).end(Some(error.reason)))
+    }
+
+    /// Opens an available table, for operations on its items.
+    pub(crate) async fn open(
+        &self,
+        call: Call<'_>,
+        name: &str,
+        right: Right,
+    ) -> Result<OpenTable, Error> {
+        self.permit(call, Some(name), right)?;
+        let find = || self.directory.table_for_data(name, call.deadline);
+        let entry = call.retry_until_leader(find).await?;
+        if may_be_hidden(name) {
+            self.permit_table(call, &entry.value, right)?;
+        }
+        Ok(OpenTable { entry, right })
+    }
+
+    /// Opens a table whose key attributes the caller knows. The operation looks the table up.
+    pub(crate) fn open_as<'a>(
+        &self,
+        call: Call<'_>,
+        name: &'a str,
+        schema: &'a KeySchema,
+        right: Right,
+    ) -> Result<TableRef<'a>, Error> {
+        self.permit(call, Some(name), right)?;
+        Ok(TableRef {
+            name,
+            schema,
+            features: None,
+            right,
+        })
+    }
+
+    /// Opens a table in any state, with its record from ZooKeeper. Also returns why the record may
+    /// be outdated.
+    pub(crate) async fn open_latest(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+        right: Right,
+    ) -> Result<(OpenTable, String), Error> {
+        let known = self.directory.snapshot().by_name(name.as_str()).cloned();
+        match known {
+            Some(entry) => self.permit_table(call, &entry.value, right)?,
+            None => self.permit(call, Some(name.as_str()), right)?,
+        }
+        let (entry, outdated) = describe::find(&self.admin, name, call.deadline).await?;
+        self.permit_table(call, &entry.value, right)?;
+        Ok((OpenTable { entry, right }, outdated))
+    }
+
+    /// Opens a table in any state, if this router knows it without asking ZooKeeper.
+    pub(crate) fn open_known(
+        &self,
+        call: Call<'_>,
+        name: &str,
+        right: Right,
+    ) -> Result<Option<OpenTable>, Error> {
+        self.permit(call, Some(name), right)?;
+        let entry = self.directory.snapshot().by_name(name).cloned();
+        let entry = entry.filter(|entry| !entry.value.is_hidden());
+        Ok(entry.map(|entry| OpenTable { entry, right }))
+    }
+
+    /// An open table with the splits that its record does not show yet.
+    pub(crate) fn routes(&self, table: &OpenTable) -> Routes {
+        self.directory.routes(Arc::clone(&table.entry))
+    }
+
+    /// What an operation on this table needs, or one on the whole cluster.
+    pub(crate) fn admin(
+        &self,
+        call: Call<'_>,
+        table: Option<&TableName>,
+        right: Right,
+    ) -> Result<&Admin, Error> {
+        self.permit(call, table.map(TableName::as_str), right)?;
+        Ok(&self.admin)
+    }
+
+    /// The same for an open table, which may be hidden.
+    pub(crate) fn admin_of(&self, call: Call<'_>, table: &OpenTable) -> Result<&Admin, Error> {
+        self.permit_table(call, &table.value, table.right)?;
+        Ok(&self.admin)
+    }
+
+    /// The same for deleting a table that may be hidden. An owner protects its index tables.
+    pub(crate) async fn admin_to_delete(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+    ) -> Result<&Admin, Error> {
+        if !may_be_hidden(name.as_str()) {
+            return self.admin(call, Some(name), Right::Admin);
+        }
+        let (table, _) = self.open_latest(call, name, Right::Admin).await?;
+        let owner = owners(&self.directory.snapshot())
+            .remove(&table.value.id)
+            .cloned();
+        if let Some(owner) = owner {
+            let (latest, _) = self.open_latest(call, &owner, Right::Admin).await?;
+            if latest.value.settings.protected {
+                let message = format!(
+                    "{name} holds an index of table {owner}, which is protected against deletion: \
+                     switch that off with UpdateTable of DynamoDB's protocol"
+                );
+                return Err(Error::invalid("name", message).with("table", name));
+            }
+        }
+        Ok(&self.admin)
+    }
+
+    /// For the router's own background work, which may administer every table.
+    pub(crate) fn own_admin(&self) -> &Admin {
+        &self.admin
+    }
+
+    /// A page of tables, without those that the caller may not read.
+    pub(crate) async fn list_tables(
+        &self,
+        call: Call<'_>,
+        after: &str,
+        limit: usize,
+    ) -> Result<TablePage, Error> {
+        let admin = self.admin(call, None, Right::Read)?;
+        let limit = limit.min(MAX_LIST_PAGE);
+        let mut page = list::list(admin, after, limit, call.deadline).await?;
+        self.keep_readable(call, &mut page);
+        // The name that ends the page must not be that of another client's table.
+        while let Some(hidden) = page.next.take_if(|name| {
+            page.tables
+                .last()
+                .is_none_or(|last| last.value.name != *name)
+        }) {
+            if let Some(last) = page.tables.last() {
+                page.next = Some(last.value.name.clone());
+            } else {
+                page = list::list(admin, hidden.as_str(), MAX_LIST_PAGE, call.deadline).await?;
+                self.keep_readable(call, &mut page);
+                if let Some(last) = limit.checked_sub(1).filter(|_| page.tables.len() > limit) {
+                    page.tables.truncate(limit);
+                    page.next = Some(page.tables[last].value.name.clone());
+                }
+            }
+        }
+        Ok(page)
+    }
+
+    fn keep_readable(&self, call: Call<'_>, page: &mut TablePage) {
+        let snapshot = self.directory.snapshot();
+        let owners = owners(&snapshot);
+        page.tables.retain(|entry| {
+            let (right, name) = needed(&entry.value, Right::Read, &owners);
+            call.caller.allows(right, Some(name.as_str()))
+        });
+    }
+}
+
+/// The owner of each index table. An index table's name does not tell: names may have dots, and long
+/// ones are cut off.
+type Owners<'a> = BTreeMap<TableId, &'a TableName>;
+
+fn owners(snapshot: &Snapshot) -> Owners<'_> {
+    let mut owners = Owners::new();
+    for table in snapshot.tables().map(|entry| &entry.value) {
+        owners.extend(
+            table
+                .features
+                .index_tables()
+                .map(|(id, _)| (id, &table.name)),
+        );
+    }
+    owners
+}
+
+/// The right that a key needs to use a table with `right`, and for which name.
+fn needed<'a>(table: &'a Table, right: Right, owners: &Owners<'a>) -> (Right, &'a TableName) {
+    match owners.get(&table.id) {
+        Some(owner) => (right, owner),
+        None if table.is_hidden() => (Right::Operator, &table.name),
+        None => (right, &table.name),
+    }
+}
+
+/// Each hidden table has a dot in its name, and its id at the end.
+fn may_be_hidden(name: &str) -> bool {
+    let end = name
+        .rsplit_once('.')
+        .and_then(|(_, end)| end.split_once('-'));
+    end.is_some_and(|(_, id)| id.parse::<TableId>().is_ok())
+}
+
+/// The error for plain values in a table with other key attributes.
+fn other_schema(table: &str) -> Error {
+    let message = format!(
+        "table {table} has items with attributes, not plain values: use DynamoDB's protocol, or \
+         create another table"
+    );
+    Error::invalid("table", message).with("table", table)
+}

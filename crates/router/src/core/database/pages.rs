@@ -1,0 +1,248 @@
+//! Reads pages of tables and indexes.
+
+use api::Error;
+use model::{
+    Consistency, HashRange, IndexSource, KeyHash, Operation, Page, Progress, Read, Response, Scan,
+    TableId,
+};
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::gate::{OpenTable, TableRef};
+use super::measure::Subject;
+use super::route::Place;
+use super::turn::Work;
+use super::{Database, before};
+use crate::core::access::limits::{Use, read_units};
+use crate::core::admin::shards::{gone, progress_in};
+use crate::core::data_nodes::unexpected_response;
+use crate::core::directory::Routes;
+use crate::core::fresh_index;
+use crate::core::metrics::{Kind, failure};
+
+/// What a scan reads.
+#[derive(Clone, Copy)]
+enum Scanned<'a> {
+    Table(TableRef<'a>),
+    /// The table that has an index's entries, and where in it they are.
+    Index(&'a Routes, IndexSource),
+}
+
+impl Database {
+    /// Reads a page of a table's items, from as many shards as it takes to fill it. The page ends
+    /// early if a further shard can't be read.
+    pub(crate) async fn scan(
+        &self,
+        call: Call<'_>,
+        table: TableRef<'_>,
+        scan: &Scan,
+        consistency: Consistency,
+    ) -> Result<Page, Error> {
+        let measure = self.measure(call, Subject::Page(table.name(), scan));
+        let scanned = Scanned::Table(table);
+        let read = || self.scan_page(scanned, scan.clone(), consistency, call.deadline);
+        self.paid_page(call, table.name(), scan, consistency, read)
+            .await
+            .inspect(|page| measure.read(page.bytes as usize))
+    }
+
+    /// The same for an index of `owner`. `table` has its entries.
+    pub(crate) async fn scan_index(
+        &self,
+        call: Call<'_>,
+        owner: &OpenTable,
+        (table, source): (TableId, IndexSource),
+        scan: &Scan,
+        consistency: Consistency,
+    ) -> Result<Page, Error> {
+        let measure = self.measure(call, Subject::IndexPage(owner, table, scan));
+        let deadline = call.deadline;
+        let attempt = || self.index_page(owner, table, source, scan.clone(), consistency, deadline);
+        self.paid_page(call, owner.value.name.as_str(), scan, consistency, attempt)
+            .await
+            .inspect(|page| measure.read(page.bytes as usize))
+    }
+
+    /// The caller pays for all that was read, also for what a filter has left out.
+    async fn paid_page<F: Future<Output = Result<Page, Error>>>(
+        &self,
+        call: Call<'_>,
+        table: &str,
+        scan: &Scan,
+        consistency: Consistency,
+        read: impl Fn() -> F,
+    ) -> Result<Page, Error> {
+        self.check_rate(call, Use::Read)?;
+        let attempt = || async {
+            let request = self.requests.begin(Kind::of_page(scan));
+            let page = match self.turn(call, table, Work::Page(scan)).await {
+                Ok(turn) => read().await.inspect(|it| turn.has_read(it.bytes as usize)),
+                Err(error) => Err(error),
+            };
+            request.end(failure(&page));
+            page
+        };
+        call.paid_read(attempt, |page| read_units(page.bytes as usize, consistency))
+            .await
+    }
+
+    async fn index_page(
+        &self,
+        owner: &OpenTable,
+        table: TableId,
+        source: IndexSource,
+        scan: Scan,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Page, Error> {
+        let entry = self.directory.snapshot().by_id(table).cloned();
+        match entry {
+            Some(entry) => {
+                let entries = self.directory.routes(entry);
+                let index = Scanned::Index(&entries, source);
+                let is_global = table != owner.value.id;
+                if is_global
+                    && let Some(page) = self.fresh_page(owner, index, &scan, deadline).await
+                {
+                    Ok(page)
+                } else {
+                    self.scan_page(index, scan, consistency, deadline).await
+                }
+            }
+            None => Err(gone()),
+        }
+    }
+
+    /// A page of a global index with this router's recent writes to `owner`. `None` if an eventual
+    /// read will do, or must do.
+    async fn fresh_page(
+        &self,
+        owner: &OpenTable,
+        index: Scanned<'_>,
+        scan: &Scan,
+        deadline: Instant,
+    ) -> Option<Page> {
+        let Scanned::Index(entries, _) = index else {
+            return None;
+        };
+        if !self.waits_for_indexes(owner) {
+            return None;
+        }
+        let owner = &self.routes(owner);
+        let progress = |hash, deadline| self.progress_at(owner, hash, deadline);
+        let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
+        fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
+    }
+
+    /// Whether a read of a global index must wait for recent writes to its table.
+    pub(super) fn waits_for_indexes(&self, owner: &OpenTable) -> bool {
+        self.options.fresh_index_reads && self.own_writes.touch(owner.value.id, None)
+    }
+
+    /// The state of the change log in the shard that has a hash, and that shard's range.
+    pub(super) async fn progress_at(
+        &self,
+        table: &Routes,
+        hash: KeyHash,
+        deadline: Instant,
+    ) -> Result<(Progress, HashRange), Error> {
+        let consistency = Consistency::Strong;
+        let read = Operation::Read(Read::Progress { consistency });
+        let (response, place) = self.operate_in(table, hash, read, deadline).await?;
+        Ok((progress_in(response)?.1, place.hashes))
+    }
+
+    async fn scan_page(
+        &self,
+        table: Scanned<'_>,
+        scan: Scan,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Page, Error> {
+        if consistency != Consistency::Strong {
+            let id = match table {
+                Scanned::Table(table) => {
+                    self.directory
+                        .table_for_data(table.name(), deadline)
+                        .await?
+                        .value
+                        .id
+                }
+                Scanned::Index(table, _) => table.id,
+            };
+            if self.own_writes.touch(id, scan.partition.as_ref()) {
+                let scan = scan.clone();
+                let scan = self.scan_as(table, scan, Consistency::Strong, before(deadline));
+                if let Ok(page) = scan.await {
+                    return Ok(page);
+                }
+            }
+        }
+        self.scan_as(table, scan, consistency, deadline).await
+    }
+
+    async fn scan_as(
+        &self,
+        table: Scanned<'_>,
+        mut scan: Scan,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Page, Error> {
+        let last = scan.hashes.last;
+        if let Some(after) = &scan.after {
+            scan.hashes.first = scan.hashes.first.max(after.hash().0);
+        }
+        let mut page = Page::default();
+        loop {
+            let hash = KeyHash(scan.hashes.first);
+            let answer =
+                self.scan_shard(table, hash, Box::new(scan.clone()), consistency, deadline);
+            let (found, shard) = match answer.await {
+                Ok((Response::Page(found), place)) => (found, place.hashes),
+                Ok(_) => return Err(unexpected_response("scan")),
+                Err(error) if page.items.is_empty() => return Err(error),
+                Err(_) => {
+                    page.last_key = page.items.last().map(|(key, _)| key.clone());
+                    return Ok(page);
+                }
+            };
+            scan.limit = scan.limit.saturating_sub(found.scanned);
+            scan.max_bytes = scan.max_bytes.saturating_sub(found.bytes);
+            page.items.extend(found.items);
+            page.count += found.count;
+            page.scanned += found.scanned;
+            page.bytes += found.bytes;
+            page.last_key = found.last_key;
+            let is_last = scan.partition.is_some() || shard.last >= last;
+            if page.last_key.is_some() || is_last || mutant!(ScanSkipsShards) {
+                return Ok(page);
+            }
+            scan.hashes.first = shard.last + 1;
+            scan.after = None;
+        }
+    }
+
+    async fn scan_shard(
+        &self,
+        table: Scanned<'_>,
+        hash: KeyHash,
+        scan: Box<Scan>,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<(Response, Place), Error> {
+        match table {
+            Scanned::Table(table) => {
+                let read = Operation::Read(Read::Scan { scan, consistency });
+                self.operate(table, hash, read, deadline).await
+            }
+            Scanned::Index(table, source) => {
+                let read = Operation::Read(Read::IndexScan {
+                    source,
+                    scan,
+                    consistency,
+                });
+                self.operate_in(table, hash, read, deadline).await
+            }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Searches vector indexes.
+
+use api::Error;
+use items::EncodedItem;
+use model::{Consistency, Hit, KeyHash, Operation, Read, Response, Search, TableId};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::gate::OpenTable;
+use super::measure::Subject;
+use super::turn::{Effort, Work};
+use super::{Database, before};
+use crate::core::access::limits::{Use, read_units};
+use crate::core::admin::shards::gone;
+use crate::core::data_nodes::unexpected_response;
+use crate::core::directory::Routes;
+use crate::core::metrics::{Kind, failure};
+use crate::core::{fresh_index, nearest};
+
+impl Database {
+    /// The nearest entries in the index table `entries` of `owner`, best first. Fails if any shard
+    /// can't answer. The caller pays for all entries that the shards have read.
+    pub(crate) async fn search(
+        &self,
+        call: Call<'_>,
+        owner: &OpenTable,
+        entries: TableId,
+        search: &Search,
+    ) -> Result<Vec<Hit>, Error> {
+        let measure = self.measure(call, Subject::Search(owner, entries, search));
+        self.check_rate(call, Use::Read)?;
+        let attempt = || async {
+            let request = self.requests.begin(Kind::Search);
+            let found = self.search_in_turn(call, owner, entries, search).await;
+            request.end(failure(&found));
+            found
+        };
+        let found = call.paid_read(attempt, |(_, bytes)| {
+            read_units(*bytes, Consistency::Eventual)
+        });
+        let (hits, bytes) = found.await?;
+        let hits = hits.ok_or_else(too_large)?;
+        measure.read(bytes);
+        Ok(hits)
+    }
+
+    /// The hits, unless they are too large, and how many bytes the shards have read.
+    async fn search_in_turn(
+        &self,
+        call: Call<'_>,
+        owner: &OpenTable,
+        entries: TableId,
+        search: &Search,
+    ) -> Result<(Option<Vec<Hit>>, usize), Error> {
+        let turn = self
+            .turn(call, owner.value.name.as_str(), Work::Search)
+            .await?;
+        let entry = self.directory.snapshot().by_id(entries).cloned();
+        let index = self.directory.routes(entry.ok_or_else(gone)?);
+        let (effort, deadline) = (Mutex::default(), call.deadline);
+        let ask = |consistency, until| self.search_as(&index, search, consistency, until, &effort);
+        // Only the wait for the index is short. A search itself may take seconds.
+        let hits = if self.is_fed(owner, entries, before(deadline)).await
+            && let Ok(hits) = ask(Consistency::Strong, before(deadline)).await
+        {
+            hits
+        } else {
+            ask(Consistency::Eventual, deadline).await?
+        };
+        let (effort, bytes) = (effort.into_inner(), size(&hits));
+        turn.has_searched(search, effort, bytes);
+        let fits = !effort.is_cut && bytes <= search.max_bytes as usize;
+        Ok((fits.then_some(hits), effort.read_bytes as usize))
+    }
+
+    /// Waits until the leaders of an index table have this router's recent writes to `owner`. False
+    /// if an eventual search will do, or must do.
+    async fn is_fed(&self, owner: &OpenTable, entries: TableId, deadline: Instant) -> bool {
+        if !self.waits_for_indexes(owner) {
+            return false;
+        }
+        let owner = &self.routes(owner);
+        let progress = |hash, deadline| self.progress_at(owner, hash, deadline);
+        let nothing = |_| std::future::ready(Ok(()));
+        let fed = fresh_index::read(owner, entries, progress, nothing, deadline);
+        fed.await.is_some()
+    }
+
+    async fn search_as(
+        &self,
+        index: &Routes,
+        search: &Search,
+        consistency: Consistency,
+        deadline: Instant,
+        effort: &Mutex<Effort>,
+    ) -> Result<Vec<Hit>, Error> {
+        let ask = |hash, limit| async move {
+            let search = Box::new(Search {
+                limit,
+                ..search.clone()
+            });
+            let read = Operation::Read(Read::Search {
+                search,
+                consistency,
+            });
+            let (response, place) = self.operate_in(index, hash, read, deadline).await?;
+            let Response::Nearest {
+                hits,
+                read_bytes,
+                scanned,
+                is_cut,
+            } = response
+            else {
+                return Err(unexpected_response("search"));
+            };
+            let mut effort = effort.lock();
+            effort.answers += 1;
+            effort.scanned += scanned;
+            effort.read_bytes += read_bytes;
+            effort.is_cut |= is_cut;
+            Ok((hits, place.hashes))
+        };
+        if let Some(partition) = &search.partition {
+            return Ok(ask(KeyHash::of(partition), search.limit).await?.0);
+        }
+        let shards = index.shards.iter().map(|shard| shard.range).collect();
+        nearest::gather(shards, search.limit, ask).await
+    }
+}
+
+fn size(hits: &[Hit]) -> usize {
+    hits.iter()
+        .map(|hit| EncodedItem::from_bytes(hit.item.clone()).size())
+        .sum()
+}
+
+fn too_large() -> Error {
+    let message = "The search results exceed 15 MiB. Lower TopK, or use a ProjectionExpression";
+    Error::new(api::Reason::InvalidRequest, message)
+}

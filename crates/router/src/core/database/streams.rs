@@ -1,0 +1,248 @@
+//! Reads the shards of streams.
+//!
+//! A stream's shard outlives the split of the table's shard. The descendant that continues its
+//! change log serves it. Each method returns `None` if the stream has no such shard.
+
+use api::{Error, Reason};
+use bytes::Bytes;
+use model::{
+    ChangePage, Consistency, Key, Operation, Progress, Read, Response, Shard, Table, split,
+};
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::gate::OpenTable;
+use super::measure::Subject;
+use super::route::Place;
+use super::turn::Work;
+use super::{Database, before};
+use crate::core::access::limits::{Use, read_units};
+use crate::core::admin::shards::{gone, progress_in};
+use crate::core::data_nodes::unexpected_response;
+use crate::core::directory::Routes;
+use crate::core::metrics::{Kind, failure};
+
+impl Database {
+    /// A shard's part of each stream. If the shard has split, also the first hash of its upper child.
+    pub(crate) async fn stream_progress(
+        &self,
+        call: Call<'_>,
+        (table, shard): (&OpenTable, u32),
+        consistency: Consistency,
+    ) -> Result<Option<(Progress, Option<u64>)>, Error> {
+        let read = Read::Progress { consistency };
+        let attempt = || self.read_log((table, shard), &read, call.deadline);
+        let Some((response, place)) = call.retry_until_leader(attempt).await? else {
+            return Ok(None);
+        };
+        let at = (place.shard != shard).then(|| place.table.split_hash(shard));
+        Ok(Some((progress_in(response)?.1, at.flatten())))
+    }
+
+    /// Reads a page of a stream from one shard. Even an eventual read includes what was written
+    /// through this router, unless the shard has no leader.
+    pub(crate) async fn changes(
+        &self,
+        call: Call<'_>,
+        shard: (&OpenTable, u32),
+        stream: u64,
+        range: (Option<u64>, u32),
+        consistency: Consistency,
+    ) -> Result<Option<ChangePage>, Error> {
+        let measure = self.measure(call, Subject::Changes(shard));
+        let bytes = |page: &Option<ChangePage>| page.as_ref().map_or(0, image_bytes);
+        let attempt = || async {
+            let request = self.requests.begin(Kind::ReadStream);
+            let page = async {
+                let turn = self
+                    .turn(call, shard.0.value.name.as_str(), Work::Changes)
+                    .await?;
+                let page = self
+                    .change_page(shard, stream, range, consistency, call.deadline)
+                    .await;
+                page.inspect(|page| turn.has_read(bytes(page)))
+            };
+            let page = page.await;
+            request.end(failure(&page));
+            page
+        };
+        self.check_rate(call, Use::Read)?;
+        let units = |page: &_| read_units(bytes(page), consistency);
+        call.paid_read(attempt, units)
+            .await
+            .inspect(|page| measure.read(bytes(page)))
+    }
+
+    /// When a shard has logged the change at this position. Also `None` if it has trimmed the change.
+    ///
+    /// It reads the change log, because a page of a stream leaves out what fills a new index.
+    pub(crate) async fn time_of_change(
+        &self,
+        call: Call<'_>,
+        shard: (&OpenTable, u32),
+        position: u64,
+    ) -> Result<Option<u64>, Error> {
+        let (after, last) = (position.saturating_sub(1), position);
+        let read = Read::ChangeLog { after, last };
+        let attempt = || self.read_log(shard, &read, call.deadline);
+        let page = page_in(call.retry_until_leader(attempt).await?)?;
+        Ok(page.and_then(|page| Some(page.changes.first()?.1.millis)))
+    }
+
+    async fn change_page(
+        &self,
+        (table, shard): (&OpenTable, u32),
+        stream: u64,
+        range: (Option<u64>, u32),
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Option<ChangePage>, Error> {
+        let read = async |consistency, deadline| {
+            let found = self.read_changes((table, shard), stream, range, consistency, deadline);
+            found.await.map(|found| found.map(|(page, _)| page))
+        };
+        if consistency == Consistency::Eventual
+            && self.own_writes.touch(table.value.id, None)
+            && let Ok(page) = read(Consistency::Strong, before(deadline)).await
+        {
+            Ok(page)
+        } else {
+            read(consistency, deadline).await
+        }
+    }
+
+    /// Reads a page of a stream without a turn. Also returns whether the shard has split.
+    pub(crate) async fn read_changes(
+        &self,
+        (table, shard): (&OpenTable, u32),
+        stream: u64,
+        (after, limit): (Option<u64>, u32),
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Option<(ChangePage, bool)>, Error> {
+        let read = Read::Changes {
+            stream,
+            after,
+            limit,
+            consistency,
+        };
+        let mut answer = self.read_log((table, shard), &read, deadline).await?;
+        let has_split = answer.as_ref().map(|(_, place)| place.shard != shard);
+        if let Some((Response::Changes(page), place)) = &mut answer {
+            drop_foreign(page, &place.table, shard);
+        }
+        Ok(page_in(answer)?.zip(has_split))
+    }
+
+    /// Sends a read to the shard that has this shard's change log.
+    pub(super) async fn read_log(
+        &self,
+        (table, shard): (&OpenTable, u32),
+        read: &Read,
+        deadline: Instant,
+    ) -> Result<Option<(Response, Place)>, Error> {
+        let routes = self.routes(table);
+        let answer = self.follow(routes, |it| by_source(it, shard, read), deadline);
+        match answer.await {
+            Ok(Some((response, place))) => {
+                let exists = place.table.continuing(shard).is_some();
+                Ok(exists.then_some((response, place)))
+            }
+            Ok(None) => Err(gone()),
+            // The replicas' own `SHARD_NOT_HOSTED` never ends a request.
+            Err(error) if error.reason == Reason::ShardNotHosted => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+pub(crate) fn image_bytes(page: &ChangePage) -> usize {
+    let changes = page.changes.iter();
+    let images = changes.flat_map(|(_, it)| it.old.iter().chain(&it.new));
+    images.map(Bytes::len).sum()
+}
+
+/// Chooses whom to ask for a stream's shard, and what.
+fn by_source<'a>(
+    table: &'a Routes,
+    shard: u32,
+    read: &Read,
+) -> Result<(&'a Shard, Operation), Error> {
+    let Some(row) = table.continuing(shard) else {
+        // Another router may know of a split. Then the ancestor answers `MOVED`.
+        let missing = || Error::new(Reason::ShardNotHosted, "the stream has no such shard");
+        let ancestor = table.row_for(shard).ok_or_else(missing)?;
+        let consistency = Consistency::Strong;
+        return Ok((ancestor, Operation::Read(Read::Progress { consistency })));
+    };
+    // Older data nodes don't know the reads for ancestors, but their shards have none.
+    let is_ancestor = row.number != shard;
+    let read = match *read {
+        Read::Progress { consistency } if is_ancestor => Read::ProgressOf { shard, consistency },
+        Read::Changes {
+            stream,
+            after,
+            limit,
+            consistency,
+        } if is_ancestor => Read::ChangesOf {
+            shard,
+            stream,
+            after,
+            limit,
+            consistency,
+        },
+        _ => read.clone(),
+    };
+    Ok((row, Operation::Read(read)))
+}
+
+/// A recovered shard repeats the change log of its seed, which may be older than a split. Those
+/// records would take the keys of other shards back to old states.
+fn drop_foreign(page: &mut ChangePage, table: &Table, shard: u32) {
+    if split::parent(shard).is_none() {
+        let is_own = |key: &Key| {
+            table
+                .shard_of(key.hash())
+                .is_some_and(|it| it.1.stems_from(shard))
+        };
+        page.changes.retain(|(_, change)| is_own(&change.key));
+    }
+}
+
+fn page_in(answer: Option<(Response, Place)>) -> Result<Option<ChangePage>, Error> {
+    match answer {
+        Some((Response::Changes(page), _)) => Ok(Some(page)),
+        Some(_) => Err(unexpected_response("read of a change log")),
+        None => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Cause, Change, NodeId, TableId};
+
+    use super::*;
+
+    #[test]
+    fn a_recovered_child_does_not_repeat_the_records_of_its_sibling() {
+        let mut table = Table::new(TableId(1), "people".parse().unwrap(), vec![vec![NodeId(1)]]);
+        let key = Key::new("a".into()).unwrap();
+        table.split(0, key.hash().0);
+        table.place(table.shards[0].recovered(NodeId(1), 0));
+        let change = Change {
+            millis: 0,
+            cause: Cause::Write,
+            key,
+            old: None,
+            new: None,
+        };
+        for (shard, left) in [(0, 1), (4097, 1), (table.shards[0].number, 0)] {
+            let mut page = ChangePage {
+                changes: vec![(1, change.clone())],
+                ..ChangePage::default()
+            };
+            drop_foreign(&mut page, &table, shard);
+            assert_eq!(page.changes.len(), left);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Lists tables from the coordination store. If that can't be reached, lists those in the directory
+//! and says so.
+
+use std::sync::Arc;
+
+use api::Error;
+use model::TableName;
+use model::limits::MAX_LIST_PAGE;
+use tokio::time::{Instant, timeout_at};
+
+use crate::core::admin::Admin;
+use crate::core::directory::{Snapshot, TableEntry, read, unavailable};
+use crate::core::session::Session;
+
+/// A page of tables, sorted by name.
+pub(crate) struct TablePage {
+    pub(crate) tables: Vec<Arc<TableEntry>>,
+    /// The name after which the next page starts. `None` at the end.
+    pub(crate) next: Option<TableName>,
+    /// Why the page may be outdated, or empty.
+    pub(crate) outdated: String,
+}
+
+/// Lists up to `limit` tables, and at most [`MAX_LIST_PAGE`], whose names follow `after`.
+pub(crate) async fn list(
+    admin: &Admin,
+    after: &str,
+    limit: usize,
+    deadline: Instant,
+) -> Result<TablePage, Error> {
+    let limit = limit.min(MAX_LIST_PAGE);
+    match page(admin, after, limit, deadline).await {
+        Ok(page) => Ok(page),
+        Err(error) => {
+            let (snapshot, reason) = admin.directory.remembered(error)?;
+            Ok(remembered_page(&snapshot, after, limit, reason))
+        }
+    }
+}
+
+async fn page(
+    admin: &Admin,
+    after: &str,
+    limit: usize,
+    deadline: Instant,
+) -> Result<TablePage, Error> {
+    let session = admin.sessions.connected()?;
+    let read = read_page(admin, &session, after, limit);
+    match timeout_at(admin.store_deadline(deadline), read).await {
+        Ok(page) => page.map_err(unavailable),
+        Err(_) => Err(unavailable("it did not answer in time")),
+    }
+}
+
+fn remembered_page(snapshot: &Snapshot, after: &str, limit: usize, outdated: String) -> TablePage {
+    let tables = snapshot.tables().cloned();
+    let mut tables: Vec<_> = tables
+        .filter(|table| table.value.name.as_str() > after)
+        .collect();
+    tables.sort_unstable_by(|a, b| a.value.name.cmp(&b.value.name));
+    let more = tables.len() > limit;
+    tables.truncate(limit);
+    let last = tables.last().filter(|_| more);
+    TablePage {
+        next: last.map(|table| table.value.name.clone()),
+        tables,
+        outdated,
+    }
+}
+
+async fn read_page(
+    admin: &Admin,
+    session: &Session,
+    after: &str,
+    limit: usize,
+) -> Result<TablePage, coordination::registry::Error> {
+    let store = &*session.store;
+    read::sync(store).await?;
+    let names: Vec<TableName> = read::names(store)
+        .await?
+        .into_iter()
+        .filter(|name| name.as_str() > after)
+        .collect();
+    let more = names.len() > limit;
+    let page: Vec<TableName> = names.into_iter().take(limit).collect();
+    let next = page.last().filter(|_| more).cloned();
+    let known = admin.directory.snapshot();
+    let tables = read::tables_of(store, page, &known).await?;
+    Ok(TablePage {
+        tables,
+        next,
+        outdated: String::new(),
+    })
+}

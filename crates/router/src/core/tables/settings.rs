@@ -1,0 +1,104 @@
+//! Changes the settings and features of a table in its record.
+
+use std::sync::Arc;
+
+use api::{Error, Reason};
+use coordination::Coordination;
+use coordination::registry::{self, Error as RegistryError};
+use model::{Level, Table};
+use tokio::time::{Instant, timeout_at};
+
+use super::{A_MOMENT, lost_settings};
+use crate::core::admin::Admin;
+use crate::core::directory::{TableEntry, unavailable};
+
+/// Returns the table with its new settings. `None` if the table has changed since the caller has
+/// read it.
+pub(crate) async fn change(
+    admin: &Admin,
+    table: &TableEntry,
+    mut next: Table,
+    deadline: Instant,
+) -> Result<Option<TableEntry>, Error> {
+    let session = admin.sessions.connected()?;
+    if next.settings != table.value.settings {
+        let version = next_version(admin, &*session.store, table);
+        let late = |_| unavailable("it did not answer in time");
+        match timeout_at(deadline, version).await.map_err(late)?? {
+            Some(version) => next.settings_version = version,
+            None => return Ok(None),
+        }
+    }
+    let changed = registry::set_table_settings(&*session.store, table, next);
+    match timeout_at(deadline, changed).await {
+        Ok(Ok(table)) => Ok(Some(table)),
+        Ok(Err(RegistryError::Changed { .. })) => Ok(None),
+        Ok(Err(error)) if error.outcome_unknown() => Err(Error::outcome_unknown(error)),
+        Ok(Err(error)) => Err(unavailable(error)),
+        Err(_) => Err(Error::outcome_unknown(
+            "ZooKeeper did not confirm the table's settings in time",
+        )),
+    }
+}
+
+/// The version for a change of the settings. `None` if the change began with outdated ones.
+async fn next_version(
+    admin: &Admin,
+    store: &dyn Coordination,
+    table: &TableEntry,
+) -> Result<Option<u64>, Error> {
+    let was_outdated = lost_settings::check(admin, store, table).await;
+    if was_outdated.map_err(unavailable)? {
+        return Ok(None);
+    }
+    let version = table.value.settings_version;
+    // An older router drops the version from the record, so the nodes would undo its changes.
+    if version == 0 && !all_know(admin, Level::WIDER_LIMITS).await? {
+        return Ok(Some(0));
+    }
+    Ok(Some(admin.now_millis().max(version.saturating_add(1))))
+}
+
+/// Waits a moment for the table's shards to get its features.
+pub(crate) async fn await_features(admin: &Admin, table: &TableEntry, deadline: Instant) {
+    let deadline = deadline.min(Instant::now() + A_MOMENT);
+    let mut changes = admin.directory.changes();
+    let (id, version) = (table.value.id, table.version);
+    let is_done = |now: &Arc<TableEntry>| now.version >= version && now.value.is_configured();
+    let done = changes.wait_for(|_| admin.directory.snapshot().by_id(id).is_none_or(is_done));
+    drop(timeout_at(deadline, done).await);
+}
+
+impl Admin {
+    /// Fails unless all live processes know this level.
+    pub(crate) async fn check_level(&self, needed: Level, deadline: Instant) -> Result<(), Error> {
+        let checked = timeout_at(deadline, check_level(self, needed));
+        let late = |_| Err(unavailable("it did not answer in time"));
+        checked.await.unwrap_or_else(late)
+    }
+}
+
+/// Refuses what needs a level, unless all live processes know it. Older versions would ignore or
+/// refuse the records.
+pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Error> {
+    if !all_know(admin, needed).await? {
+        let message = "some processes run an older version: upgrade them first, see status";
+        return Err(Error::new(Reason::InvalidRequest, message));
+    }
+    Ok(())
+}
+
+/// Whether all live processes know a level.
+pub(crate) async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error> {
+    let routers = registry::read_routers(&*admin.sessions.connected()?.store).await;
+    let routers = routers.map_err(unavailable)?.entries.into_values();
+    let snapshot = admin.directory.snapshot();
+    let members = snapshot
+        .live
+        .iter()
+        .filter_map(|node| snapshot.members.get(node));
+    let mut levels = members
+        .map(|it| it.level)
+        .chain(routers.map(|it| it.value.level));
+    Ok(levels.all(|level| level >= needed))
+}

@@ -1,0 +1,371 @@
+//! Decides which shards split, as a pure state machine.
+//!
+//! | a listed shard without a driver | next step |
+//! |---|---|
+//! | is retired | none: it only remains to list its children |
+//! | has had copies for a while | continue if a majority has them, and else abandon them. Their driver may be dead |
+//! | is too large | begin, the largest first, if it is [ready] and none of its nodes copies another shard |
+//!
+//! A shard rests after a failure, at least as long as the attempt took. So it can't keep its nodes
+//! from splitting other shards.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api::internal::Cut;
+use model::{NodeId, Shard, ShardId, Table, TableState, split};
+
+use crate::core::placement::Cluster;
+
+/// No split begins in a table with this many shards. The rest of its record is for running splits.
+const MAX_SHARDS: usize = 4000;
+/// The limit on concurrent splits.
+pub(super) const MAX_SPLITS: usize = 32;
+/// After this time the controller takes over another driver's copies, and reports an obstacle.
+const GRACE: Duration = Duration::from_secs(5);
+/// The first and the longest rest after a failure.
+const REST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+
+/// A shard's leader and the version of its members, or else why it can't split now.
+pub(super) fn ready(
+    cluster: &Cluster<'_>,
+    table: &Table,
+    shard: &Shard,
+) -> Result<(NodeId, u64), String> {
+    let id = ShardId::new(table.id.0, shard.number);
+    if table.state != TableState::Available {
+        return Err(format!("its table is in state {}", table.state));
+    }
+    if table.export().is_some() {
+        return Err("its table only serves an export".to_owned());
+    }
+    if table.shards.len() >= MAX_SHARDS {
+        return Err(format!(
+            "its table has reached the limit of {MAX_SHARDS} shards"
+        ));
+    }
+    if split::children(shard.number).is_none() {
+        return Err(
+            "its hashes were split too often: restore a backup into a new table".to_owned(),
+        );
+    }
+    for &node in &shard.nodes {
+        if let Some(obstacle) = obstacle(cluster, id, node) {
+            return Err(format!("data node {node} {obstacle}"));
+        }
+    }
+    let (leader, group) = cluster.group(id).ok_or("it has no leader")?;
+    let is_changing =
+        shard.incoming.is_some() || group.learner.is_some() || !group.outgoing.is_empty();
+    if is_changing || group.version != shard.version || shard.nodes.len() < table.replicas as usize
+    {
+        return Err("it is getting a new replica: wait for that".to_owned());
+    }
+    Ok((leader, group.version))
+}
+
+fn obstacle(cluster: &Cluster<'_>, id: ShardId, node: NodeId) -> Option<&'static str> {
+    let is_up = cluster.snapshot.live.contains(&node) && cluster.answer(node).is_some();
+    let Some(member) = cluster.snapshot.members.get(&node).filter(|_| is_up) else {
+        return Some("is down: start it");
+    };
+    let Some(replica) = cluster
+        .replica(id, node)
+        .filter(|_| cluster.works(id, node))
+    else {
+        return Some("has no working replica of it: wait for the repair");
+    };
+    if replica.behind {
+        Some("is behind: wait until it has caught up")
+    } else if member.draining {
+        Some("is being drained: wait for that")
+    } else if replica.copy.is_none() && !cluster.has_room(id, node) {
+        Some("has too little free disk space for a copy: free some, or add a node")
+    } else {
+        None
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Work {
+    Begin,
+    Continue(Cut),
+    Abandon(Cut),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    /// Each of these runs until [`Planner::ended`].
+    pub(crate) start: Vec<(ShardId, Work)>,
+    /// The number of shards that copy or are retired.
+    pub(crate) splitting: usize,
+    /// The shards that are too large and can't split, with the reasons. The largest is the first.
+    pub(crate) oversized: Vec<(ShardId, String)>,
+}
+
+/// What the planner remembers of a shard that is too large or splits.
+#[derive(Default)]
+struct History {
+    undriven_since: Option<Duration>,
+    blocked_since: Option<Duration>,
+    /// Why the last attempt failed.
+    failure: Option<String>,
+    rest: Duration,
+    rests_until: Duration,
+}
+
+#[derive(Default)]
+pub(crate) struct Planner {
+    /// 0: no shard is too large.
+    split_bytes: u64,
+    /// When each driver began, and its nodes.
+    running: BTreeMap<ShardId, (Duration, Vec<NodeId>)>,
+    histories: BTreeMap<ShardId, History>,
+}
+
+impl Planner {
+    pub(crate) fn new(split_bytes: u64) -> Self {
+        Self {
+            split_bytes,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn ended(&mut self, now: Duration, id: ShardId, failure: Option<String>) {
+        let begun = self.running.remove(&id).map_or(now, |(begun, _)| begun);
+        let history = self.histories.entry(id).or_default();
+        history.rest = (history.rest * 2).clamp(REST.0, REST.1);
+        history.rests_until = now + history.rest.max(now.saturating_sub(begun));
+        history.failure = failure;
+    }
+
+    /// `veto` says why no shard at all can split.
+    pub(crate) fn plan(
+        &mut self,
+        now: Duration,
+        cluster: &Cluster<'_>,
+        veto: Option<&str>,
+    ) -> Plan {
+        let limit = self.split_bytes;
+        let is_large = |id| limit > 0 && cluster.bytes(id) > limit;
+        let mut shards = Vec::new();
+        for table in cluster.tables().filter(|it| it.export().is_none()) {
+            let due = table
+                .shard_ids()
+                .filter(|it| is_large(it.0) || cluster.is_splitting(it.0));
+            shards.extend(due.map(|(id, shard)| (id, table, shard)));
+        }
+        shards.sort_by_cached_key(|it| Reverse(cluster.bytes(it.0)));
+        let mut active: BTreeSet<_> = shards
+            .iter()
+            .map(|it| it.0)
+            .filter(|id| cluster.is_splitting(*id))
+            .collect();
+        let mut plan = Plan {
+            splitting: active.len(),
+            ..Plan::default()
+        };
+        active.extend(self.running.keys());
+        let (mut busy, mut has_reserved) = (self.busy_nodes(cluster), false);
+        let mut histories = std::mem::take(&mut self.histories);
+        for (id, table, shard) in shards.into_iter().filter(|it| !cluster.is_retired(it.0)) {
+            let history = self
+                .histories
+                .entry(id)
+                .or_insert(histories.remove(&id).unwrap_or_default());
+            let is_driven = self.running.contains_key(&id);
+            let takeover = takeover(cluster, id, shard);
+            let obstacle = veto
+                .map(str::to_owned)
+                .or_else(|| ready(cluster, table, shard).err());
+            let is_due = obstacle.is_none()
+                && takeover.is_none()
+                && !is_driven
+                && now >= history.rests_until;
+            let reason = obstacle.or_else(|| history.failure.clone());
+            if has_lasted(&mut history.blocked_since, reason.is_some(), now) && takeover.is_none() {
+                plan.oversized.extend(reason.map(|reason| (id, reason)));
+            }
+            let is_left = has_lasted(
+                &mut history.undriven_since,
+                takeover.is_some() && !is_driven,
+                now,
+            );
+            let has_slot =
+                active.len() < MAX_SPLITS && !shard.nodes.iter().any(|it| busy.contains(it));
+            if is_left || is_due && has_slot {
+                plan.start.push((id, takeover.unwrap_or(Work::Begin)));
+                self.running.insert(id, (now, shard.nodes.clone()));
+                active.insert(id);
+                busy.extend(&shard.nodes);
+            } else if is_due && !std::mem::replace(&mut has_reserved, true) {
+                // Otherwise smaller shards might never leave all its nodes free at once.
+                busy.extend(&shard.nodes);
+            }
+        }
+        plan
+    }
+
+    /// The nodes that copy a shard, or are about to.
+    fn busy_nodes(&self, cluster: &Cluster<'_>) -> BTreeSet<NodeId> {
+        let copying = cluster.snapshot.live.iter().filter(|node| {
+            let mut replicas = cluster
+                .answer(**node)
+                .into_iter()
+                .flat_map(|it| &it.replicas);
+            replicas.any(|it| it.copy.is_some())
+        });
+        let driven = self.running.values().flat_map(|(_, nodes)| nodes);
+        copying.chain(driven).copied().collect()
+    }
+}
+
+/// What becomes of a shard's copies if they have no driver. `None` without copies.
+fn takeover(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> Option<Work> {
+    let cuts = || {
+        shard
+            .nodes
+            .iter()
+            .filter_map(|node| cluster.replica(id, *node)?.copy)
+    };
+    let common = cuts().find(|cut| cuts().filter(|it| it == cut).count() >= shard.majority());
+    common
+        .map(Work::Continue)
+        .or(cuts().next().map(Work::Abandon))
+}
+
+/// Notes since when a condition holds, and returns whether that is for [`GRACE`].
+fn has_lasted(since: &mut Option<Duration>, holds: bool, now: Duration) -> bool {
+    *since = holds.then(|| since.unwrap_or(now));
+    since.is_some_and(|since| now >= since + GRACE)
+}
+
+#[cfg(test)]
+mod tests {
+    use api::internal::{Disk, ReplicaState};
+
+    use super::super::testing::World;
+    use super::*;
+
+    const CUT: Cut = Cut { at: 100, from: 0 };
+
+    fn plan(planner: &mut Planner, world: &mut World, second: u64) -> Plan {
+        planner.plan(Duration::from_secs(second), &world.cluster(), None)
+    }
+
+    fn started(planner: &mut Planner, world: &mut World, second: u64) -> Vec<u32> {
+        plan(planner, world, second)
+            .start
+            .iter()
+            .map(|it| it.0.number)
+            .collect()
+    }
+
+    /// Shards on these nodes, with these bytes.
+    fn sized(shards: &[([u64; 3], u64)]) -> World {
+        let mut world = World::new(&shards.iter().map(|it| it.0).collect::<Vec<_>>());
+        for (number, (nodes, bytes)) in (0..).zip(shards) {
+            world.replica(number, nodes[0]).bytes = *bytes;
+        }
+        world
+    }
+
+    #[test]
+    fn the_largest_shards_split_first_and_a_node_copies_one_at_a_time() {
+        let world = &mut sized(&[
+            ([1, 2, 3], 11),
+            ([1, 2, 3], 30),
+            ([4, 5, 6], 20),
+            ([4, 5, 6], 10),
+        ]);
+        assert_eq!(started(&mut Planner::new(0), world, 0), [0; 0]);
+        let planner = &mut Planner::new(10);
+        assert_eq!(started(planner, world, 0), [1, 2]);
+        let waiting = plan(planner, world, 100);
+        assert!(waiting.start.is_empty() && waiting.oversized.is_empty());
+        for (shard, node) in [(1, 1), (2, 4)] {
+            world.replica(shard, node).retired_at = Some(CUT.at);
+            planner.ended(Duration::from_secs(100), ShardId::new(7, shard), None);
+        }
+        assert_eq!(started(planner, world, 1000), [0]);
+    }
+
+    #[test]
+    fn smaller_shards_leave_the_nodes_of_the_largest_free() {
+        let world = &mut sized(&[([1, 2, 3], 1), ([3, 4, 5], 30), ([4, 5, 6], 20)]);
+        let planner = &mut Planner::new(10);
+        world.replica(0, 3).copy = Some(CUT);
+        assert_eq!(started(planner, world, 0), [0; 0]);
+        world.replica(0, 3).copy = None;
+        assert_eq!(started(planner, world, 1), [1]);
+    }
+
+    #[test]
+    fn a_failed_shard_is_reported_and_rests_as_long_as_it_took() {
+        let (planner, world) = (&mut Planner::new(10), &mut sized(&[([1, 2, 3], 11)]));
+        let id = ShardId::new(7, 0);
+        assert_eq!(started(planner, world, 0), [0]);
+        planner.ended(Duration::from_secs(100), id, Some("one key".to_owned()));
+        assert_eq!(started(planner, world, 195), [0; 0]);
+        let again = plan(planner, world, 200);
+        assert_eq!(again.start, [(id, Work::Begin)]);
+        assert_eq!(again.oversized, [(id, "one key".to_owned())]);
+    }
+
+    #[test]
+    fn copies_without_a_driver_are_continued_or_abandoned() {
+        for (nodes, work) in [(2..=3, Work::Continue(CUT)), (3..=3, Work::Abandon(CUT))] {
+            let (planner, world) = (&mut Planner::new(0), &mut World::new(&[[1, 2, 3]]));
+            for node in nodes {
+                world.replica(0, node).copy = Some(CUT);
+            }
+            assert_eq!(started(planner, world, 0), [0; 0]);
+            let later = plan(planner, world, 5);
+            assert_eq!(
+                (later.start, later.splitting),
+                (vec![(ShardId::new(7, 0), work)], 1)
+            );
+            assert_eq!(started(planner, world, 100), [0; 0]);
+        }
+    }
+
+    #[test]
+    fn an_obstacle_prevents_the_split_and_is_reported_if_it_lasts() {
+        type Case = (&'static str, fn(&mut World));
+        let cases: [Case; 8] = [
+            ("is down", |it| it.snapshot.live.clear()),
+            ("no working replica", |it| {
+                it.replica(0, 2).set_state(ReplicaState::Stopped);
+            }),
+            ("is behind", |it| it.replica(0, 2).behind = true),
+            ("no leader", |it| {
+                it.replica(0, 1).set_state(ReplicaState::Candidate);
+            }),
+            ("disk space", |it| it.node(3).disk = Some(Disk::default())),
+            ("new replica", |it| {
+                it.table.shards[0].incoming = Some(NodeId(4));
+            }),
+            ("4000 shards", |it| {
+                *it = World::new(&vec![[1, 2, 3]; MAX_SHARDS]);
+            }),
+            ("older version", |_| {}),
+        ];
+        for (reason, change) in cases {
+            let (mut planner, mut world) = (Planner::new(10), World::new(&[[1, 2, 3]]));
+            change(&mut world);
+            world.replica(0, 1).bytes = 11;
+            let veto = (reason == "older version").then_some(reason);
+            let [first, later] =
+                [Duration::ZERO, GRACE].map(|now| planner.plan(now, &world.cluster(), veto));
+            assert!(
+                first.start.is_empty() && first.oversized.is_empty(),
+                "{reason}"
+            );
+            assert!(
+                later.start.is_empty() && later.oversized[0].1.contains(reason),
+                "{later:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! DynamoDB's protocol: executes its operations on the [`Database`].
+//!
+//! The crate `dynamodb` reads requests and writes responses. One file here per kind of operation
+//! connects it to the database; [`server`] speaks HTTP.
+//!
+//! Some SDKs give up after a second. So the router does not return an error while a shard elects a
+//! leader: its calls [wait for one](Call::waits_for_leader).
+//!
+//! This module only finds out which access key has signed a request. The database's
+//! [gate](crate::core::database::gate) checks the key's rights when an operation opens a table.
+
+mod backup;
+mod batch;
+mod compression;
+mod cost;
+pub(crate) mod error;
+pub(crate) mod grpc_port;
+mod item;
+mod job;
+mod lambda;
+mod page;
+mod partiql;
+mod retries;
+mod search;
+pub(crate) mod server;
+mod stream;
+mod table;
+mod transaction;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ::dynamodb::access::Right;
+use ::dynamodb::json::Json;
+use ::dynamodb::signature::{self, SignedRequest};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant, off};
+use environment::Connection;
+use items::KeySchema;
+use model::{TableName, Write};
+use tokio::time::Instant;
+
+use crate::core::access::audit::Outcome;
+use crate::core::access::keyring::Grant;
+use crate::core::access::visit::{Operation, Visit};
+use crate::core::database::Database;
+use crate::core::database::call::{Call, Caller};
+use crate::core::database::gate::OpenTable;
+use crate::work::triggers::Triggers;
+use error::Failure;
+use retries::Retries;
+
+/// See the [module](self).
+pub(crate) struct Service {
+    pub(crate) database: Arc<Database>,
+    pub(crate) triggers: Arc<Triggers>,
+    retries: Retries,
+    pub(crate) grpc_port: grpc_port::GrpcPort,
+}
+
+/// What is known of a request besides its JSON.
+pub(crate) struct Context<'a> {
+    call: Call<'a>,
+    /// The headers and the unpacked body. `None`: the request came through gRPC.
+    http: Option<(&'a http::HeaderMap, &'a [u8])>,
+    is_encrypted: bool,
+    /// The region that the request was signed for.
+    region: Region<'a>,
+}
+
+impl<'a> Context<'a> {
+    /// For a request that came through gRPC.
+    pub(crate) fn tunnelled(call: Call<'a>) -> Self {
+        Self {
+            call: Call {
+                waits_for_leader: true,
+                ..call
+            },
+            http: None,
+            is_encrypted: false,
+            region: Region::default(),
+        }
+    }
+}
+
+/// The tables of a request, with their schemas.
+type Tables = BTreeMap<TableName, OpenTable>;
+
+impl Service {
+    pub(crate) fn new(database: Arc<Database>, triggers: Arc<Triggers>) -> Self {
+        Self {
+            database,
+            triggers,
+            retries: Retries::default(),
+            grpc_port: grpc_port::GrpcPort::default(),
+        }
+    }
+
+    /// Executes a request and returns the body of the response. `sent` is the body before it was
+    /// unpacked, which the signature covers.
+    async fn execute(
+        &self,
+        peer: &Connection,
+        head: &http::request::Parts,
+        sent: &[u8],
+        body: &[u8],
+        deadline: Instant,
+    ) -> Result<Vec<u8>, Error> {
+        let request = Json::parse(body)?;
+        let operation = operation_of(head)?;
+        let grant = self.signer(peer, head, sent)?;
+        let options = &self.database.options;
+        let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
+            .since(deadline - server::TIMEOUT);
+        let context = Context {
+            call: Call {
+                caller: Caller::Client(&visit),
+                deadline,
+                waits_for_leader: true,
+            },
+            http: Some((&head.headers, body)),
+            is_encrypted: peer.is_encrypted(),
+            region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
+        };
+        let result = self.run(operation, &request, &context).await;
+        let result = result.map_err(|failure| self.denial_first(operation, context.call, failure));
+        visit.end(match &result {
+            Ok(_) => Outcome::Ok,
+            Err(it) if it.error.exception == Exception::InternalServer => Outcome::Unknown,
+            Err(_) => Outcome::Failed,
+        });
+        result.map_err(|failure| failure.error)
+    }
+
+    /// An invalid request does not reach the gate, but a missing right comes first.
+    pub(crate) fn denial_first(
+        &self,
+        operation: OperationName,
+        call: Call<'_>,
+        failure: Failure,
+    ) -> Failure {
+        if failure.error.exception == Exception::AccessDenied {
+            return failure;
+        }
+        let permitted = self.database.permit(call, None, operation.right());
+        permitted.err().map_or(failure, Failure::from)
+    }
+
+    /// Executes an operation and returns the body of the response.
+    pub(crate) async fn run(
+        &self,
+        operation: OperationName,
+        request: &Json<'_>,
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
+        match operation {
+            OperationName::GetItem => self.get(request, call).await,
+            OperationName::PutItem | OperationName::UpdateItem | OperationName::DeleteItem => {
+                self.write(operation, request, context).await
+            }
+            OperationName::Query | OperationName::Scan => self.page(operation, request, call).await,
+            OperationName::BatchGetItem => self.batch_get(request, call).await,
+            OperationName::BatchWriteItem => self.batch_write(request, call).await,
+            OperationName::TransactGetItems => self.transact_get(request, call).await,
+            OperationName::TransactWriteItems => self.transact_write(request, call).await,
+            // In boxes, so that the futures of all other operations stay small.
+            OperationName::SearchVectors => Box::pin(self.search(request, call)).await,
+            OperationName::ExecuteStatement => {
+                Box::pin(self.execute_statement(request, context)).await
+            }
+            OperationName::BatchExecuteStatement => {
+                Box::pin(self.execute_batch(request, context)).await
+            }
+            OperationName::ExecuteTransaction => {
+                Box::pin(self.execute_transaction(request, call)).await
+            }
+            OperationName::CreateBackup
+            | OperationName::DeleteBackup
+            | OperationName::DescribeBackup
+            | OperationName::DescribeContinuousBackups
+            | OperationName::ListBackups
+            | OperationName::RestoreTableFromBackup
+            | OperationName::RestoreTableToPointInTime
+            | OperationName::UpdateContinuousBackups => {
+                let response = self.back_up(operation, request, context);
+                Box::pin(backup::in_time(call.deadline, response)).await
+            }
+            OperationName::DescribeExport
+            | OperationName::DescribeImport
+            | OperationName::ExportTableToPointInTime
+            | OperationName::ImportTable
+            | OperationName::ListExports
+            | OperationName::ListImports => {
+                let response = self.job(operation, request, context);
+                Box::pin(backup::in_time(call.deadline, response)).await
+            }
+            OperationName::DescribeContributorInsights
+            | OperationName::DescribeKinesisStreamingDestination
+            | OperationName::DescribeTableReplicaAutoScaling
+            | OperationName::GetResourcePolicy => {
+                let name = off::subject(operation, request)?;
+                let table = self.find(call, &name, Right::Read).await?;
+                let table = table.ok_or_else(|| ::dynamodb::table::not_found(&name))?;
+                Ok(off::describe(operation, request, &table.value)?.into())
+            }
+            OperationName::ListStreams => self.list_streams(request, context).await,
+            OperationName::DescribeStream => self.describe_stream(request, call).await,
+            OperationName::GetShardIterator => self.shard_iterator(request, call).await,
+            OperationName::GetRecords => self.records(request, call).await,
+            OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
+            OperationName::DescribeEndpoints => {
+                let address = context.http.map(|(headers, _)| constant::address(headers));
+                let address = address.as_deref().unwrap_or("localhost");
+                // Without a scheme, SDKs use HTTPS.
+                let bare = address
+                    .strip_prefix("http://")
+                    .filter(|_| context.is_encrypted);
+                Ok(constant::describe_endpoints(bare.unwrap_or(address)).into())
+            }
+            OperationName::CreateTable
+            | OperationName::DeleteTable
+            | OperationName::DescribeTable
+            | OperationName::DescribeTimeToLive
+            | OperationName::ListTables
+            | OperationName::ListTagsOfResource
+            | OperationName::TagResource
+            | OperationName::UntagResource
+            | OperationName::UpdateTable
+            | OperationName::UpdateTimeToLive => self.administer(operation, request, context).await,
+        }
+    }
+
+    /// The access key that has signed a request with this body. `None`: every key is accepted.
+    fn signer(
+        &self,
+        peer: &Connection,
+        head: &http::request::Parts,
+        body: &[u8],
+    ) -> Result<Option<Arc<Grant>>, Error> {
+        let Some(keyring) = &self.database.options.access.keyring else {
+            return Ok(None);
+        };
+        let signed = SignedRequest {
+            method: head.method.as_str(),
+            path: head.uri.path(),
+            query: head.uri.query().unwrap_or_default(),
+            headers: &head.headers,
+            body,
+        };
+        let is_lambda = lambda::is_addressed(&head.uri, &head.headers);
+        let service = if is_lambda { "lambda" } else { "dynamodb" };
+        let grant = keyring.signer(service, &signed, self.database.now_millis() / 1000);
+        grant.map(Some).inspect_err(|_| self.turn_away(peer, head))
+    }
+
+    fn turn_away(&self, peer: &Connection, head: &http::request::Parts) {
+        let operation = operation_of(head).map(OperationName::name).ok();
+        let operation = operation.or_else(|| Some(lambda::route(head)?.0.name()));
+        let operation = operation.unwrap_or_default();
+        let id = signature::named_key(&head.headers);
+        self.database.turn_away(peer.peer(), operation, id);
+    }
+
+    /// Whether clients need an access key.
+    fn has_keys(&self) -> bool {
+        self.database.options.access.keyring.is_some()
+    }
+
+    /// Opens a table for an operation on its items.
+    async fn table(
+        &self,
+        call: Call<'_>,
+        name: &TableName,
+        right: Right,
+    ) -> Result<OpenTable, Failure> {
+        Ok(self.database.open(call, name.as_str(), right).await?)
+    }
+
+    /// Opens all tables of a request. Tables that don't exist are absent from the result.
+    async fn tables(
+        &self,
+        call: Call<'_>,
+        names: impl Iterator<Item = &TableName>,
+        right: Right,
+    ) -> Result<Tables, Failure> {
+        let names: BTreeSet<_> = names.collect();
+        // A refusal for any table comes before all other errors.
+        for name in &names {
+            self.database.permit(call, Some(name.as_str()), right)?;
+        }
+        let mut tables = Tables::new();
+        for name in names {
+            match self.table(call, name, right).await {
+                Ok(table) => drop(tables.insert(name.clone(), table)),
+                Err(failure) if failure.is_table_not_found() => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(tables)
+    }
+}
+
+fn operation_of(head: &http::request::Parts) -> Result<OperationName, Error> {
+    let target = head.headers.get("x-amz-target");
+    let target = target.and_then(|target| target.to_str().ok());
+    OperationName::from_target(target.unwrap_or_default())
+}
+
+fn schema_of<'t>(tables: &'t Tables, name: &TableName) -> Option<&'t KeySchema> {
+    let table = tables.get(name)?;
+    Some(&table.value.settings.schema)
+}
+
+/// The writes of a request with their tables.
+fn with_tables<'a>(
+    tables: &'a Tables,
+    writes: &'a [(&TableName, Write)],
+) -> Vec<(&'a OpenTable, &'a Write)> {
+    let writes = writes.iter();
+    writes
+        .filter_map(|(name, write)| Some((tables.get(*name)?, write)))
+        .collect()
+}

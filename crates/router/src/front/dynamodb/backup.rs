@@ -1,0 +1,318 @@
+//! Operations on backups, and restores.
+
+use ::dynamodb::access::Right;
+use ::dynamodb::backup::{
+    self as protocol, Backup, BackupArn, CreateBackup, ListBackups, Status, UpdateContinuousBackups,
+};
+use ::dynamodb::json::Json;
+use ::dynamodb::table::{self, Restore, RestoreSource};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant};
+use api::Reason;
+use backup::{Ending, Info};
+use model::{ArchiveId, TableName};
+use tokio::time::{Instant, timeout_at};
+
+use super::error::Failure;
+use super::{Context, Service};
+use crate::core::admin::Admin;
+use crate::core::database::call::Call;
+use crate::work::backups::catalog::{self, State};
+use crate::work::backups::{self, continuous, on_demand, restore};
+
+/// The response, or an error at the deadline.
+pub(super) async fn in_time(
+    deadline: Instant,
+    response: impl Future<Output = Result<String, Failure>>,
+) -> Result<Vec<u8>, Failure> {
+    let late = |_| {
+        backups::Error::Delayed(
+            "the backup store or the cluster does not answer in time".to_owned(),
+        )
+    };
+    let response = timeout_at(deadline, response).await.map_err(late)??;
+    Ok(response.into_bytes())
+}
+
+impl Service {
+    pub(super) async fn back_up(
+        &self,
+        operation: OperationName,
+        request: &Json<'_>,
+        context: &Context<'_>,
+    ) -> Result<String, Failure> {
+        let (call, region) = (context.call, context.region);
+        match operation {
+            OperationName::CreateBackup => self.create_backup(request, region, call).await,
+            OperationName::DeleteBackup => self.delete_backup(request, region, call).await,
+            OperationName::ListBackups => self.list_backups(request, region, call).await,
+            OperationName::DescribeContinuousBackups => self.describe_recovery(request, call).await,
+            OperationName::UpdateContinuousBackups => self.update_recovery(request, call).await,
+            OperationName::RestoreTableFromBackup => {
+                self.restore(&Restore::from_backup(request)?, region, call)
+                    .await
+            }
+            OperationName::RestoreTableToPointInTime => {
+                self.restore(&Restore::to_point_in_time(request)?, region, call)
+                    .await
+            }
+            _ => self.describe_backup(request, region, call).await,
+        }
+    }
+
+    /// The right to administer all these tables.
+    fn admin_of<'a>(
+        &self,
+        call: Call<'_>,
+        tables: impl IntoIterator<Item = &'a TableName>,
+    ) -> Result<&Admin, Failure> {
+        for table in tables
+            .into_iter()
+            .collect::<std::collections::BTreeSet<_>>()
+        {
+            self.database.admin(call, Some(table), Right::Admin)?;
+        }
+        Ok(self.database.admin(call, None, Right::Admin)?)
+    }
+
+    async fn create_backup(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let CreateBackup { name, tables } = CreateBackup::parse(request)?;
+        let admin = self.admin_of(call, &tables)?;
+        let created = on_demand::create(admin, &tables, &name, call.deadline).await?;
+        Ok(Backup::created(
+            &created.into_iter().map(described).collect::<Vec<_>>(),
+            region,
+        ))
+    }
+
+    async fn describe_backup(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let arn = BackupArn::parse(request)?;
+        let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
+        Ok(described(self.find_backup(call, admin, &arn).await?).describe(region))
+    }
+
+    async fn delete_backup(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let arn = BackupArn::parse(request)?;
+        let admin = self.database.admin(call, Some(&arn.table), Right::Admin)?;
+        if let Some(key) = arn.key {
+            on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
+        }
+        let found = self.find_backup(call, admin, &arn).await?;
+        on_demand::delete(admin, &found).await?;
+        let mut backup = described(found);
+        backup.status = Status::Deleted;
+        Ok(backup.describe(region))
+    }
+
+    /// An access key for some tables does not see the backups of others. Only an operator sees those
+    /// of other clusters.
+    async fn list_backups(
+        &self,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let list = ListBackups::parse(request)?;
+        let admin = self
+            .database
+            .admin(call, list.table.as_ref(), Right::Read)?;
+        let is_wanted = |id: ArchiveId, info: &Info| {
+            let table = &info.table.name;
+            let right = if is_own(admin, id) {
+                Right::Read
+            } else {
+                Right::Operator
+            };
+            list.wants(table, info.time.is_some(), millis(id, info))
+                && call.caller.allows(right, Some(table.as_str()))
+        };
+        let found = match catalog::list(admin, list.after, list.limit + 1, &is_wanted).await {
+            Err(backups::Error::NoStore) => Vec::new(),
+            found => found?,
+        };
+        let has_more = found.len() > list.limit;
+        let page: Vec<_> = found.into_iter().take(list.limit).map(described).collect();
+        Ok(Backup::list(&page, has_more, region))
+    }
+
+    async fn describe_recovery(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let name = table::name(request)?;
+        let table = self.find(call, &name, Right::Read).await?;
+        let table = table.ok_or_else(|| table::not_found_for_backups(&name))?;
+        let admin = self.database.admin(call, Some(&name), Right::Read)?;
+        Ok(recovery(
+            continuous::describe(admin, &table.value, call.deadline).await,
+        ))
+    }
+
+    async fn update_recovery(&self, request: &Json<'_>, call: Call<'_>) -> Result<String, Failure> {
+        let UpdateContinuousBackups { table, days } = UpdateContinuousBackups::parse(request)?;
+        let admin = self.admin_of(call, [&table])?;
+        Ok(recovery(match days {
+            Some(days) => Some(continuous::turn_on(admin, &table, days, call.deadline).await?),
+            None => continuous::turn_off(admin, &table, call.deadline)
+                .await
+                .map(|()| None)?,
+        }))
+    }
+
+    async fn restore(
+        &self,
+        restore: &Restore<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let target = &restore.target;
+        let source = Some(restore.source_table()).filter(|_| !mutant!(RestoreSourceUnchecked));
+        let admin = self.admin_of(call, source.into_iter().chain([target]))?;
+        let point = match &restore.source {
+            RestoreSource::Backup(arn) => {
+                restore::of_backup(
+                    admin,
+                    &self.find_backup(call, admin, arn).await?,
+                    restore.at,
+                )
+                .await?
+            }
+            RestoreSource::Table(name) => {
+                restore::at_time(admin, name, restore.at, call.deadline).await?
+            }
+        };
+        let source = point.table.table(point.archive.table);
+        let (settings, features) = restore.apply(&source, point.time.millis(), region)?;
+        let begun = restore::begin(
+            admin,
+            &point,
+            (target.clone(), settings, features),
+            call.deadline,
+        );
+        let table = begun.await.map_err(|error| match error {
+            backups::Error::Database(error) if error.reason == Reason::TableAlreadyExists => {
+                protocol::table_exists(target).into()
+            }
+            backups::Error::Database(error) if error.reason == Reason::TableNotReady => {
+                protocol::table_in_use(target).into()
+            }
+            error => Failure::from(error),
+        })?;
+        Ok(Restore::response(
+            &table,
+            (&source, point.items, point.table.recovery_days),
+            region,
+        ))
+    }
+
+    async fn find_backup(
+        &self,
+        call: Call<'_>,
+        admin: &Admin,
+        arn: &BackupArn,
+    ) -> Result<catalog::Backup, Failure> {
+        let found = match arn.key {
+            Some(key) => catalog::find(admin, &arn.table, key).await?,
+            None => None,
+        };
+        let found = found.ok_or_else(|| arn.not_found())?;
+        // A table of the same name in another cluster may belong to somebody else.
+        if !is_own(admin, found.id) {
+            self.database
+                .permit(call, Some(arn.table.as_str()), Right::Operator)?;
+        }
+        Ok(found)
+    }
+}
+
+fn is_own(admin: &Admin, id: ArchiveId) -> bool {
+    backups::own_cluster(admin).is_ok_and(|own| own == id.cluster)
+}
+
+fn recovery(recovery: Option<continuous::Recovery>) -> String {
+    match recovery {
+        Some(recovery) => protocol::recovery(recovery.days, recovery.window.as_ref()),
+        None => constant::DESCRIBE_CONTINUOUS_BACKUPS.to_owned(),
+    }
+}
+
+/// The tables of one `CreateBackup` share this time.
+fn millis(id: ArchiveId, info: &Info) -> u64 {
+    info.time.map_or(id.number, model::Timestamp::millis)
+}
+
+fn described(
+    catalog::Backup {
+        id,
+        mut info,
+        state,
+    }: catalog::Backup,
+) -> Backup {
+    let mut size = (info.items, info.bytes);
+    let status = match state {
+        State::Creating { copied_items } => Status::Creating(copied_items),
+        State::Available { items, bytes } => {
+            size = (items, bytes);
+            Status::Available
+        }
+        State::Failed(reason) => Status::Failed(reason),
+        State::Continuous(history) => {
+            (size, info.table) = ((history.items, history.bytes), history.table);
+            let end = history.end.map(|end| match end.cause {
+                Ending::Deleted => "DELETED",
+                Ending::TurnedOff => "TURNED_OFF",
+                Ending::Broken(_) => "BROKEN",
+            });
+            Status::Continuous {
+                window: history.window,
+                end,
+                expiry_millis: history.expiry_millis,
+            }
+        }
+    };
+    Backup {
+        id,
+        millis: millis(id, &info),
+        recovery_days: info.table.recovery_days,
+        name: info.name,
+        table: info.table.table(id.table),
+        size,
+        status,
+    }
+}
+
+impl From<backups::Error> for Failure {
+    fn from(error: backups::Error) -> Self {
+        use backups::Error as E;
+        let exception = match &error {
+            E::Database(error) => return error.clone().into(),
+            E::TableNotFound(name) => return table::not_found_for_backups(name).into(),
+            E::TableInUse(name) => return protocol::table_in_use(name).into(),
+            E::TurnedOff(name) => return protocol::recovery_is_off(name).into(),
+            E::BackupInUse(_) => Exception::BackupInUse,
+            E::TooManyBackups(_) => Exception::LimitExceeded,
+            E::InvalidTime(_) => Exception::InvalidRestoreTime,
+            E::Archive(backup::Error::Store(_)) | E::Delayed(_) => Exception::InternalServer,
+            // SDKs must not repeat these.
+            E::Archive(backup::Error::Damaged { .. }) | E::Broken(_) | E::NoStore => {
+                Exception::Validation
+            }
+        };
+        Error::new(exception, error.to_string()).into()
+    }
+}

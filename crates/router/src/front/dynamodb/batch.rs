@@ -1,0 +1,244 @@
+//! `BatchGetItem` and `BatchWriteItem`: many single operations at once, with a result for each.
+//!
+//! What could not be done, for example because a shard is overloaded, is returned as unprocessed.
+//! The program must send it again. If nothing could be done, the request fails, as in DynamoDB.
+//! Otherwise a program would repeat it at once and for ever, without learning the reason.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use ::dynamodb::access::Right;
+use ::dynamodb::batch::{BatchGetItem, BatchWriteItem, Unprocessed};
+use ::dynamodb::json::Json;
+use ::dynamodb::{Error, Exception, index, tags};
+use api::Reason;
+use futures::stream::{self, StreamExt as _};
+use items::EncodedItem;
+use model::Consistency;
+
+use super::error::Failure;
+use super::{Service, Tables, schema_of, with_tables};
+use crate::core::database::call::Call;
+use crate::core::database::gate::OpenTable;
+
+/// The size of the items at which the response to a `BatchGetItem` is full, in bytes.
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+/// Limit on concurrent reads of one request. It bounds what is read although there is no room for
+/// it.
+const CONCURRENT_READS: usize = 16;
+
+/// The result of one part of a batch.
+enum Part<T> {
+    Done(T),
+    /// The response is full.
+    NoRoom,
+    Failed(Failure),
+}
+
+impl Service {
+    pub(super) async fn batch_get(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let batch = BatchGetItem::parse(request)?;
+        let tables = self.tables(call, batch.tables(), Right::Read).await?;
+        let keys = batch.keys(|name| schema_of(&tables, name))?;
+        let used = AtomicUsize::new(0);
+        let reads = keys.iter().map(|key| async {
+            let Some(table) = tables.get(key.table) else {
+                return Part::Failed(Error::table_not_found().into());
+            };
+            if used.load(Ordering::Relaxed) >= MAX_RESPONSE_BYTES {
+                return Part::NoRoom;
+            }
+            let item = match self.get_one(call, table, &key.key, key.consistency).await {
+                Ok(item) => item,
+                Err(error) => return Part::Failed(error),
+            };
+            let size = item.as_ref().map_or(0, EncodedItem::size);
+            let has_room = used.fetch_add(size, Ordering::Relaxed) + size <= MAX_RESPONSE_BYTES;
+            if has_room {
+                Part::Done(item)
+            } else {
+                Part::NoRoom
+            }
+        });
+        let results = outcome(some_at_a_time(reads).await)?;
+        let response = || batch.response(&results);
+        Ok(self.database.encode(call, response).await)
+    }
+
+    pub(super) async fn batch_write(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let batch = BatchWriteItem::parse(request)?;
+        let tables = self.tables(call, batch.tables(), Right::Write).await?;
+        if let Some(id) = batch.sync_id {
+            for table in tables.values() {
+                self.check_sync_id(call, table, id).await?;
+            }
+        }
+        let writes = batch.writes(|name| schema_of(&tables, name))?;
+        let writes = with_tables(&tables, &writes);
+        // One invalid write refuses the whole batch.
+        for (table, write) in &writes {
+            index::check(write, &table.value.features)?;
+        }
+        let costs = self.costs(call, &writes, batch.wanted, false).await;
+        let writes = writes.iter().map(|&(table, write)| async move {
+            let written = self.write_one(call, table, write, None);
+            written.await.map_or_else(Part::Failed, Part::Done)
+        });
+        let writes = futures::future::join_all(writes);
+        let parts = match batch.sync_id {
+            None => writes.await,
+            // A write may wait for a leader or a lock for longer than a promotion takes.
+            Some(id) => tokio::select! {
+                biased;
+                () = self.until_sync_id_is_lost(call, &tables, id) => {
+                    let message = "the SyncId has lost its table during the request";
+                    return Err(api::Error::outcome_unknown(message).into());
+                }
+                parts = writes => parts,
+            },
+        };
+        let unknown = parts.iter().find_map(|part| match part {
+            Part::Failed(failure) if is_unknown(failure) => Some(failure.clone()),
+            _ => None,
+        });
+        match (outcome(parts), unknown) {
+            (Ok(results), unknown) => Ok(batch.response(&results, &costs, unknown.is_some())),
+            // The refusal of one write must not hide from `sync` that another one may still arrive.
+            (Err(_), Some(unknown)) if batch.sync_id.is_some() => Err(unknown),
+            (Err(failure), _) => Err(failure),
+        }
+    }
+
+    /// Repeats the check whenever the router's copy changes, until it fails.
+    async fn until_sync_id_is_lost(&self, call: Call<'_>, tables: &Tables, id: &str) {
+        let mut changes = self.database.directory.changes();
+        loop {
+            for name in tables.keys() {
+                let known = self.database.open_known(call, name.as_str(), Right::Write);
+                if let Ok(Some(table)) = known
+                    && self.check_sync_id(call, &table, id).await.is_err()
+                {
+                    return;
+                }
+            }
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Fails unless the table's tag names this `sync`. The router's copy may lack a new tag, so only
+    /// ZooKeeper's record leads to a refusal.
+    async fn check_sync_id(
+        &self,
+        call: Call<'_>,
+        table: &OpenTable,
+        id: &str,
+    ) -> Result<(), Failure> {
+        let has_id = |table: &OpenTable| {
+            let tag = table.value.settings.tags.get(tags::SYNC);
+            tag.is_some_and(|tag| tag == id)
+        };
+        if has_id(table) {
+            return Ok(());
+        }
+        let name = &table.value.name;
+        let latest = self.find_with(call, name, Right::Write, Consistency::Strong);
+        if has_id(&latest.await?.ok_or_else(Error::table_not_found)?) {
+            return Ok(());
+        }
+        let message = format!("The SyncId is not the tag {} of table {name}", tags::SYNC);
+        Err(Error::new(Exception::ConditionalCheckFailed { item: None }, message).into())
+    }
+}
+
+/// Whether a write may have been applied, or may still be.
+fn is_unknown(failure: &Failure) -> bool {
+    let reason = failure.cause.as_ref().map(|cause| cause.reason);
+    failure.error.exception == Exception::InternalServer
+        && !reason.is_some_and(Reason::certainly_not_applied)
+}
+
+/// Executes the reads of one request, and returns their results in order.
+pub(super) async fn some_at_a_time<F: Future>(reads: impl Iterator<Item = F>) -> Vec<F::Output> {
+    let reads: Vec<_> = reads.collect();
+    let results = stream::iter(reads).buffered(CONCURRENT_READS);
+    results.collect().await
+}
+
+/// The result of each part, or the error of the whole request.
+fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failure> {
+    let mut results = Vec::with_capacity(parts.len());
+    let (mut unknown, mut failed, mut refused) = (None, None, None);
+    for part in parts {
+        results.push(match part {
+            Part::Done(value) => Ok(value),
+            Part::NoRoom => Err(Unprocessed),
+            Part::Failed(failure) => {
+                match failure.error.exception {
+                    _ if is_unknown(&failure) => unknown = unknown.or(Some(failure)),
+                    Exception::InternalServer => failed = failed.or(Some(failure)),
+                    Exception::Throttling => refused = refused.or(Some(failure)),
+                    // Batches have no error for conflicts, and SDKs repeat this one.
+                    Exception::TransactionConflict => {
+                        let error = Error::new(Exception::Throttling, failure.error.message);
+                        refused = refused.or(Some(error.into()));
+                    }
+                    _ => return Err(failure),
+                }
+                Err(Unprocessed)
+            }
+        });
+    }
+    // The others promise that nothing was written, so an unknown outcome comes first.
+    match unknown.or(failed).or(refused) {
+        Some(error) if results.iter().all(Result::is_err) => Err(error),
+        _ => Ok(results),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed(exception: Exception) -> Part<u8> {
+        Part::Failed(Error::new(exception, "why").into())
+    }
+
+    #[test]
+    fn a_batch_fails_if_no_part_was_done_or_one_is_invalid() {
+        use Exception::{InternalServer, Throttling, TransactionConflict, Validation};
+        for (parts, expected) in [
+            (vec![failed(Throttling)], Throttling),
+            (vec![failed(TransactionConflict)], Throttling),
+            (
+                vec![failed(Throttling), failed(InternalServer)],
+                InternalServer,
+            ),
+            (vec![Part::Done(1), failed(Validation)], Validation),
+        ] {
+            assert_eq!(
+                outcome(parts).unwrap_err().error,
+                Error::new(expected, "why")
+            );
+        }
+        let parts = vec![failed(InternalServer), Part::Done(1), Part::NoRoom];
+        let expected = vec![Err(Unprocessed), Ok(1), Err(Unprocessed)];
+        assert_eq!(outcome(parts).unwrap(), expected);
+    }
+
+    #[test]
+    fn an_unknown_outcome_comes_before_a_certain_failure() {
+        let parts = [Reason::NoQuorum, Reason::OutcomeUnknown];
+        let parts = parts.map(|it| Part::<u8>::Failed(api::Error::new(it, "why").into()));
+        let cause = outcome(parts.into()).unwrap_err().cause;
+        assert_eq!(cause.unwrap().reason, Reason::OutcomeUnknown);
+    }
+}

@@ -1,0 +1,65 @@
+//! The reads before a write whose response reports its [`Cost`].
+
+use std::time::Duration;
+
+use ::dynamodb::cost::{Cost, Wanted};
+use items::EncodedItem;
+use model::{Consistency, Write};
+use tokio::time::Instant;
+
+use super::Service;
+use super::batch::some_at_a_time;
+use crate::core::database::call::{Call, Caller};
+use crate::core::database::gate::OpenTable;
+
+/// How long a write may wait for these reads. What can't be read counts as absent.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// One cost for each write, or none if the request wants to know nothing.
+    pub(super) async fn costs(
+        &self,
+        call: Call<'_>,
+        writes: &[(&OpenTable, &Write)],
+        wanted: Wanted,
+        in_transaction: bool,
+    ) -> Vec<Cost> {
+        if wanted == Wanted::default() {
+            return Vec::new();
+        }
+        let call = Call {
+            deadline: call.deadline.min(Instant::now() + PATIENCE),
+            waits_for_leader: false,
+            // The tables are open, and the client's key pays only for its writes.
+            caller: Caller::Trusted,
+        };
+        let reads = writes.iter();
+        let reads =
+            reads.map(|(table, write)| self.cost(call, table, write, wanted, in_transaction));
+        // In a box, so that the futures of all other writes stay small.
+        Box::pin(some_at_a_time(reads)).await
+    }
+
+    async fn cost(
+        &self,
+        call: Call<'_>,
+        entry: &OpenTable,
+        write: &Write,
+        wanted: Wanted,
+        in_transaction: bool,
+    ) -> Cost {
+        let (database, table, key) = (&self.database, &entry.value, &write.key);
+        let mut cost = Cost::default();
+        if wanted.capacity() && (in_transaction || table.features.indexes().next().is_some()) {
+            let old = database.get(call, entry.reference(), key, Consistency::Eventual);
+            let old = old.await.ok().flatten();
+            let old = old.map(|item| EncodedItem::from_bytes(item.value));
+            cost.set_item(table, write, old.as_ref());
+        }
+        if wanted.collections(table) {
+            let bytes = database.collection_bytes(entry.reference(), key, call.deadline);
+            cost.set_collection(table, write, bytes.await.unwrap_or(0));
+        }
+        cost
+    }
+}

@@ -1,0 +1,112 @@
+//! `GetItem`, `PutItem`, `UpdateItem`, `DeleteItem`.
+
+use ::dynamodb::access::Right;
+use ::dynamodb::json::Json;
+use ::dynamodb::read::GetItem;
+use ::dynamodb::write::WriteItem;
+use ::dynamodb::{Error, OperationName, index};
+use items::EncodedItem;
+use model::{Consistency, Key, RequestId, Response, Write, Written};
+use tokio::time::Instant;
+
+use super::error::Failure;
+use super::{Context, Service};
+use crate::core::data_nodes::unexpected_response;
+use crate::core::database::call::Call;
+use crate::core::database::gate::OpenTable;
+
+impl Service {
+    pub(super) async fn get(&self, request: &Json<'_>, call: Call<'_>) -> Result<Vec<u8>, Failure> {
+        let get = GetItem::parse(request)?;
+        let table = self.table(call, &get.table, Right::Read).await?;
+        let key = get.key(&table.value.settings.schema)?;
+        let item = self.get_one(call, &table, &key, get.consistency).await?;
+        let response = || get.response(item.as_ref());
+        Ok(self.database.encode(call, response).await)
+    }
+
+    /// Reads an item. `None` if it does not exist.
+    pub(super) async fn get_one(
+        &self,
+        call: Call<'_>,
+        table: &OpenTable,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<Option<EncodedItem>, Failure> {
+        let item = self
+            .database
+            .get(call, table.reference(), key, consistency)
+            .await?;
+        Ok(item.map(|item| EncodedItem::from_bytes(item.value)))
+    }
+
+    pub(super) async fn write(
+        &self,
+        operation: OperationName,
+        request: &Json<'_>,
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
+        let write = match operation {
+            OperationName::PutItem => WriteItem::put(request),
+            OperationName::DeleteItem => WriteItem::delete(request),
+            _ => WriteItem::update(request),
+        }?;
+        let table = self.table(call, &write.table, Right::Write).await?;
+        let planned = write.write(&table.value.settings.schema)?;
+        let identity = self.identify(context)?;
+        let writes = [(&table, &planned)];
+        let costs = self.costs(call, &writes, write.wanted, false).await;
+        let written = self.write_one(call, &table, &planned, identity).await?;
+        Ok(write.response(written.as_ref(), costs.first()))
+    }
+
+    /// What identifies all attempts of a request that writes one item. Open the table first, so that
+    /// refused requests use no memory.
+    pub(super) fn identify(&self, context: &Context<'_>) -> Result<Option<RequestId>, Error> {
+        let Some((headers, body)) = context.http else {
+            return Ok(None);
+        };
+        let now_millis = self.database.now_millis();
+        self.retries
+            .identify(headers, body, Instant::now(), now_millis)
+    }
+
+    /// Writes an item. Returns what the write asked for, if anything.
+    pub(super) async fn write_one(
+        &self,
+        call: Call<'_>,
+        table: &OpenTable,
+        write: &Write,
+        identity: Option<RequestId>,
+    ) -> Result<Option<Written>, Failure> {
+        let asked = write.returns.is_some();
+        let mut result = self
+            .database
+            .write(call, table.reference(), write, identity)
+            .await;
+        if let Some(identity) = identity {
+            result = self.retries.settle(identity, result, Instant::now());
+        }
+        let result = result.map_err(Failure::from);
+        if let (Some(identity), Err(failure)) = (identity, &result) {
+            self.retries.failed(identity, &failure.error);
+        }
+        match result? {
+            Response::Written(written) => Ok(Some(written)),
+            // An earlier attempt was applied, and its response had no item.
+            Response::Applied { version } => Ok(asked.then_some(Written {
+                version,
+                bytes: 0,
+                image: None,
+            })),
+            Response::FailedFor(item) => {
+                Err(Error::condition_failed(Some(EncodedItem::from_bytes(item))).into())
+            }
+            Response::UpdateFailed(error) => {
+                Err(index::objection(error, &table.value.features).into())
+            }
+            _ => Err(unexpected_response("write").into()),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Operations on exports and imports.
+
+use ::dynamodb::access::Right;
+use ::dynamodb::job::{self as protocol, Kind, List, NewJob};
+use ::dynamodb::json::Json;
+use ::dynamodb::{Error, Exception, OperationName, Region, table};
+use api::Reason;
+use model::job::{Job, JobId};
+use model::{Level, TableId};
+use tokio::time::{Instant, timeout_at};
+use transfer::s3;
+
+use super::error::Failure;
+use super::{Context, Service};
+use crate::core::admin::Admin;
+use crate::core::background::backoff::Backoff;
+use crate::core::database::call::Call;
+use crate::work::backups;
+use crate::work::backups::restore::{self, Point};
+use crate::work::jobs::record::{self, Added, MAX_RUNNING};
+
+impl Service {
+    pub(super) async fn job(
+        &self,
+        operation: OperationName,
+        request: &Json<'_>,
+        context: &Context<'_>,
+    ) -> Result<String, Failure> {
+        let (call, region) = (context.call, context.region);
+        let job = match operation {
+            OperationName::ExportTableToPointInTime => {
+                self.begin_job(NewJob::export(request, region)?, request, call)
+                    .await?
+            }
+            OperationName::ImportTable => {
+                self.begin_job(NewJob::import(request)?, request, call)
+                    .await?
+            }
+            OperationName::DescribeExport => self.find_job(Kind::Export, request, call).await?,
+            OperationName::DescribeImport => self.find_job(Kind::Import, request, call).await?,
+            OperationName::ListExports => {
+                return self.list_jobs(Kind::Export, request, region, call).await;
+            }
+            _ => return self.list_jobs(Kind::Import, request, region, call).await,
+        };
+        let folder = s3::folder(&job.prefix, &job.id.to_string());
+        Ok(protocol::describe(
+            &job,
+            &format!("{folder}/{}", s3::SUMMARY),
+            region,
+        ))
+    }
+
+    async fn begin_job(
+        &self,
+        mut new: NewJob,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Job, Failure> {
+        let admin = self
+            .database
+            .admin(call, Some(&new.table), Right::Operator)?;
+        let level = match new.kind {
+            Kind::Import => protocol::import_level(request)?.max(Level::BACKUPS),
+            Kind::Export => Level::BACKUPS,
+        };
+        admin.check_level(level, call.deadline).await?;
+        if new.is_wide {
+            match admin.check_level(Level::LASTING_CLOSE, call.deadline).await {
+                Err(older) if older.reason == Reason::InvalidRequest && !new.is_csv => {
+                    new.is_wide = false;
+                }
+                checked => checked?,
+            }
+        }
+        let new = &new;
+        // The table comes first: if an earlier attempt has created it, the jobs show that attempt.
+        let exists = self.find(call, &new.table, Right::Admin).await?.is_some();
+        let jobs = record::all(admin).await?;
+        let added = match (record::repeated(admin, &jobs, new), new.kind, exists) {
+            (Some(added), ..) => added,
+            (None, Kind::Import, true) => Added::NameTaken,
+            (None, Kind::Import, false) => record::add(admin, jobs, new, None).await?,
+            (None, Kind::Export, false) => {
+                return Err(protocol::table_not_found(request).into());
+            }
+            (None, Kind::Export, true) => {
+                let point = point(admin, new, call.deadline).await?;
+                record::add(admin, jobs, new, Some(&point)).await?
+            }
+        };
+        match added {
+            Added::Job(mut job) => {
+                if job.table_id.is_none() {
+                    let soon =
+                        call.deadline - call.deadline.saturating_duration_since(Instant::now()) / 2;
+                    job.table_id = timeout_at(soon, table_of(admin, job.id))
+                        .await
+                        .ok()
+                        .flatten();
+                }
+                Ok(*job)
+            }
+            Added::Conflict => Err(new.kind.conflict().into()),
+            Added::NameTaken => Err(table::already_exists(&new.table).into()),
+            Added::TooMany => {
+                let message =
+                    format!("{MAX_RUNNING} exports and imports are running: wait for one of them");
+                Err(Error::new(Exception::LimitExceeded, message).into())
+            }
+        }
+    }
+
+    async fn find_job(
+        &self,
+        kind: Kind,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Job, Failure> {
+        let (table, id) = kind.arn(request)?;
+        let admin = self.database.admin(call, Some(&table), Right::Read)?;
+        let job = record::find(admin, id.ok_or_else(|| kind.not_found())?).await?;
+        let job = job.filter(|job| job.table == table && Kind::of(job) == kind);
+        Ok(job.ok_or_else(|| kind.not_found())?)
+    }
+
+    /// An access key for some tables does not see the jobs of others.
+    async fn list_jobs(
+        &self,
+        kind: Kind,
+        request: &Json<'_>,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let list = List::parse(kind, request)?;
+        let admin = self
+            .database
+            .admin(call, list.table.as_ref(), Right::Read)?;
+        let jobs = record::all(admin).await?;
+        let is_visible = |job: &&Job| call.caller.allows(Right::Read, Some(job.table.as_str()));
+        Ok(list.response(jobs.entries.values().rev().filter(is_visible), region))
+    }
+}
+
+async fn point(admin: &Admin, new: &NewJob, deadline: Instant) -> Result<Point, Failure> {
+    let point = restore::at_time(admin, &new.table, new.at, deadline).await;
+    point.map_err(|error| match error {
+        backups::Error::InvalidTime(message) => {
+            Error::new(Exception::InvalidExportTime, message).into()
+        }
+        error => error.into(),
+    })
+}
+
+/// Waits until a router has created the table of an import, because clients describe it next.
+async fn table_of(admin: &Admin, id: JobId) -> Option<TableId> {
+    let mut backoff = Backoff::new();
+    loop {
+        let job = record::find(admin, id).await.ok()??;
+        if job.table_id.is_some() || !job.is_running() {
+            return job.table_id;
+        }
+        backoff.pause().await;
+    }
+}

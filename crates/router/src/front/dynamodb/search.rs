@@ -1,0 +1,38 @@
+//! `SearchVectors`.
+
+use ::dynamodb::access::Right;
+use ::dynamodb::index;
+use ::dynamodb::json::Json;
+use ::dynamodb::search::SearchVectors;
+use api::Reason;
+
+use super::Service;
+use super::error::Failure;
+use crate::core::database::call::Call;
+
+impl Service {
+    pub(super) async fn search(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let read = SearchVectors::parse(request)?;
+        let mut table = self.table(call, &read.table, Right::Read).await?;
+        let mut plan = read.plan(&table.value);
+        // This router may not have heard of the index yet, or that it is complete.
+        if plan.is_err()
+            && let Some(latest) = self.find(call, &read.table, Right::Read).await?
+        {
+            table = latest;
+            plan = read.plan(&table.value);
+        }
+        let (entries, search) = plan?;
+        let hits = self.database.search(call, &table, entries, &search).await;
+        let hits = hits.map_err(|error| match error.reason {
+            Reason::TableNotFound => Failure::from(index::being_replaced()),
+            _ => error.into(),
+        })?;
+        let response = || read.response(&search, &hits);
+        Ok(self.database.encode(call, response).await)
+    }
+}

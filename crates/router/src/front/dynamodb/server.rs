@@ -1,0 +1,474 @@
+//! The HTTP server for DynamoDB's protocol.
+//!
+//! | request | response |
+//! |---|---|
+//! | `POST /` with `X-Amz-Target` | the result of the operation |
+//! | `GET /`, `HEAD /` | `healthy: …`, or status 503 while the router is not ready. In place of DynamoDB Local: status 400 |
+//! | `OPTIONS /` | the headers that let a web page call this server |
+//! | paths below `/2015-03-31/` and `/2017-03-31/` | [Lambda's calls](super::lambda) for triggers |
+//!
+//! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
+//! depend on readiness.
+//!
+//! Without access keys it serves only some [sources](crate::core::access::sources). With TLS, only operations need
+//! it, so that health checks work in plaintext.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::dynamodb::json::Json;
+use ::dynamodb::{Error, Exception};
+use api::Reason;
+use bytes::{Bytes, BytesMut};
+use environment::{CALL_BYTES, Connection, Held, Incoming, SLOWEST, Socket, WINDOW};
+use futures::StreamExt as _;
+use http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, CONNECTION, CONTENT_TYPE, HOST, ORIGIN,
+};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::{Body as _, Incoming as Body};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::transport::server::Connected as _;
+
+use super::Service;
+use super::compression::Compression;
+use super::grpc_port::GRPC_PORT_HEADER;
+use super::lambda::{self, Refusal};
+use crate::core::access::USE_TLS;
+use crate::core::access::sources::Sources;
+use crate::core::metrics::Kind;
+use crate::core::options::DynamoDb;
+
+/// The longest body that DynamoDB accepts, in bytes. It holds before and after unpacking.
+pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
+/// How long an operation may take. The SDKs wait longer.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a connection may be idle, including the time for a request's headers. SDKs keep theirs
+/// for up to a minute. If the server closed them first, requests would fail.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+const TOO_MANY_VALUES: &str =
+    "The request has more values than the memory for one request can hold. Split it into several";
+
+const SEND_POST: &str = "This is Mini-DynamoDB. Send operations by POST, with an AWS SDK";
+
+const NOT_READY: &str = "not ready: the router is starting or shutting down. /health/ready at its \
+                         --admin-listen address has the reason\n";
+
+const NO_MEMORY: &str =
+    "The server has no free memory for this request. Send fewer or smaller requests at a time.";
+
+const DAMAGED: &str = "The body is not compressed as its Content-Encoding says";
+
+const INCOMPLETE: &str = "The body of the request arrived too slowly or ended early. Send it again";
+
+type HttpResponse = Response<Full<Bytes>>;
+
+/// Serves incoming connections until `stop` is cancelled, then finishes the requests in flight.
+pub(crate) async fn serve(
+    service: Arc<Service>,
+    options: Arc<DynamoDb>,
+    incoming: Incoming,
+    stop: CancellationToken,
+) {
+    let connections = TaskTracker::new();
+    let mut incoming = Box::pin(incoming.until(stop.clone().cancelled_owned(), ()));
+    while let Some(socket) = incoming.next().await {
+        // A connection that was not established.
+        let Ok(socket) = socket else { continue };
+        let (service, stop) = (Arc::clone(&service), stop.clone());
+        connections.spawn(serve_connection(
+            service,
+            Arc::clone(&options),
+            socket,
+            stop,
+        ));
+    }
+    connections.close();
+    connections.wait().await;
+}
+
+async fn serve_connection(
+    service: Arc<Service>,
+    options: Arc<DynamoDb>,
+    socket: Socket,
+    stop: CancellationToken,
+) {
+    let peer = socket.connect_info();
+    let respond = service_fn(move |request| {
+        let (service, peer) = (Arc::clone(&service), Arc::clone(&peer));
+        let options = Arc::clone(&options);
+        async move { Ok::<_, Infallible>(respond(&service, &options, &peer, request).await) }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_TIMEOUT)
+        // Otherwise, hyper looks for the end of the connection during each request, and allocates a
+        // buffer for it. A request continues after its client disconnects.
+        .half_close(true)
+        .serve_connection(TokioIo::new(socket), respond);
+    let mut connection = std::pin::pin!(connection);
+    // An error means that the client is gone or does not speak HTTP.
+    tokio::select! {
+        _ = connection.as_mut() => return,
+        () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
+    }
+    let _ = connection.await;
+}
+
+async fn respond(
+    service: &Service,
+    options: &DynamoDb,
+    peer: &Arc<Connection>,
+    request: Request<Body>,
+) -> HttpResponse {
+    let is_lambda = lambda::is_addressed(request.uri(), request.headers());
+    let check = if is_lambda {
+        Sources::check_rest
+    } else {
+        Sources::check
+    };
+    if !service.has_keys()
+        && let Err(refusal) = check(&options.sources, request.headers(), request.uri())
+    {
+        let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
+        count_refusal(service, Reason::PermissionDenied);
+        // Without the headers below, a web page can't even read the refusal.
+        return refused(StatusCode::FORBIDDEN, &error);
+    }
+    let origin = request.headers().get(ORIGIN).cloned();
+    let is_probe = matches!(request.uri().path(), "/health/ready" | "/health/live");
+    let mut response = match *request.method() {
+        Method::OPTIONS => preflight(is_lambda),
+        _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
+        Method::POST => post(service, peer, request).await,
+        // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
+        // read it, so an open connection would keep their process alive.
+        Method::GET | Method::HEAD if options.is_local && !is_probe => {
+            let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
+            closing(refused(StatusCode::BAD_REQUEST, &error))
+        }
+        Method::GET | Method::HEAD => {
+            let mut response = health(service, &request);
+            let port = &service.grpc_port;
+            if let Some(answer) = port.answer(request.headers(), peer.peer(), options.is_local) {
+                response.headers_mut().insert(GRPC_PORT_HEADER, answer);
+            }
+            response
+        }
+        _ => {
+            let error = Error::new(Exception::UnknownOperation, SEND_POST);
+            refused(StatusCode::METHOD_NOT_ALLOWED, &error)
+        }
+    };
+    if let Some(origin) = origin {
+        let allowed = if service.has_keys() {
+            HeaderValue::from_static("*")
+        } else {
+            origin
+        };
+        let headers = response.headers_mut();
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, allowed);
+        let exposed = if is_lambda {
+            "x-amzn-requestid,x-amzn-errortype"
+        } else {
+            "x-amzn-requestid,x-amz-crc32"
+        };
+        headers.insert(
+            ACCESS_CONTROL_EXPOSE_HEADERS,
+            HeaderValue::from_static(exposed),
+        );
+    }
+    response
+}
+
+fn plain(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {
+    let mut response = Response::new(Full::new(text.into()));
+    *response.status_mut() = status;
+    response
+}
+
+/// A response with the headers that SDKs read. `checksum` is the body's CRC32.
+fn json(status: StatusCode, checksum: u32, body: Bytes) -> HttpResponse {
+    let mut response = plain(status, body);
+    let headers = response.headers_mut();
+    let json = HeaderValue::from_static("application/x-amz-json-1.0");
+    headers.insert(CONTENT_TYPE, json);
+    headers.insert("x-amz-crc32", checksum.into());
+    with_request_id(response)
+}
+
+fn with_request_id(mut response: HttpResponse) -> HttpResponse {
+    if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
+        response.headers_mut().insert("x-amzn-requestid", id);
+    }
+    response
+}
+
+fn closing(mut response: HttpResponse) -> HttpResponse {
+    let close = HeaderValue::from_static("close");
+    response.headers_mut().insert(CONNECTION, close);
+    response
+}
+
+fn refused(status: StatusCode, error: &Error) -> HttpResponse {
+    let body = error.body();
+    json(status, crc32fast::hash(&body), body.into())
+}
+
+/// Counts a request that did not reach the database, which counts all others.
+fn count_refusal(service: &Service, reason: Reason) {
+    let requests = &service.database.requests;
+    requests.begin(Kind::Refused).end(Some(reason));
+}
+
+fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
+    let is_ready = service.database.health.borrow().ready;
+    if !is_ready && request.uri().path() != "/health/live" {
+        return plain(StatusCode::SERVICE_UNAVAILABLE, NOT_READY);
+    }
+    let headers = request.headers();
+    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+    let host = host.unwrap_or("dynamodb.local.amazonaws.com");
+    plain(StatusCode::OK, format!("healthy: {host} "))
+}
+
+fn preflight(is_lambda: bool) -> HttpResponse {
+    let methods = if is_lambda {
+        "GET, POST, PUT, DELETE, OPTIONS"
+    } else {
+        "GET, POST, OPTIONS"
+    };
+    let mut response = plain(StatusCode::OK, "");
+    let headers = response.headers_mut();
+    headers.insert(
+        ACCESS_CONTROL_ALLOW_HEADERS,
+        HeaderValue::from_static("*, authorization"),
+    );
+    headers.insert(
+        ACCESS_CONTROL_ALLOW_METHODS,
+        HeaderValue::from_static(methods),
+    );
+    headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("172800"));
+    response
+}
+
+/// Executes an operation.
+async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> HttpResponse {
+    let (parts, body) = request.into_parts();
+    if !service.database.admits(peer) {
+        service.turn_away(peer, &parts);
+        let error = Error::new(Exception::AccessDenied, USE_TLS);
+        return closing(refused(StatusCode::FORBIDDEN, &error));
+    }
+    if !has_json(&parts.headers) {
+        return with_request_id(plain(
+            StatusCode::NOT_FOUND,
+            "<UnknownOperationException/>\n",
+        ));
+    }
+    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+    let result = match receive(service, peer, &parts, body, &held).await {
+        Ok((sent, unpacked)) => {
+            let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
+            let request = std::pin::pin!(async {
+                let tree = Json::memory(body);
+                let packed = unpacked.as_ref().map_or(0, |_| sent.len());
+                if tree + 2 * body.len() + packed > service.database.memory.share() {
+                    // It would never fit, so the client must not repeat it.
+                    count_refusal(service, Reason::InvalidRequest);
+                    Err(Error::validation(TOO_MANY_VALUES))
+                } else if held.grow(tree) {
+                    let deadline = Instant::now() + TIMEOUT;
+                    service.execute(peer, &parts, &sent, body, deadline).await
+                } else {
+                    Err(overloaded(service, NO_MEMORY))
+                }
+            });
+            service.database.decoding(body.len(), request).await
+        }
+        Err(Unread::TooLong) => {
+            count_refusal(service, Reason::InvalidRequest);
+            return closing(with_request_id(plain(StatusCode::PAYLOAD_TOO_LARGE, "")));
+        }
+        Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY)),
+        Err(Unread::Broken) => Err(overloaded(service, INCOMPLETE)),
+        Err(Unread::Damaged) => {
+            count_refusal(service, Reason::InvalidRequest);
+            Err(Error::serialization(DAMAGED))
+        }
+        Err(Unread::Unsigned(error)) => Err(error),
+    };
+    let (status, body) = match result {
+        Ok(body) => (StatusCode::OK, body),
+        Err(error) => {
+            let status = StatusCode::from_u16(error.status());
+            (
+                status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+                error.body(),
+            )
+        }
+    };
+    json(status, crc32fast::hash(&body), held.answer(body.into()))
+}
+
+/// Executes one of Lambda's calls.
+async fn call_lambda(
+    service: &Service,
+    peer: &Arc<Connection>,
+    request: Request<Body>,
+) -> HttpResponse {
+    let (parts, body) = request.into_parts();
+    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+    let result = if service.database.admits(peer) {
+        match read(body, &held).await {
+            Ok(body) => {
+                service
+                    .lambda(peer, &parts, &body, Instant::now() + TIMEOUT)
+                    .await
+            }
+            Err(Unread::TooLong) => {
+                count_refusal(service, Reason::InvalidRequest);
+                Err(crate::work::triggers::calls::too_long().into())
+            }
+            Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY).into()),
+            Err(_) => Err(overloaded(service, INCOMPLETE).into()),
+        }
+    } else {
+        service.turn_away(peer, &parts);
+        Err(Error::new(Exception::AccessDenied, USE_TLS).into())
+    };
+    let (status, body, exception) = match result {
+        Ok((status, body)) => (status, body, None),
+        Err(Refusal { name, error }) => (error.exception.status(), error.body(), Some(name)),
+    };
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut response = plain(status, held.answer(body.into()));
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    if let Some(name) = exception {
+        headers.insert("x-amzn-errortype", HeaderValue::from_static(name));
+    }
+    with_request_id(response)
+}
+
+/// Refuses a request with an error that all SDKs repeat.
+fn overloaded(service: &Service, message: &str) -> Error {
+    count_refusal(service, Reason::Overloaded);
+    Error::new(Exception::Throttling, message)
+}
+
+fn has_json(headers: &HeaderMap) -> bool {
+    let kind = headers
+        .get(CONTENT_TYPE)
+        .and_then(|kind| kind.to_str().ok());
+    let kind = kind.and_then(|kind| kind.split(';').next()).map(str::trim);
+    kind.is_some_and(|kind| {
+        kind.eq_ignore_ascii_case("application/x-amz-json-1.0")
+            || kind.eq_ignore_ascii_case("application/json")
+    })
+}
+
+/// 52 capital letters and digits, as in AWS. Clients write it to their logs.
+fn request_id() -> [u8; 52] {
+    let random: [u8; 52] = rand::random();
+    random.map(|byte| b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[usize::from(byte % 32)])
+}
+
+/// Why a request's body was not read.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Unread {
+    TooLong,
+    NoMemory,
+    /// It ended early or arrived too slowly.
+    Broken,
+    /// It can't be unpacked.
+    Damaged,
+    /// It is compressed, and its signature is refused with this error.
+    Unsigned(Error),
+}
+
+/// Returns a body as it was sent, and also unpacked if it is compressed.
+async fn receive(
+    service: &Service,
+    peer: &Connection,
+    parts: &http::request::Parts,
+    body: Body,
+    held: &Held,
+) -> Result<(Bytes, Option<Bytes>), Unread> {
+    let sent = read(body, held).await?;
+    let Some(compression) = Compression::of(&parts.headers) else {
+        return Ok((sent, None));
+    };
+    // Unpacking can take long, so a client without a secret must not cause it.
+    service
+        .signer(peer, parts, &sent)
+        .map_err(Unread::Unsigned)?;
+    // The items are not in these bytes, but in the unpacked ones.
+    held.shrink(sent.len());
+    let unpack = || compression.unpack(&sent, held);
+    let unpacked = Box::pin(service.database.scheduler().compute(unpack)).await?;
+    Ok((sent, Some(unpacked)))
+}
+
+/// Reads a body. Its memory is reserved before it arrives. Each [`WINDOW`] must bring [`SLOWEST`]
+/// bytes or the end.
+async fn read(mut body: Body, held: &Held) -> Result<Bytes, Unread> {
+    let announced = body.size_hint().exact().map(|bytes| bytes as usize);
+    if announced.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
+        return Err(Unread::TooLong);
+    }
+    let grow = |bytes| held.grow(bytes).then_some(()).ok_or(Unread::NoMemory);
+    // Once for the body, and once for the items in it.
+    grow(CALL_BYTES + 2 * announced.unwrap_or(0))?;
+    let mut arrived = BytesMut::with_capacity(announced.unwrap_or(0));
+    let mut check_at = Instant::now() + WINDOW;
+    let mut wanted = SLOWEST;
+    loop {
+        let frame = match timeout_at(check_at, body.frame()).await {
+            Ok(None) => return Ok(arrived.freeze()),
+            Ok(Some(Ok(frame))) => frame,
+            Ok(Some(Err(_))) => return Err(Unread::Broken),
+            Err(_) if arrived.len() < wanted => return Err(Unread::Broken),
+            Err(_) => {
+                check_at += WINDOW;
+                wanted = arrived.len() + SLOWEST;
+                continue;
+            }
+        };
+        let Ok(data) = frame.into_data() else {
+            continue;
+        };
+        if announced.is_none() {
+            grow(2 * data.len())?;
+        }
+        if arrived.len() + data.len() > MAX_BODY_BYTES {
+            return Err(Unread::TooLong);
+        }
+        if announced == Some(data.len()) {
+            // The whole body in one part, which is most of them: no copy.
+            return Ok(data);
+        }
+        arrived.extend_from_slice(&data);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_ids_have_amazons_form() {
+        let is_valid = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit();
+        assert!(request_id().iter().all(is_valid));
+        assert_ne!(request_id(), request_id());
+    }
+}

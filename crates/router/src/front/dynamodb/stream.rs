@@ -1,0 +1,173 @@
+//! The operations on streams.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use ::dynamodb::access::Right;
+use ::dynamodb::json::Json;
+use ::dynamodb::stream::{
+    DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName, no_such_shard,
+};
+use model::{Consistency, Progress, Stream};
+
+use super::batch::some_at_a_time;
+use super::error::Failure;
+use super::{Context, Service};
+use crate::core::database::call::Call;
+use crate::core::database::gate::OpenTable;
+
+impl Service {
+    pub(super) async fn list_streams(
+        &self,
+        request: &Json<'_>,
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let list = ListStreams::parse(request)?;
+        let (call, region) = (context.call, context.region);
+        let now_millis = self.database.now_millis();
+        if let Some(name) = &list.table {
+            let table = self.find(call, name, Right::Read).await?;
+            let tables = table.iter().map(|table| &table.value);
+            return Ok(list.response_in(tables, region, now_millis).into());
+        }
+        let (tables, _) = self.visible_tables(call, "", usize::MAX).await?;
+        let tables = tables.iter().map(|table| &table.value);
+        Ok(list.response_in(tables, region, now_millis).into())
+    }
+
+    pub(super) async fn describe_stream(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let describe = DescribeStream::parse(request)?;
+        let (open, stream) = self.find_stream(&describe.name, call).await?;
+        // The record may lack splits. A shard that has ended must be listed with its children.
+        let routes = self.database.routes(&open);
+        let (open, mut table) = (&open, Cow::Borrowed(&*routes));
+        if let Some(parent) = describe.parent(&stream) {
+            let line: Vec<_> = model::split::ancestors(parent).collect();
+            for shard in line.into_iter().rev().chain([parent]) {
+                if table.shard(shard).is_some()
+                    && let (_, Some(at)) = self
+                        .progress(open, shard, Consistency::Strong, call)
+                        .await?
+                {
+                    table.to_mut().split(shard, at);
+                }
+            }
+        }
+        // Only the leader knows for certain that a shard of the stream has ended.
+        let consistency = Consistency::strong_if(stream.disabled.is_some());
+        let mut known = BTreeMap::new();
+        loop {
+            let page = describe.shards(&table, &stream);
+            let mut missing = page.clone();
+            missing.retain(|shard| !known.contains_key(shard));
+            if missing.is_empty() {
+                let shards: Vec<_> = page
+                    .iter()
+                    .filter_map(|it| known.remove_entry(it))
+                    .collect();
+                return Ok(describe.response(&table, &stream, &shards).into());
+            }
+            let ask =
+                |shard| async move { (shard, self.progress(open, shard, consistency, call).await) };
+            for (shard, answer) in some_at_a_time(missing.into_iter().map(ask)).await {
+                let (mut progress, mut at) = answer?;
+                // A follower that lacks the stream can't tell where an ancestor's part ends.
+                if at.is_some() && progress.stream(stream.id).is_none() {
+                    (progress, at) = self
+                        .progress(open, shard, Consistency::Strong, call)
+                        .await?;
+                }
+                known.insert(shard, progress);
+                if let Some(at) = at.filter(|_| table.shard(shard).is_some()) {
+                    table.to_mut().split(shard, at);
+                }
+            }
+        }
+    }
+
+    pub(super) async fn shard_iterator(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let mut get = GetShardIterator::parse(request, self.database.now_millis())?;
+        let found = self.find_stream(&get.name, call).await;
+        let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
+        let shard = get.shard(&table.value, &stream)?;
+        let (progress, _) = self
+            .progress(&table, shard, Consistency::Strong, call)
+            .await?;
+        if let Some(mut search) = get.search(&stream, &progress) {
+            while let Some(position) = search.next_position() {
+                let millis = self
+                    .database
+                    .time_of_change(call, (&table, shard), position);
+                search.narrow(position, millis.await?);
+            }
+            get.start_at(&search);
+        }
+        Ok(get
+            .response(&stream, shard, &progress, self.database.now_millis())?
+            .into())
+    }
+
+    pub(super) async fn records(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let now_millis = self.database.now_millis();
+        let get = GetRecords::parse(request, now_millis)?;
+        // Consumers ask all the time, so the directory's copy must do if it has the stream.
+        let known = self
+            .database
+            .open_known(call, get.name.table.as_str(), Right::Read)?;
+        let known =
+            known.and_then(|table| Some((get.name.find(&table.value, now_millis).ok()?, table)));
+        let (table, stream) = match known {
+            Some((stream, table)) => (table, stream),
+            None => self.find_stream(&get.name, call).await?,
+        };
+        get.check_shard(&table.value)?;
+        let (shard, range) = ((&table, get.shard), (get.after, get.limit));
+        let database = &self.database;
+        let (page, proof) = if get.consistency == Some(Consistency::Strong) {
+            let mark = get.mark.as_ref();
+            Box::pin(database.changes_with_proof(call, shard, stream.id, range, mark)).await?
+        } else {
+            let page = database.changes(call, shard, stream.id, range, Consistency::Eventual);
+            (page.await?, None)
+        };
+        let page = page.ok_or_else(no_such_shard)?;
+        let response = || get.response(&table.value, &stream, page, proof.as_ref(), now_millis);
+        Ok(self.database.encode(call, response).await?)
+    }
+
+    async fn find_stream(
+        &self,
+        name: &StreamName,
+        call: Call<'_>,
+    ) -> Result<(OpenTable, Stream), Failure> {
+        let table = self.find(call, &name.table, Right::Read).await?;
+        let table = table.ok_or_else(|| name.not_found())?;
+        let stream = name.find(&table.value, self.database.now_millis())?;
+        Ok((table, stream))
+    }
+
+    async fn progress(
+        &self,
+        table: &OpenTable,
+        shard: u32,
+        consistency: Consistency,
+        call: Call<'_>,
+    ) -> Result<(Progress, Option<u64>), Failure> {
+        let found = self
+            .database
+            .stream_progress(call, (table, shard), consistency);
+        Ok(found.await?.ok_or_else(no_such_shard)?)
+    }
+}

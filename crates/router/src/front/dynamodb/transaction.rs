@@ -1,0 +1,172 @@
+//! `TransactGetItems` and `TransactWriteItems`.
+
+use std::time::Duration;
+
+use ::dynamodb::access::Right;
+use ::dynamodb::cost::Cost;
+use ::dynamodb::json::Json;
+use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled, canceled_in};
+use ::dynamodb::{Exception, index};
+use api::Reason;
+use items::EncodedItem;
+use model::{CancellationReason, Key, Rejected, Write};
+use tokio::time::{Instant, sleep};
+
+use super::error::Failure;
+use super::{Service, Tables, schema_of, with_tables};
+use crate::core::database::call::{Call, PAUSE};
+use crate::core::database::gate::OpenTable;
+use crate::core::transaction::tokens;
+
+/// How long a transaction is repeated that fails only because of others. SDKs don't repeat it, so
+/// callers would see conflicts that DynamoDB would not have had.
+const CONFLICT_PATIENCE: Duration = Duration::from_secs(1);
+
+impl Service {
+    pub(super) async fn transact_get(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let transaction = TransactGetItems::parse(request)?;
+        let tables = self.tables(call, transaction.tables(), Right::Read).await?;
+        let keys = transaction.keys(|name| schema_of(&tables, name))?;
+        let keys = keys.into_iter();
+        let keys = keys.filter_map(|(name, key)| Some((tables.get(name)?, key)));
+        let keys: Vec<_> = keys.collect();
+        let items = self.get_atomically(call, &keys).await?;
+        let response = || transaction.response(&items);
+        Ok(self.database.encode(call, response).await)
+    }
+
+    /// Reads items at a single point in time.
+    pub(super) async fn get_atomically(
+        &self,
+        call: Call<'_>,
+        keys: &[(&OpenTable, Key)],
+    ) -> Result<Vec<Option<EncodedItem>>, Failure> {
+        let keys = keys.iter();
+        let keys = keys.map(|(table, key)| (table.reference(), key.clone()));
+        let keys: Vec<_> = keys.collect();
+        let items = self.database.transact_get(call, &keys).await;
+        let items = items.map_err(|error| not_read(error, keys.len()))?;
+        let items = items.into_iter();
+        let items = items.map(|item| item.map(|item| EncodedItem::from_bytes(item.value)));
+        Ok(items.collect())
+    }
+
+    pub(super) async fn transact_write(
+        &self,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let transaction = TransactWriteItems::parse(request)?;
+        let tables = self
+            .tables(call, transaction.tables(), Right::Write)
+            .await?;
+        let (costs, is_repeat) = self.commit(call, &transaction, &tables).await?;
+        Ok(transaction.response(&costs, is_repeat))
+    }
+
+    /// Executes a transaction on its tables. Returns the costs of its writes, and whether an
+    /// earlier request with its token wrote them.
+    pub(super) async fn commit(
+        &self,
+        call: Call<'_>,
+        transaction: &TransactWriteItems,
+        tables: &Tables,
+    ) -> Result<(Vec<Cost>, bool), Failure> {
+        let writes = transaction.writes(|name| schema_of(tables, name))?;
+        let writes = with_tables(tables, &writes);
+        index::check_transaction(
+            writes
+                .iter()
+                .map(|(table, write)| (*write, &table.value.features)),
+        )?;
+        let costs = self.costs(call, &writes, transaction.wanted, true).await;
+        let token = transaction.token.as_deref().unwrap_or_default();
+        let is_repeat = self.write_atomically(call, &writes, token).await?;
+        Ok((costs, is_repeat))
+    }
+
+    /// Writes all items or none. Returns whether an earlier request with this token wrote them. An
+    /// empty token is none.
+    pub(super) async fn write_atomically(
+        &self,
+        call: Call<'_>,
+        writes: &[(&OpenTable, &Write)],
+        token: &str,
+    ) -> Result<bool, Failure> {
+        let tables = writes;
+        let writes = writes.iter();
+        let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
+        let writes: Vec<_> = writes.collect();
+        let mut first_failure = None;
+        loop {
+            let failure = match self.database.transact_write(call, &writes, token).await {
+                Ok(versions) => return Ok(versions.is_empty()),
+                Err(failure) => failure,
+            };
+            let rejected = failure.rejected.unwrap_or_default();
+            // The first attempt may have waited long for its turn.
+            let since = *first_failure.get_or_insert_with(Instant::now);
+            let conflicts_until = call.deadline.min(since + CONFLICT_PATIENCE);
+            if only_conflicts(&rejected) && Instant::now() + PAUSE < conflicts_until {
+                sleep(PAUSE.mul_f64(rand::random_range(0.2..=1.0))).await;
+                continue;
+            }
+            // Without a reason, a shard was not reached, and nothing was applied.
+            return Err(if rejected.reasons.iter().any(Option::is_some) {
+                let features: Vec<_> = tables.iter().map(|(it, _)| &it.value.features).collect();
+                canceled_in(rejected, &features).into()
+            } else {
+                not_refused(failure.error)
+            });
+        }
+    }
+}
+
+/// The error for a `TransactGetItems` of this many items. A conflict cancels it, as in DynamoDB. The
+/// router does not know which items kept changing, so it names all.
+fn not_read(error: api::Error, items: usize) -> Failure {
+    if error.reason == Reason::TransactionConflict {
+        let reasons = vec![Some(CancellationReason::TransactionConflict); items];
+        return canceled(Rejected::from(reasons)).into();
+    }
+    error.into()
+}
+
+fn only_conflicts(rejected: &Rejected) -> bool {
+    let mut reasons = rejected.reasons.iter().flatten().peekable();
+    reasons.peek().is_some()
+        && reasons.all(|reason| *reason == CancellationReason::TransactionConflict)
+}
+
+/// The error for a transaction that no shard has refused.
+fn not_refused(error: api::Error) -> Failure {
+    match error.reason {
+        Reason::TransactionCancelled => Failure::reported_as(Exception::InternalServer, error),
+        Reason::OutcomeUnknown if tokens::is_still_running(&error) => {
+            Failure::reported_as(Exception::TransactionInProgress, error)
+        }
+        _ => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_conflict_cancels_a_read_with_a_reason_for_each_item() {
+        let error = not_read(api::Error::new(Reason::TransactionConflict, "why"), 2).error;
+        assert!(matches!(error.exception, Exception::TransactionCanceled(_)));
+        assert!(
+            error
+                .message
+                .ends_with("[TransactionConflict, TransactionConflict]")
+        );
+        let error = not_read(api::Error::new(Reason::NoQuorum, "why"), 2).error;
+        assert_eq!(error.exception, Exception::InternalServer);
+    }
+}

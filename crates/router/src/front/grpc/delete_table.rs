@@ -1,0 +1,20 @@
+//! `Tables.DeleteTable`.
+
+use api::v1::{DeleteTableRequest, DeleteTableResponse};
+use api::{Error, convert};
+
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+use crate::core::tables::Wait;
+use crate::work::delete_table;
+
+pub(crate) async fn delete_table(
+    database: &Database,
+    request: DeleteTableRequest,
+    call: Call<'_>,
+) -> Result<DeleteTableResponse, Error> {
+    let name = convert::table_name("name", &request.name)?;
+    let admin = database.admin_to_delete(call, &name).await?;
+    delete_table::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
+    Ok(DeleteTableResponse {})
+}

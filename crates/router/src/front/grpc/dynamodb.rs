@@ -1,0 +1,128 @@
+//! `KeyValue.Dynamodb`: DynamoDB's protocol over gRPC, for the command line.
+
+use std::sync::Arc;
+
+use ::dynamodb::access::Right;
+use ::dynamodb::json::Json;
+use ::dynamodb::{Exception, OperationName, partiql};
+use api::v1::{DynamodbRequest, DynamodbResponse};
+use api::{Error, Reason};
+
+use super::call::Accepted;
+use crate::core::access::visit::Operation;
+use crate::front::dynamodb::error::Failure;
+use crate::front::dynamodb::{Context, Service};
+use crate::work::backups::deletion::HELD_BY_BACKUP;
+use crate::work::triggers::calls::{self, Action};
+
+pub(super) async fn dynamodb(
+    service: &Arc<Service>,
+    request: DynamodbRequest,
+    accepted: &mut Accepted,
+) -> Result<DynamodbResponse, Error> {
+    if let Some(operation) = ::triggers::Operation::from_name(&request.operation) {
+        accepted.visit.operation = Operation::Lambda(operation.name());
+        let (action, parameters) = (Action::Mapping(operation), serde_json::Map::new());
+        let body = calls::execute(
+            &service.database,
+            &service.triggers,
+            accepted.call(),
+            action,
+            parameters,
+            &request.body,
+        );
+        let body = body.await.map_err(|error| of_lambda(&error, operation))?;
+        return Ok(DynamodbResponse { body: body.into() });
+    }
+    let operation = OperationName::from_name(&request.operation);
+    let operation = operation.map_err(|error| named(error, Right::Read))?;
+    let json = Json::parse(&request.body).map_err(|error| named(error, operation.right()))?;
+    accepted.visit.operation = Operation::Dynamodb(operation);
+    let call = accepted.call();
+    let context = Context::tunnelled(call);
+    let body = service.run(operation, &json, &context).await;
+    let body = body.map_err(|failure| service.denial_first(operation, call, failure));
+    let body = body.map_err(|failure| ours(failure, operation.right()));
+    let body = body.map_err(|error| located(error, operation, &json))?;
+    Ok(DynamodbResponse { body: body.into() })
+}
+
+/// Adds the place of a mistake in a statement: the details `start` and `end`, in characters.
+fn located(error: Error, operation: OperationName, request: &Json<'_>) -> Error {
+    let is_invalid_statement =
+        operation == OperationName::ExecuteStatement && error.reason == Reason::InvalidRequest;
+    match is_invalid_statement.then(|| partiql::error_place(request)) {
+        Some(Some(place)) => error.with("start", place.start).with("end", place.end),
+        _ => error,
+    }
+}
+
+/// DynamoDB's protocol has only a few errors for the state of the cluster. The database's own error
+/// says more: whether a write may have been applied, and whether a retry can help.
+fn ours(failure: Failure, right: Right) -> Error {
+    use Exception::{InternalServer, Throttling, TransactionInProgress};
+    match (&failure.error.exception, failure.cause) {
+        (InternalServer | Throttling | TransactionInProgress, Some(cause)) => *cause,
+        (_, Some(cause)) if cause.metadata.contains_key(HELD_BY_BACKUP) => *cause,
+        _ => named(failure.error, right),
+    }
+}
+
+/// An error of DynamoDB's protocol as one of ours.
+fn named(error: ::dynamodb::Error, right: Right) -> Error {
+    let reason = match error.exception {
+        Exception::ResourceNotFound | Exception::TableNotFound => Reason::TableNotFound,
+        Exception::ResourceInUse | Exception::TableAlreadyExists => Reason::TableAlreadyExists,
+        Exception::TableInUse => Reason::TableNotReady,
+        Exception::LimitExceeded => Reason::TooFewNodes,
+        Exception::ConditionalCheckFailed { .. } | Exception::DuplicateItem => {
+            Reason::ConditionFailed
+        }
+        Exception::TransactionConflict => Reason::TransactionConflict,
+        Exception::TransactionCanceled(_) => Reason::TransactionCancelled,
+        Exception::IdempotentParameterMismatch => Reason::IdempotencyMismatch,
+        Exception::Throttling => Reason::Overloaded,
+        Exception::AccessDenied => Reason::PermissionDenied,
+        Exception::InternalServer if right == Right::Read => Reason::NoQuorum,
+        Exception::InternalServer | Exception::TransactionInProgress => {
+            return Error::outcome_unknown(error.message);
+        }
+        _ => return Error::invalid("body", error),
+    };
+    Error::new(reason, error.message)
+}
+
+/// An error of Lambda's calls as one of ours. The detail `exception` has its name.
+fn of_lambda(error: &::triggers::Error, operation: ::triggers::Operation) -> Error {
+    use ::triggers::Exception::{AccessDenied, ResourceConflict, Service, TooManyRequests};
+    use ::triggers::Operation::{Get, List};
+    let reason = match error.exception {
+        AccessDenied => Reason::PermissionDenied,
+        ResourceConflict => Reason::ConditionFailed,
+        TooManyRequests => Reason::Overloaded,
+        Service if matches!(operation, Get | List) => Reason::CoordinationUnavailable,
+        Service => Reason::OutcomeUnknown,
+        _ => Reason::InvalidRequest,
+    };
+    let name = error.exception.name();
+    Error::new(reason, format!("{name}: {error}")).with("exception", name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_about_the_cluster_pass_unchanged() {
+        use Reason::{Corruption, NoQuorum, Overloaded, StorageFull};
+        let errors =
+            [Corruption, NoQuorum, Overloaded, StorageFull].map(|it| Error::new(it, "why"));
+        for error in errors.into_iter().chain([Error::outcome_unknown("why")]) {
+            let passed = ours(error.clone().into(), Right::Write);
+            assert_eq!(
+                (passed.reason, passed.message),
+                (error.reason, error.message)
+            );
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! `Tables.ListTables`.
+
+use api::Error;
+use api::v1::{self, ListTablesRequest, ListTablesResponse, TableSummary};
+use model::Table;
+
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+
+pub(crate) async fn list_tables(
+    database: &Database,
+    request: ListTablesRequest,
+    call: Call<'_>,
+) -> Result<ListTablesResponse, Error> {
+    let limit = match request.limit as usize {
+        0 => usize::MAX,
+        limit => limit,
+    };
+    let page = database.list_tables(call, &request.after, limit).await?;
+    Ok(ListTablesResponse {
+        tables: page
+            .tables
+            .iter()
+            .map(|entry| summary(&entry.value))
+            .collect(),
+        next: page.next.map(String::from).unwrap_or_default(),
+        outdated: page.outdated,
+        cluster_id: database
+            .sessions
+            .cluster()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
+        backup_cluster_id: crate::work::backups::own_cluster(database.own_admin())
+            .map(|id| id.to_string())
+            .unwrap_or_default(),
+        data_nodes: database.directory.snapshot().members.len() as u32,
+    })
+}
+
+pub(super) fn summary(table: &Table) -> TableSummary {
+    TableSummary {
+        name: table.name.to_string(),
+        id: table.id.to_string(),
+        state: v1::TableState::from(table.state).into(),
+        shards: table.shards.len() as u32,
+        replicas: table.replicas,
+        created_at_millis: table.created_millis,
+    }
+}

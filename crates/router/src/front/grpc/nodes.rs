@@ -1,0 +1,87 @@
+//! `Cluster.ListNodes`, `Cluster.DrainNode` and `Cluster.ForgetNode`.
+
+use ::dynamodb::access::Right;
+use api::Error;
+use api::v1::{
+    DrainNodeRequest, DrainNodeResponse, ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest,
+    ListNodesResponse, NodeDescription, NodeStatus,
+};
+
+use super::ids;
+use crate::core::cluster;
+use crate::core::cluster::list_nodes::NodeReport;
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+
+pub(crate) async fn list_nodes(
+    database: &Database,
+    _request: ListNodesRequest,
+    call: Call<'_>,
+) -> Result<ListNodesResponse, Error> {
+    let admin = database.admin(call, None, Right::Operator)?;
+    let nodes = cluster::list_nodes::list_nodes(admin, call.deadline).await?;
+    let nodes = nodes.iter().map(|node| NodeDescription {
+        status: Some(node_status(&node.report)),
+        member: node.is_member,
+        draining: node.report.member.draining,
+        live_since_millis: node.live_since_millis,
+        placed: node.placed,
+        tombstones: node.tombstones,
+    });
+    Ok(ListNodesResponse {
+        nodes: nodes.collect(),
+    })
+}
+
+pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
+    let status = NodeStatus {
+        id: node.member.id.to_string(),
+        address: node.member.address.clone(),
+        zone: node.member.zone.clone().unwrap_or_default(),
+        live: node.is_live,
+        reachable: node.answer.is_some(),
+        draining: node.member.draining,
+        ..NodeStatus::default()
+    };
+    let Some(answer) = &node.answer else {
+        return status;
+    };
+    NodeStatus {
+        replicas: answer.replica_count,
+        leaders: answer.leader_count,
+        items: answer.items,
+        bytes: answer.bytes,
+        quarantined: answer.quarantined,
+        trouble: answer.trouble.clone(),
+        disk_size_bytes: answer.disk.map_or(0, |disk| disk.size_bytes),
+        disk_free_bytes: answer.disk.map_or(0, |disk| disk.free_bytes),
+        ..status
+    }
+}
+
+pub(crate) async fn drain_node(
+    database: &Database,
+    request: DrainNodeRequest,
+    call: Call<'_>,
+) -> Result<DrainNodeResponse, Error> {
+    let node = ids::node("node", &request.node)?;
+    let admin = database.admin(call, None, Right::Operator)?;
+    let replicas =
+        cluster::drain_node::drain_node(admin, node, request.undo, call.deadline).await?;
+    Ok(DrainNodeResponse { replicas })
+}
+
+pub(crate) async fn forget_node(
+    database: &Database,
+    request: ForgetNodeRequest,
+    call: Call<'_>,
+) -> Result<ForgetNodeResponse, Error> {
+    let node = ids::node("node", &request.node)?;
+    let admin = database.admin(call, None, Right::Operator)?;
+    let forgotten = cluster::forget_node::forget_node(admin, node, call.deadline).await?;
+    Ok(ForgetNodeResponse {
+        lost_replicas: forgotten.lost_replicas,
+        tombstones: forgotten.tombstones,
+        already: forgotten.already,
+    })
+}

@@ -1,0 +1,125 @@
+//! `Cluster.Status`.
+
+use api::Error;
+use api::v1::{
+    AccessKeyUse, RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups,
+    TransactionCounters, TriggerStatus, ZookeeperServer,
+};
+use model::TableState;
+
+use super::nodes::node_status;
+use crate::core::background::trigger_health::TriggerHealth;
+use crate::core::cluster::list_nodes::NodeReport;
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+
+pub(crate) async fn status(
+    database: &Database,
+    _request: StatusRequest,
+    call: Call<'_>,
+) -> Result<StatusResponse, Error> {
+    let mut status = database.status(call).await?;
+    let holds_any = |node: &&NodeReport| {
+        node.answer
+            .as_ref()
+            .is_some_and(|it| it.prepared_transactions > 0)
+    };
+    let holders = status
+        .nodes
+        .iter()
+        .filter(holds_any)
+        .map(|it| it.member.id)
+        .collect();
+    let undecidable = Box::pin(database.transactions.undecidable(holders, call.deadline)).await;
+    status.notices.extend(undecidable.iter().map(|id| {
+        format!("transaction {id} locks its items until you decide it: see `minidynamo transaction {id}`")
+    }));
+    let routers = status.routers.into_iter().map(|(id, router)| RouterStatus {
+        id: id.to_string(),
+        address: router.address,
+        dynamodb_address: router.dynamodb.unwrap_or_default(),
+        controller: status.controller == Some(id),
+        backup_store_trouble: router.backup_store_trouble.unwrap_or_default(),
+    });
+    let zookeeper = status.zookeeper.into_iter().map(|it| ZookeeperServer {
+        address: it.address,
+        trouble: it.trouble.unwrap_or_default(),
+    });
+    let problems = status.shards.problems.into_iter().map(|it| ShardProblem {
+        table: it.table.to_string(),
+        shard: it.shard,
+        reason: it.reason.as_str().to_owned(),
+        detail: it.detail,
+    });
+    let backups = status.backups.into_iter().map(|it| TableBackups {
+        table: it.table.to_string(),
+        recovery_days: it.recovery_days.unwrap_or_default(),
+        restorable_millis: it.restorable_millis.unwrap_or_default(),
+        lag_millis: it.lag_millis.unwrap_or_default(),
+        running: it.running as u32,
+        loading: it.is_loading,
+        router: it.router,
+        trouble: it.trouble,
+    });
+    let access_keys = status
+        .access_keys
+        .into_iter()
+        .map(|(id, millis)| AccessKeyUse {
+            id,
+            last_used_millis: millis.unwrap_or_default(),
+        });
+    let tables = || status.snapshot.tables().map(|entry| &entry.value);
+    let in_state = |state| tables().filter(|table| table.state == state).count() as u32;
+    let nodes: Vec<_> = status.nodes.iter().map(node_status).collect();
+    let down = nodes.iter().filter(|node| !node.live || !node.reachable);
+    let cancelled = status.transactions.cancelled.into_iter();
+    Ok(StatusResponse {
+        cluster_id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        routers: routers.collect(),
+        tables: tables().count() as u32,
+        shards: tables().map(|table| table.shards.len() as u32).sum(),
+        problems: problems.collect(),
+        creating_tables: in_state(TableState::Creating),
+        available_tables: in_state(TableState::Available),
+        deleting_tables: in_state(TableState::Deleting),
+        under_replicated_shards: status.shards.under_replicated,
+        quarantined_replicas: nodes.iter().map(|node| node.quarantined).sum(),
+        down_nodes: down.count() as u32,
+        transactions: Some(TransactionCounters {
+            started: status.transactions.started,
+            committed: status.transactions.committed,
+            cancelled: cancelled.map(|(why, n)| (why.to_owned(), n)).collect(),
+            recovered: status.transactions.recovered,
+            in_doubt: status.in_doubt_millis.len() as u32,
+            oldest_in_doubt_millis: status.in_doubt_millis.into_iter().max().unwrap_or_default(),
+        }),
+        nodes,
+        splitting_shards: status.splits.splitting,
+        oversized_shards: status.splits.oversized,
+        behind_replicas: status.shards.behind.len() as u32,
+        undecidable_transactions: undecidable.iter().map(ToString::to_string).collect(),
+        notices: status.notices,
+        outdated: status.outdated,
+        backups: backups.collect(),
+        zookeeper_servers: zookeeper.collect(),
+        access_keys: access_keys.collect(),
+        triggers: triggers(status.triggers),
+    })
+}
+
+fn triggers(mut all: Vec<TriggerHealth>) -> Vec<TriggerStatus> {
+    all.sort_by(|a, b| (&a.table, &a.function).cmp(&(&b.table, &b.function)));
+    let status = |it: TriggerHealth| TriggerStatus {
+        uuid: it.uuid,
+        table: it.table,
+        function: it.function,
+        enabled: it.enabled,
+        router: it.router.unwrap_or_default(),
+        lag_millis: it.lag.as_millis() as u64,
+        last_error: it.last_error.unwrap_or_default(),
+        failing: it.is_failing,
+        dropped_batches: it.dropped_batches,
+        gaps: it.gaps,
+    };
+    all.into_iter().map(status).collect()
+}

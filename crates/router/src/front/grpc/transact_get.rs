@@ -1,0 +1,30 @@
+//! `KeyValue.TransactGet`.
+
+use ::dynamodb::access::Right;
+use api::v1::{TransactGetRequest, TransactGetResponse};
+use api::{Error, convert};
+
+use super::get::response;
+use super::plain;
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+
+/// Reads several items at a single point in time.
+pub(crate) async fn transact_get(
+    database: &Database,
+    request: TransactGetRequest,
+    call: Call<'_>,
+) -> Result<TransactGetResponse, Error> {
+    let keys = request.keys.iter();
+    let keys = keys.map(|of| {
+        let table = plain::open(database, call, &of.table, Right::Read)?;
+        Ok((table, convert::key(of.key.clone())?))
+    });
+    let keys: Vec<_> = keys.collect::<Result<_, Error>>()?;
+    let items = database.transact_get(call, &keys).await?;
+    let items = keys.iter().zip(items);
+    let items = items.map(|((_, key), item)| response(key, item));
+    Ok(TransactGetResponse {
+        items: items.collect::<Result<_, _>>()?,
+    })
+}

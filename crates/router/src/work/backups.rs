@@ -1,0 +1,128 @@
+//! Backups on demand, point-in-time restore, and the restores of both.
+//!
+//! A table's features name its archives, so its shards log their changes with timestamps. Routers
+//! move these changes and copies of the items to the backup store. The crate `backup` has the
+//! files, and `docs/decisions/0055-backups.md` the reasons.
+//!
+//! | part | does | runs on |
+//! |---|---|---|
+//! | [`on_demand`] | begins and deletes backups | the router that gets the call |
+//! | [`continuous`] | turns point-in-time restore on and off | the same |
+//! | [`catalog`] | finds and lists what the store holds | the same |
+//! | [`restore`] | chooses a copy and a time, and creates the table | the same |
+//! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
+//! | [`round`] | moves the shards' new changes to the store | any router |
+//! | [`fork`] | notices the files of a copy of the cluster, and leaves their folder | any router |
+//! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the [table's router](crate::core::background::roster) |
+//! | [`load`] | fills a restored table | the table's router |
+//! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
+//! | [`store_check`] | reports a router that can't use that store | every router |
+//! | [`record`], [`close`] | change a table's archives, and close its shards | both |
+
+pub(crate) mod archiver;
+pub(crate) mod catalog;
+mod close;
+pub(crate) mod continuous;
+mod copy;
+pub(crate) mod deletion;
+mod fork;
+pub(crate) mod load;
+pub(crate) mod mark;
+mod marked_store;
+pub(crate) mod on_demand;
+mod record;
+pub(crate) mod restore;
+mod round;
+pub(crate) mod store_check;
+
+use std::sync::Arc;
+
+use backup::{Folder, Repository};
+use model::{ArchiveId, ClusterId, TableId, TableName};
+
+use self::marked_store::MarkedStore;
+use crate::core::admin::Admin;
+use crate::core::background;
+use crate::core::directory::unavailable;
+
+/// Why an operation on backups has failed.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{}", .0.message)]
+    Database(#[from] api::Error),
+    #[error(transparent)]
+    Archive(#[from] backup::Error),
+    #[error("this router has no backup store: start all routers with --backup-store")]
+    NoStore,
+    #[error("there is no table {0}")]
+    TableNotFound(TableName),
+    #[error("table {0} is being created or deleted")]
+    TableInUse(TableName),
+    /// The backup is running, or is being restored.
+    #[error("{0}")]
+    BackupInUse(String),
+    #[error("table {0} has too many running backups: wait for one of them")]
+    TooManyBackups(TableName),
+    #[error("point-in-time restore is off for table {0}")]
+    TurnedOff(TableName),
+    /// The archives don't have the requested time.
+    #[error("{0}")]
+    InvalidTime(String),
+    /// The archive lacks changes, and can't be continued.
+    #[error("{0}")]
+    Broken(String),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Delayed(String),
+}
+
+impl From<background::Error> for Error {
+    fn from(error: background::Error) -> Self {
+        match error {
+            background::Error::Database(error) => Self::Database(error),
+            background::Error::Delayed(reason) => Self::Delayed(reason),
+        }
+    }
+}
+
+pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
+    let options = &admin.options;
+    let store = options.backup_store.clone().ok_or(Error::NoStore)?;
+    let store = Arc::new(MarkedStore::new(admin.clone(), store));
+    let timeout = options.timing.backups.store_timeout;
+    Ok(Repository::new(store, options.environment.offload, timeout))
+}
+
+/// The cluster's id in the backup store. It differs from its own after a [`fork`].
+pub(crate) fn own_cluster(admin: &Admin) -> Result<ClusterId, Error> {
+    let id = fork::ids(admin).pop();
+    Ok(id.ok_or_else(|| unavailable("this router has not read ZooKeeper yet"))?)
+}
+
+/// The folder of one of this cluster's archives.
+fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Error> {
+    let cluster = own_cluster(admin)?;
+    let id = ArchiveId {
+        number,
+        table,
+        cluster,
+    };
+    Ok(repository(admin)?.folder(id).into_own())
+}
+
+/// The start of a recovery period of so many days, in milliseconds since the Unix epoch.
+fn period_start(admin: &Admin, days: u32) -> u64 {
+    admin
+        .now_millis()
+        .saturating_sub(period_millis(admin, days))
+}
+
+fn period_millis(admin: &Admin, days: u32) -> u64 {
+    admin
+        .options
+        .timing
+        .backups
+        .day
+        .saturating_mul(days)
+        .as_millis() as u64
+}

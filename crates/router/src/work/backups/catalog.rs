@@ -1,0 +1,309 @@
+//! Finds and lists backups. All comes from the backup store, so those of lost clusters are there
+//! too.
+
+use std::ops::RangeInclusive;
+
+use ::dynamodb::backup::key;
+use backup::{Definition, End, Ending, Folder, Info, Timeline};
+use futures::future::join_all;
+use model::{ArchiveId, Table, TableName, Timestamp};
+use tracing::warn;
+
+use super::{Error, own_cluster, period_millis, period_start, record, repository};
+use crate::core::admin::Admin;
+use crate::core::background::shards::{has_shards, soon};
+use crate::core::directory::TableEntry;
+
+/// How many archives are read at a time.
+const AT_ONCE: usize = 16;
+
+/// A backup on demand, or a continuous archive that no table of this cluster writes.
+#[derive(Debug, Clone)]
+pub(crate) struct Backup {
+    pub(crate) id: ArchiveId,
+    pub(crate) info: Info,
+    pub(crate) state: State,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum State {
+    Creating {
+        copied_items: u64,
+    },
+    /// The numbers are those of its copy.
+    Available {
+        items: u64,
+        bytes: u64,
+    },
+    /// It can't be restored, for this reason.
+    Failed(String),
+    Continuous(Box<History>),
+}
+
+/// What a continuous archive offers.
+#[derive(Debug, Clone)]
+pub(crate) struct History {
+    /// The milliseconds that can be restored.
+    pub(crate) window: RangeInclusive<u64>,
+    /// When its recovery period ends.
+    pub(crate) expiry_millis: u64,
+    /// The table at the end of the window.
+    pub(crate) table: Definition,
+    /// The numbers of its newest copy.
+    pub(crate) items: u64,
+    pub(crate) bytes: u64,
+    /// `None`: its cluster may still write it, or was lost.
+    pub(crate) end: Option<End>,
+}
+
+/// Chooses archives by their `archive.json`.
+type Filter<'a> = &'a (dyn Fn(ArchiveId, &Info) -> bool + Sync);
+
+/// The backup of a table with this name that has this [`key`].
+pub(crate) async fn find(
+    admin: &Admin,
+    table: &TableName,
+    wanted: (u64, u32),
+) -> Result<Option<Backup>, Error> {
+    let repository = repository(admin)?;
+    let number = wanted.0;
+    let ids = repository
+        .archives(|cluster, table| {
+            key(ArchiveId {
+                number,
+                table,
+                cluster,
+            }) == wanted
+        })
+        .await?;
+    for id in ids.into_iter().filter(|id| id.number == number) {
+        if let Some(backup) = read(admin, &repository.folder(id), &|_, info| {
+            info.table.name == *table
+        })
+        .await?
+        {
+            return Ok(Some(backup));
+        }
+    }
+    Ok(None)
+}
+
+/// Up to `limit` backups, oldest first, after the one with this [`key`].
+pub(crate) async fn list(
+    admin: &Admin,
+    after: Option<(u64, u32)>,
+    limit: usize,
+    is_wanted: Filter<'_>,
+) -> Result<Vec<Backup>, Error> {
+    let mut ids = repository(admin)?.archives(|_, _| true).await?;
+    ids.retain(|id| Some(key(*id)) > after);
+    read_all(admin, ids, limit, is_wanted).await
+}
+
+/// The continuous archives of this name that this cluster has written and ended, newest first.
+pub(super) async fn histories(admin: &Admin, table: &TableName) -> Result<Vec<Backup>, Error> {
+    let cluster = own_cluster(admin)?;
+    let mut ids = repository(admin)?.archives(|of, _| of == cluster).await?;
+    ids.retain(|id| record::is_continuous(id.number));
+    ids.reverse();
+    read_all(admin, ids, usize::MAX, &|_, info| info.table.name == *table).await
+}
+
+async fn read_all(
+    admin: &Admin,
+    ids: Vec<ArchiveId>,
+    limit: usize,
+    is_wanted: Filter<'_>,
+) -> Result<Vec<Backup>, Error> {
+    let repository = repository(admin)?;
+    let folders: Vec<_> = ids.into_iter().map(|id| repository.folder(id)).collect();
+    let mut backups = Vec::new();
+    for some in folders.chunks(AT_ONCE) {
+        if backups.len() >= limit {
+            break;
+        }
+        for found in join_all(some.iter().map(|folder| read(admin, folder, is_wanted))).await {
+            match found {
+                Ok(backup) => backups.extend(backup),
+                Err(Error::Archive(error)) if error.is_damage() => {
+                    warn!(%error, "a backup can't be listed");
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    backups.truncate(limit);
+    Ok(backups)
+}
+
+/// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
+/// nothing.
+async fn read(
+    admin: &Admin,
+    folder: &Folder,
+    is_wanted: Filter<'_>,
+) -> Result<Option<Backup>, Error> {
+    let info = match folder.info().await {
+        // A deletion removes the manifests first.
+        Ok(None) if folder.copies().await?.complete.is_empty() => return Ok(None),
+        Ok(None) => folder.required_info().await,
+        Ok(Some(info)) => Ok(info),
+        Err(error) => Err(error),
+    };
+    let info = match info {
+        Ok(info) if is_wanted(folder.id, &info) => info,
+        Ok(_) => return Ok(None),
+        Err(damage) if damage.is_damage() => {
+            return nameless(folder, damage, is_wanted).await.map(Some);
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let state = match info.time {
+        Some(_) => Some(state(admin, folder, &info).await?),
+        None if is_written(admin, folder.id)? => None,
+        None => history(admin, folder).await?,
+    };
+    Ok(state.map(|state| Backup {
+        id: folder.id,
+        info,
+        state,
+    }))
+}
+
+/// An archive whose `archive.json` is damaged must still be listed, or a restore of its cluster
+/// would leave its table out unnoticed. Unless a change file has the table, its id is its name.
+async fn nameless(
+    folder: &Folder,
+    damage: backup::Error,
+    is_wanted: Filter<'_>,
+) -> Result<Backup, Error> {
+    let id = folder.id;
+    let table = match (
+        Timeline::read(folder).await?.newest,
+        id.table.to_string().parse(),
+    ) {
+        (Some(header), _) => header.table,
+        (None, Ok(name)) => Definition::of(&Table::new(id.table, name, Vec::new())),
+        (None, Err(_)) => return Err(damage.into()),
+    };
+    let time = (!record::is_continuous(id.number)).then(|| Timestamp::from_millis(id.number));
+    let name = time.map(|_| "unknown".to_owned());
+    let info = Info {
+        table,
+        items: 0,
+        bytes: 0,
+        name,
+        time,
+        sources: Vec::new(),
+        gap: None,
+    };
+    if !is_wanted(id, &info) {
+        return Err(damage.into());
+    }
+    Ok(Backup {
+        id,
+        info,
+        state: State::Failed(damage.to_string()),
+    })
+}
+
+/// Whether a table in this router's directory has the archive.
+fn is_written(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
+    let has_it = |entry: &std::sync::Arc<TableEntry>| {
+        has_shards(&entry.value) && entry.value.features.backups.archive(id.number).is_some()
+    };
+    Ok(id.cluster == own_cluster(admin)?
+        && admin
+            .directory
+            .snapshot()
+            .by_id(id.table)
+            .is_some_and(has_it))
+}
+
+async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Error> {
+    let mut copies = folder.copies().await?;
+    let mut is_running = false;
+    if copies.complete.is_empty() && folder.id.cluster == own_cluster(admin)? {
+        // The directory may be behind. The manifest is written before the archive is removed, so
+        // it is read again afterwards.
+        admin
+            .directory
+            .look_up(info.table.name.clone(), soon())
+            .await?;
+        is_running = is_written(admin, folder.id)?;
+        copies = folder.copies().await?;
+    } else if copies.complete.is_empty()
+        && copies.damage.is_empty()
+        && folder.end().await?.is_none()
+    {
+        // Another cluster may be writing it.
+        let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
+        is_running = folder.is_written_since(None, since).await?;
+    }
+    if let Some((_, manifest)) = copies.complete.first() {
+        return Ok(State::Available {
+            items: manifest.items,
+            bytes: manifest.bytes,
+        });
+    }
+    if is_running {
+        let mut copied_items = 0;
+        for &copy in &copies.incomplete {
+            let files = folder.copy_files(copy).await?;
+            copied_items = files
+                .last()
+                .map_or(0, |(name, _)| name.number)
+                .max(copied_items);
+        }
+        return Ok(State::Creating { copied_items });
+    }
+    Ok(State::Failed(
+        match folder.end().await?.map(|end| end.cause) {
+            Some(Ending::Broken(reason)) => reason,
+            _ => folder.lacks_copy(&copies).to_string(),
+        },
+    ))
+}
+
+async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error> {
+    let timeline = Timeline::read(folder).await?;
+    let (Some(newest), Some((_, copy))) = (&timeline.newest, timeline.copies.complete.last())
+    else {
+        let damage = timeline.damage.as_ref().or(timeline.copies.damage.first());
+        // The table of a lost cluster must be named, although it has no copy.
+        let is_begun = timeline.newest.is_some() && folder.id.cluster != own_cluster(admin)?;
+        let lack = (is_begun && folder.end().await?.is_none())
+            .then(|| folder.lacks_copy(&timeline.copies));
+        return Ok(damage
+            .or(lack.as_ref())
+            .map(|error| State::Failed(error.to_string())));
+    };
+    let days = newest
+        .table
+        .recovery_days
+        .unwrap_or(backup::MAX_RECOVERY_DAYS);
+    let start = period_start(admin, days);
+    // Only its own cluster removes an archive, so that of a lost cluster never expires.
+    let is_own = folder.id.cluster == own_cluster(admin)?;
+    let Some(window) = timeline
+        .window(start)
+        .filter(|it| !is_own || *it.end() >= start)
+    else {
+        return Ok(None);
+    };
+    let end = match folder.end().await {
+        Err(error) if error.is_damage() => None,
+        end => end?,
+    };
+    // If the history went on, it was a copy of its cluster that turned it off.
+    let went_on = |end: &End| end.millis.saturating_add(backup::IDLE_MILLIS) < *window.end();
+    let end = end.filter(|it| it.cause != Ending::TurnedOff || !went_on(it));
+    Ok(Some(State::Continuous(Box::new(History {
+        expiry_millis: window.end().saturating_add(period_millis(admin, days)),
+        window,
+        table: newest.table.clone(),
+        items: copy.items,
+        bytes: copy.bytes,
+        end,
+    }))))
+}

@@ -1,0 +1,153 @@
+//! Closes a table's shards at a time, or for good.
+
+use std::collections::BTreeMap;
+
+use backup::Origin;
+use futures::StreamExt as _;
+use model::{
+    Bounds, Closed, Command, Level, Response, RoundId, Rounds, TableId, Timestamp, Upkeep, split,
+};
+
+use super::Error;
+use crate::core::admin::Admin;
+use crate::core::background::shards::send_to_all;
+use crate::core::data_nodes::unexpected_response;
+
+/// The answers to a `Close`.
+pub(super) struct Answers {
+    round: RoundId,
+    /// A shard that has not closed the time.
+    refusing: Option<u32>,
+    /// One for each shard that has noted the round.
+    pub(super) rounds: Vec<Rounds>,
+    /// By the sources of the shards that log the archive.
+    pub(super) bounds: BTreeMap<u32, Bounds>,
+    /// Why a shard is missing among them.
+    pub(super) lack: Option<String>,
+}
+
+/// Closes all shards at a time. Fails if one of them says that the archive is broken. A shard that
+/// has split is missing in the answers, until its children are listed.
+pub(super) async fn close(
+    admin: &Admin,
+    table: TableId,
+    archive: u64,
+    time: Timestamp,
+) -> Result<Answers, Error> {
+    let round = admin.shared.round_ids.next(admin.now_millis());
+    let close = |shard: &model::Shard| {
+        Command::from(if notes_rounds(admin, shard) {
+            Upkeep::CloseRound {
+                archive,
+                time,
+                round,
+            }
+        } else {
+            Upkeep::Close { archive, time }
+        })
+    };
+    let mut responses = send_to_all(admin, table, close)?;
+    let mut answers = Answers {
+        round,
+        refusing: None,
+        rounds: Vec::new(),
+        bounds: BTreeMap::new(),
+        lack: None,
+    };
+    while let Some((shard, response)) = responses.next().await {
+        let (closed, rounds) = match response {
+            Ok(Response::Closed(closed)) => (closed, None),
+            Ok(Response::RoundClosed(closed, rounds)) => (closed, Some(rounds)),
+            Ok(_) => return Err(unexpected_response("close").into()),
+            Err(error) => {
+                answers.lack = Some(error.to_string());
+                continue;
+            }
+        };
+        match *closed {
+            Closed::Logging(bounds) => {
+                answers.refusing = answers
+                    .refusing
+                    .max((bounds.closed < time).then_some(shard));
+                answers.bounds.insert(split::source(shard), bounds);
+                answers.rounds.extend(rounds);
+            }
+            Closed::Broken(breakage) => return Err(Error::Broken(breakage.to_string())),
+            Closed::NotYet => {
+                answers.lack = Some(format!("shard {shard} does not log changes yet"));
+            }
+        }
+    }
+    Ok(answers)
+}
+
+/// Whether all nodes of a shard know [`Upkeep::CloseRound`], also those that are down.
+pub(super) fn notes_rounds(admin: &Admin, shard: &model::Shard) -> bool {
+    let snapshot = admin.directory.snapshot();
+    let mut members = shard
+        .holders()
+        .into_iter()
+        .filter_map(|it| snapshot.members.get(&it));
+    members.all(|it| it.level >= Level::LASTING_CLOSE)
+}
+
+/// Makes all shards refuse clients for good.
+pub(super) async fn seal(admin: &Admin, table: TableId) -> Result<(), Error> {
+    let responses: Vec<_> = send_to_all(admin, table, |_| Command::Seal)?
+        .collect()
+        .await;
+    for (_, response) in responses {
+        response?;
+    }
+    Ok(())
+}
+
+impl Answers {
+    pub(super) fn has_all_rounds(&self) -> bool {
+        self.lack.is_none() && self.rounds.len() == self.bounds.len()
+    }
+
+    /// What the files of this round say about it.
+    pub(super) fn origin(&self) -> Option<Origin> {
+        let (first, others) = self.rounds.split_first()?;
+        let mut follows = first.clone();
+        for other in others {
+            follows.merge(other);
+        }
+        Some(Origin {
+            round: self.round,
+            follows,
+            has_all_shards: self.has_all_rounds(),
+        })
+    }
+
+    /// Says so if a shard has not closed the time, because that is far ahead of its clock.
+    pub(super) fn refusal(&self) -> Option<String> {
+        let shard = self.refusing?;
+        Some(format!(
+            "the clock of shard {shard} is over a minute behind that of this router: set the clocks"
+        ))
+    }
+
+    pub(super) fn highest(&self) -> Timestamp {
+        self.bounds
+            .values()
+            .map(|it| it.highest)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Why these answers name no time: a shard is missing, or has a timestamp far in the future.
+    pub(super) fn objection(&self, now_millis: u64) -> Option<String> {
+        let ahead = self.highest().millis().saturating_sub(now_millis);
+        let clocks = || {
+            format!(
+                "a shard's clock is {} s ahead of this router's: set the clocks",
+                ahead / 1000
+            )
+        };
+        self.lack
+            .clone()
+            .or_else(|| (ahead > model::limits::MAX_CLOCK_AHEAD_MILLIS).then(clocks))
+    }
+}

@@ -1,0 +1,215 @@
+//! Turns point-in-time restore on and off, and finds out which times it offers.
+
+use std::ops::RangeInclusive;
+
+use backup::{Definition, End, Ending, Gap, Info, Timeline};
+use model::{Archive, Level, Table, TableName, Timestamp};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::round::Writer;
+use super::{Error, own_folder, period_start, record};
+use crate::core::admin::Admin;
+use crate::core::background::backoff::Backoff;
+use crate::core::background::shards::soon;
+use crate::core::directory::TableEntry;
+use crate::core::tables::{A_MOMENT, describe};
+
+/// Point-in-time restore of a table that has it.
+pub(crate) struct Recovery {
+    pub(crate) days: u32,
+    /// The milliseconds that can be restored. `None` until the first copy is complete.
+    pub(crate) window: Option<RangeInclusive<u64>>,
+}
+
+/// `None` if point-in-time restore is off. Without the backup store it offers no times, so that
+/// tools can still describe the table.
+pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) -> Option<Recovery> {
+    let archive = table.features.backups.continuous()?;
+    let days = archive.recovery_days?;
+    let read = async {
+        let timeline = Timeline::read(&own_folder(admin, table.id, archive.id).ok()?)
+            .await
+            .ok()?;
+        timeline.window(period_start(admin, days))
+    };
+    let patience = deadline.saturating_duration_since(Instant::now()) / 2;
+    Some(Recovery {
+        days,
+        window: timeout(patience, read).await.ok().flatten(),
+    })
+}
+
+/// Turns point-in-time restore on, or changes its period. A small table is restorable on return.
+/// If the store has lost the archive, another one begins.
+pub(crate) async fn turn_on(
+    admin: &Admin,
+    name: &TableName,
+    days: u32,
+    deadline: Instant,
+) -> Result<Recovery, Error> {
+    let (table, id) = loop {
+        let entry = record::available(admin, name, deadline).await?;
+        super::repository(admin)?;
+        admin.check_level(Level::BACKUPS, deadline).await?;
+        let table = entry.value.id;
+        if let Some(archive) = entry.value.features.backups.continuous()
+            && !matches!(own_folder(admin, table, archive.id)?.info().await, Ok(None))
+        {
+            record::edit(admin, table, |backups| {
+                for it in backups.archives.iter_mut().filter(|it| it.is_continuous()) {
+                    it.recovery_days = Some(days);
+                }
+            })
+            .await?;
+            break (table, archive.id);
+        }
+        if let Some(id) = begin(admin, &entry, days, None, deadline).await? {
+            break (table, id);
+        }
+    };
+    let folder = own_folder(admin, table, id)?;
+    let window = async {
+        let mut backoff = Backoff::new();
+        loop {
+            let timeline = Timeline::read(&folder).await.ok();
+            if let Some(window) = timeline.and_then(|it| it.window(period_start(admin, days))) {
+                return window;
+            }
+            backoff.pause().await;
+        }
+    };
+    let window = timeout_at(deadline.min(Instant::now() + A_MOMENT), window)
+        .await
+        .ok();
+    Ok(Recovery { days, window })
+}
+
+/// Turns point-in-time restore off. The archive stays until its period is over.
+pub(crate) async fn turn_off(
+    admin: &Admin,
+    name: &TableName,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let continuous = |table: &Table| table.features.backups.continuous();
+    if let Some(entry) = record::cancel(admin, name, continuous, deadline).await? {
+        note_end(admin, &entry.value, Ending::TurnedOff).await;
+    }
+    Ok(())
+}
+
+/// Records in the store why a table's continuous archive has ended. Otherwise a restore of the whole
+/// cluster would go back to that time. If the store is away, this goes on in the background.
+pub(super) async fn note_end(admin: &Admin, table: &Table, cause: Ending) {
+    let archive = table.features.backups.continuous();
+    if let Some(Ok(folder)) = archive.map(|it| own_folder(admin, table.id, it.id)) {
+        let end = End {
+            millis: admin.now_millis(),
+            cause,
+        };
+        let write = async move {
+            let mut backoff = Backoff::new();
+            while folder.write_end(end.clone()).await.is_err() {
+                backoff.pause().await;
+            }
+        };
+        let written = tokio::spawn(timeout(admin.options.timing.backups.day, write));
+        drop(timeout(A_MOMENT, written).await);
+    }
+}
+
+/// Begins another archive in place of a broken one.
+pub(super) async fn replace(
+    admin: &Admin,
+    name: &TableName,
+    broken: u64,
+    gap: Gap,
+) -> Result<(), Error> {
+    loop {
+        let deadline = soon();
+        let entry = record::available(admin, name, deadline).await?;
+        let archive = entry.value.features.backups.archive(broken);
+        let Some(days) = archive.and_then(|it| it.recovery_days) else {
+            return Ok(());
+        };
+        if begin(admin, &entry, days, Some(gap.clone()), deadline)
+            .await?
+            .is_some()
+        {
+            return Ok(());
+        }
+    }
+}
+
+/// Makes a new archive the table's continuous one, and returns its id. `None` if the table has
+/// changed since it was read.
+async fn begin(
+    admin: &Admin,
+    entry: &TableEntry,
+    days: u32,
+    gap: Option<Gap>,
+    deadline: Instant,
+) -> Result<Option<u64>, Error> {
+    let table = &entry.value;
+    let (items, bytes) = describe::size(admin, table).await;
+    let id = record::next_archive(admin, table, true).await?;
+    let folder = own_folder(admin, table.id, id)?;
+    let info = Info {
+        table: Definition::of(table),
+        items,
+        bytes,
+        name: None,
+        time: None,
+        sources: table.shards.iter().map(|shard| shard.number).collect(),
+        gap,
+    };
+    folder.write_info(&info).await?;
+    let mut backups = table.features.backups.clone();
+    backups.archives.retain(|it| !it.is_continuous());
+    backups.archives.push(Archive {
+        id,
+        recovery_days: Some(days),
+    });
+    let is_set = record::set(admin, entry, (id, backups), deadline.max(soon())).await?;
+    Ok(is_set.then_some(id))
+}
+
+/// Runs rounds until all writes that were confirmed before the call can be restored. Returns the
+/// newest millisecond that can then be restored.
+pub(super) async fn flush(
+    admin: &Admin,
+    table: &Table,
+    archive: u64,
+    deadline: Instant,
+) -> Result<u64, Error> {
+    let folder = own_folder(admin, table.id, archive)?;
+    let mut writer = Writer::new(admin, folder.clone());
+    let mut waits_for = "the backup store or the shards do not answer in time".to_owned();
+    let flushed = async {
+        let (mut goal, mut backoff) = (None, Backoff::new());
+        let mut resolved = loop {
+            let round = writer.round(goal.unwrap_or_default()).await?;
+            waits_for = round
+                .trouble
+                .unwrap_or_else(|| "a transaction is undecided".to_owned());
+            if let Some(complete) = round.complete {
+                let goal = *goal.get_or_insert(Timestamp::end_of_millis(complete.highest.millis()));
+                if complete.resolved >= goal {
+                    break complete.resolved;
+                }
+            }
+            backoff.pause().await;
+        };
+        "the backup store does not answer in time".clone_into(&mut waits_for);
+        loop {
+            if let Some((_, first)) = folder.copies_for(Timestamp::ZERO).await?.complete.first() {
+                // The archiver resolves a copy's time before it writes the manifest.
+                resolved = resolved.max(Timestamp::end_of_millis(first.highest.millis()));
+                return Ok(resolved.ended_millis());
+            }
+            "its first copy is not complete yet".clone_into(&mut waits_for);
+            backoff.pause().await;
+        }
+    };
+    let flushed = timeout_at(deadline, flushed).await;
+    flushed.unwrap_or(Err(Error::Delayed(waits_for)))
+}

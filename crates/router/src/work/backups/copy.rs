@@ -1,0 +1,56 @@
+//! Copies a table's items to an archive, by a consistent scan of one shard after the other.
+
+use backup::Folder;
+use futures::{StreamExt as _, stream};
+
+use crate::core::admin::Admin;
+use crate::core::background::reader::{Piece, Reader};
+use crate::core::background::reporter::Reporter;
+
+/// The files of a copy that lacks only its manifest.
+pub(super) struct Copied {
+    pub(super) id: u64,
+    pub(super) files: Vec<String>,
+    pub(super) items: u64,
+    pub(super) bytes: u64,
+}
+
+/// Writes all files of a new copy. It repeats each step until it succeeds, and reports why it waits.
+pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>) -> Copied {
+    let id = rand::random();
+    let folder = &folder.in_background(&admin.options.environment.scheduler);
+    let read = |reader: Reader| async move {
+        if reader.is_done() {
+            return None;
+        }
+        let read = || reader.clone().read(admin, folder.id.table);
+        Some(reporter.retry(read).await)
+    };
+    let write = |piece: Piece| async move {
+        if piece.items.is_empty() {
+            return None;
+        }
+        let write = || folder.write_items(id, piece.number, piece.items.clone());
+        let written = (reporter.retry(write).await, piece.bytes);
+        drop(piece);
+        Some(written)
+    };
+    let mut written = stream::unfold(Reader::new(), read)
+        .map(write)
+        .buffered(2)
+        .boxed();
+    let mut copied = Copied {
+        id,
+        files: Vec::new(),
+        items: 0,
+        bytes: 0,
+    };
+    while let Some(file) = written.next().await {
+        if let Some((name, bytes)) = file {
+            copied.files.push(name.to_string());
+            copied.items = name.number;
+            copied.bytes += bytes;
+        }
+    }
+    copied
+}

@@ -1,0 +1,135 @@
+//! What `DeleteTable` owes to backups. Otherwise "back up, then delete" would lose the table.
+//!
+//! A table with point-in-time restore takes writes until its shards are sealed. So it keeps its
+//! archive in the state `deleting`, and no replica is destroyed until the table's router has
+//! [stored the last writes](store_last_writes).
+
+use ::dynamodb::Region;
+use api::Reason;
+use backup::{End, Ending};
+use futures::TryFutureExt as _;
+use model::{ArchiveId, ClusterId, Level, Table};
+use tokio::time::{Instant, timeout_at};
+use tracing::warn;
+
+use super::{Error, close, continuous, fork, own_cluster, own_folder, record};
+use crate::core::admin::Admin;
+use crate::core::background::reporter::Topic;
+use crate::core::background::shards::soon;
+
+/// The key in the metadata of an error that says that backups keep a table from being deleted.
+pub(crate) const HELD_BY_BACKUP: &str = "held_by_backup";
+
+/// Fails while a backup of the table runs. With point-in-time restore, it waits until the writes
+/// before the call can be restored.
+pub(crate) async fn prepare(
+    admin: &Admin,
+    table: &Table,
+    deadline: Instant,
+) -> Result<(), api::Error> {
+    let (name, backups) = (&table.name, &table.features.backups);
+    let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 4;
+    let refusal = |message: String| {
+        api::Error::new(Reason::TableNotReady, message)
+            .with("table", name)
+            .with(HELD_BY_BACKUP, true)
+    };
+    for archive in backups.on_demand() {
+        // The archiver removes a complete backup from the features a moment later.
+        let is_complete = timeout_at(deadline, is_complete(admin, table, archive.id)).await;
+        if !matches!(is_complete, Ok(Ok(true))) && !mutant!(TableDeletedDuringBackup) {
+            let cluster = own_cluster(admin).unwrap_or(ClusterId(0));
+            let id = ArchiveId {
+                number: archive.id,
+                table: table.id,
+                cluster,
+            };
+            let arn = ::dynamodb::backup::arn(name, id, Region::default());
+            return Err(refusal(format!(
+                "a backup of table {name} is running: wait for it, or delete the backup {arn}"
+            )));
+        }
+    }
+    if let Some(archive) = backups.continuous()
+        && let Err(error) = continuous::flush(admin, table, archive.id, deadline).await
+    {
+        return Err(refusal(format!(
+            "table {name} is not deleted, because its latest writes could not be restored ({error}): try again, \
+             or turn point-in-time restore off with UpdateContinuousBackups"
+        )));
+    }
+    Ok(())
+}
+
+async fn is_complete(admin: &Admin, table: &Table, archive: u64) -> Result<bool, Error> {
+    Ok(!own_folder(admin, table.id, archive)?
+        .copies()
+        .await?
+        .complete
+        .is_empty())
+}
+
+/// Called once the deletion is certain. An older controller would not end the archive.
+pub(crate) async fn conclude(admin: &Admin, table: &Table) {
+    if table.features.backups.continuous().is_some() && has_older_process(admin, table).await {
+        continuous::note_end(admin, table, Ending::Deleted).await;
+    }
+}
+
+async fn has_older_process(admin: &Admin, table: &Table) -> bool {
+    if !table.shards.iter().all(|it| close::notes_rounds(admin, it)) {
+        return true;
+    }
+    let checked = admin.check_level(Level::LASTING_CLOSE, soon()).await;
+    checked.is_err_and(|error| error.reason == Reason::InvalidRequest)
+}
+
+/// Ends the continuous archive of a table that is being deleted, and so lets the deletion go on.
+pub(crate) async fn store_last_writes(admin: &Admin, table: &Table, archive: u64) {
+    let reporter = admin.reports.on_backups(table.id, Topic::LastWrites);
+    let waits = format!(
+        "its deletion waits until the backup store has its last writes, or `minidynamo backup disable {}` gives them up",
+        table.name
+    );
+    reporter.trouble(Some(waits.clone()));
+    let end = || async {
+        end_archive(admin, table, archive).await?;
+        record::remove_archive(admin, table.id, archive).await
+    };
+    reporter
+        .retry(|| end().map_err(|error| format!("{waits}: {error}")))
+        .await;
+}
+
+async fn end_archive(admin: &Admin, table: &Table, archive: u64) -> Result<(), Error> {
+    let folder = own_folder(admin, table.id, archive)?;
+    // After a recorded end, the replicas may be gone.
+    if folder
+        .end()
+        .await?
+        .is_some_and(|end| end.cause != Ending::TurnedOff)
+    {
+        return Ok(());
+    }
+    let lost = |reason: &str| warn!(table = %table.name, reason, "a deleted table's history lacks its last writes");
+    if let Some(left) = fork::left_behind(admin, &folder).await? {
+        lost(&fork::reason(left));
+        return Ok(());
+    }
+    let mut cause = Ending::Deleted;
+    // Older data nodes run no round once they are sealed.
+    if !has_older_process(admin, table).await && !mutant!(LastWritesLost) {
+        close::seal(admin, table.id).await?;
+        let deadline = soon() + admin.options.timing.backups.store_timeout;
+        match continuous::flush(admin, table, archive, deadline).await {
+            Ok(_) => {}
+            Err(Error::Broken(reason)) => {
+                lost(&reason);
+                cause = Ending::Broken(reason);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    let millis = admin.now_millis();
+    Ok(folder.write_end(End { millis, cause }).await?)
+}

@@ -1,0 +1,216 @@
+//! Keeps a cluster and its copy out of each other's archives.
+//!
+//! A cluster that was cloned or rolled back has the id and the archives of the original, but other
+//! writes. So rounds check the files that others have added. If the shards took no part in the round
+//! of such a file, the cluster takes a new id in the backup store and begins all archives again.
+//! The old folder then counts as another cluster's.
+
+use std::collections::BTreeSet;
+
+use backup::{Ending, FileName, Folder, Header};
+use coordination::CreateMode;
+use coordination::records::Record as _;
+use coordination::tree::Node;
+use futures::future::join;
+use model::{ArchiveId, Breakage, ClusterId, Timestamp};
+use tokio::time::{Instant, timeout_at};
+use tracing::warn;
+
+use super::close::{self, Answers};
+use super::{Error, own_cluster, record, repository};
+use crate::core::admin::Admin;
+use crate::core::background::shards::soon;
+use crate::core::directory::{read, unavailable};
+
+/// A check also covers this many earlier numbers, because a file may arrive late.
+const LOOK_BACK: u64 = 2;
+/// A directory with millions of files lists slowly. So a check rests this many times as long as its
+/// list took.
+const REST_FACTOR: u32 = 20;
+
+/// The cluster's ids in the backup store, oldest first. Empty until they are known.
+pub(super) fn ids(admin: &Admin) -> Vec<ClusterId> {
+    let snapshot = admin.directory.snapshot();
+    let first = admin.sessions.cluster().filter(|_| snapshot.complete);
+    first
+        .into_iter()
+        .chain(&snapshot.backup_ids)
+        .copied()
+        .collect()
+}
+
+/// Checks the change files that others add to one archive.
+#[derive(Default)]
+pub(super) struct Guard {
+    /// The next check begins with this number.
+    first: Option<u64>,
+    /// The files from that number on that need no check.
+    pub(super) known: BTreeSet<FileName>,
+    /// No check is needed before this time.
+    pub(super) rests_until: Option<Instant>,
+}
+
+impl Guard {
+    /// Fails if a file around the number `last` or beyond is not from this cluster. Returns the
+    /// numbers and the headers of the new ones.
+    pub(super) async fn check(
+        &mut self,
+        admin: &Admin,
+        folder: &Folder,
+        last: u64,
+        answers: &Answers,
+    ) -> Result<Vec<(u64, Header)>, Error> {
+        let (began, id, mut added) = (Instant::now(), folder.id, Vec::new());
+        if Some(began) < self.rests_until || mutant!(ForkUnnoticed) {
+            return Ok(added);
+        }
+        let next = last.saturating_sub(LOOK_BACK);
+        let (files, end) = join(
+            folder.change_files(*self.first.get_or_insert(next)),
+            folder.end(),
+        )
+        .await;
+        let rest =
+            (began.elapsed() * REST_FACTOR).min(admin.options.timing.backups.round_every / 2);
+        if end.is_ok_and(|end| end.is_some_and(|it| is_by_shard(&it.cause))) {
+            // A shard's archive stays broken. So if all go on, it was a shard of a copy.
+            let go_on =
+                |now: &Answers| now.lack.is_none() && now.bounds.keys().eq(answers.bounds.keys());
+            judge(admin, id, |now| go_on(now).then_some(false)).await?;
+        }
+        for (name, _) in files? {
+            if self.known.contains(&name) {
+                continue;
+            }
+            match folder.read_header(&name).await {
+                Ok(header) => {
+                    if is_own(&header, answers) != Some(true) {
+                        judge(admin, id, |now| is_own(&header, now)).await?;
+                    }
+                    added.push((name.number, header));
+                }
+                Err(error) if error.is_damage() => {}
+                Err(error) => return Err(error.into()),
+            }
+            self.known.insert(name);
+        }
+        self.known.retain(|it| it.number >= next);
+        (self.first, self.rests_until) = (Some(next), Some(began + rest));
+        Ok(added)
+    }
+}
+
+/// Asks the shards again, because a file may be newer than their last answers. Leaves the folder if
+/// it is not the cluster's own.
+async fn judge(
+    admin: &Admin,
+    id: ArchiveId,
+    is_own: impl Fn(&Answers) -> Option<bool>,
+) -> Result<(), Error> {
+    let answers = close::close(admin, id.table, id.number, Timestamp::ZERO).await?;
+    match is_own(&answers) {
+        Some(true) => Ok(()),
+        Some(false) => {
+            take_id(admin, id.cluster, ClusterId(rand::random())).await?;
+            Err(Error::Delayed(reason(id.cluster)))
+        }
+        None => Err(Error::Delayed(answers.lack.unwrap_or_else(|| {
+            "its shards can't tell yet whose files the archive has".to_owned()
+        }))),
+    }
+}
+
+fn is_by_shard(cause: &Ending) -> bool {
+    let breakages = [
+        Breakage::Recovered,
+        Breakage::Overflow,
+        Breakage::ClockReset,
+    ];
+    breakages
+        .iter()
+        .any(|it| *cause == Ending::Broken(it.to_string()))
+}
+
+/// Whether a file comes from the past of these shards. `None` if only other shards could tell.
+fn is_own(header: &Header, answers: &Answers) -> Option<bool> {
+    let mut bounds = answers.bounds.iter();
+    if bounds.any(|(source, it)| header.after.get(source) > Some(&it.last)) {
+        return Some(false);
+    }
+    let Some(origin) = &header.origin else {
+        return Some(true);
+    };
+    let knowing = answers
+        .rounds
+        .iter()
+        .filter(|it| it.contains(origin.round))
+        .count();
+    if origin.has_all_shards && knowing < answers.rounds.len() {
+        return Some(false);
+    }
+    (knowing > 0 || answers.has_all_rounds()).then_some(knowing > 0)
+}
+
+/// Why the archives in the folder of this id get no further changes.
+pub(super) fn reason(left: ClusterId) -> String {
+    format!(
+        "a copy of this cluster, or this cluster before a rollback, wrote to the same archives: \
+         they begin again, and `restore --from-cluster {left}` has the old ones"
+    )
+}
+
+/// The former id whose folder has this archive, if the current one lacks it.
+///
+/// If ZooKeeper has lost an id, the cluster takes that id again.
+pub(super) async fn left_behind(
+    admin: &Admin,
+    folder: &Folder,
+) -> Result<Option<ClusterId>, Error> {
+    let (id, ids) = (folder.id, ids(admin));
+    // A backup on demand begins without its file.
+    if ids.len() == 1 && !record::is_continuous(id.number) {
+        return Ok(None);
+    }
+    match folder.info().await {
+        Ok(None) => {}
+        Err(error) if !error.is_damage() => return Err(error.into()),
+        _ => return Ok(None),
+    }
+    let is_elsewhere = |cluster, table| cluster != id.cluster && table == id.table;
+    let others = repository(admin)?.archives(is_elsewhere).await?;
+    match others.into_iter().find(|it| it.number == id.number) {
+        Some(ArchiveId { cluster, .. }) if ids.contains(&cluster) => Ok(Some(cluster)),
+        Some(ArchiveId { cluster, .. }) => {
+            take_id(admin, id.cluster, cluster).await?;
+            Err(Error::Delayed(format!(
+                "its archive is in the folder {cluster}"
+            )))
+        }
+        None => Ok(None),
+    }
+}
+
+/// Replaces the cluster's id in the backup store, unless another router has done that.
+async fn take_id(admin: &Admin, old: ClusterId, new: ClusterId) -> Result<(), Error> {
+    let session = admin.sessions.connected()?;
+    let (mut record, version) = read::backup_ids(&*session.store)
+        .await
+        .map_err(unavailable)?;
+    if *record.ids.last().unwrap_or(&session.cluster) == old {
+        record.ids.push(new);
+        let (store, path, data) = (&session.store, Node::BackupIds.path(), record.encode());
+        let written = match version {
+            Some(version) => store.set(&path, data, version).await.map(drop),
+            None => store
+                .create(&path, data, CreateMode::Persistent)
+                .await
+                .map(drop),
+        };
+        written.map_err(unavailable)?;
+        warn!(%old, %new, "the cluster's backups go to another folder, because a copy of the cluster has written to the old one");
+    }
+    let mut changes = admin.directory.changes();
+    let taken = changes.wait_for(|_| own_cluster(admin).is_ok_and(|id| id != old));
+    drop(timeout_at(soon(), taken).await);
+    Ok(())
+}

@@ -1,0 +1,259 @@
+//! Begins and deletes backups on demand.
+//!
+//! The router that gets the call fixes the backup's time *T*. The [archiver](super::archiver)
+//! does the rest.
+//!
+//! 1. It adds an archive to each table, and waits until all shards log for it.
+//! 2. It closes the shards. *T* is the highest timestamp in their answers, so it is not below that
+//!    of any confirmed write.
+//! 3. It closes them at *T*, so that all later writes are above it. Then it records *T*.
+
+use ::dynamodb::backup::key;
+use backup::{Definition, Info};
+use futures::future::{join_all, try_join_all};
+use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableName, Timestamp};
+use tokio::time::{Instant, timeout, timeout_at};
+use tracing::warn;
+
+use super::catalog::{Backup, State};
+use super::{Error, close, own_cluster, own_folder, record, repository};
+use crate::core::admin::Admin;
+use crate::core::background::backoff::Backoff;
+use crate::core::tables::{A_MOMENT, describe};
+
+/// The most backups of one table that run at a time.
+const MAX_RUNNING: usize = 32;
+/// How many tables are asked at a time.
+const AT_ONCE: usize = 32;
+
+/// Begins a backup of each table. All have the same time, so they cut through no transaction.
+pub(crate) async fn create(
+    admin: &Admin,
+    tables: &[TableName],
+    name: &str,
+    deadline: Instant,
+) -> Result<Vec<Backup>, Error> {
+    for table in tables {
+        record::available(admin, table, deadline).await?;
+    }
+    repository(admin)?;
+    admin.check_level(Level::BACKUPS, deadline).await?;
+    // The rest of the time is for cleaning up.
+    let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 5;
+    let mut added = Vec::new();
+    let begun = async {
+        for some in tables.chunks(AT_ONCE) {
+            let results = join_all(some.iter().map(|table| add(admin, table, deadline))).await;
+            added.extend(results.iter().flatten().cloned());
+            results
+                .into_iter()
+                .try_for_each(|result| result.map(drop))?;
+        }
+        fix_time(admin, &added, name, deadline).await
+    };
+    let begun = begun.await;
+    if begun.is_err() {
+        // If this fails too, their archivers remove them later.
+        join_all(
+            added
+                .iter()
+                .map(|(table, id)| record::remove_archive(admin, table.id, *id)),
+        )
+        .await;
+    }
+    begun
+}
+
+async fn add(admin: &Admin, name: &TableName, deadline: Instant) -> Result<(Table, u64), Error> {
+    loop {
+        let entry = record::available(admin, name, deadline).await?;
+        let mut backups = entry.value.features.backups.clone();
+        if backups.on_demand().count() >= MAX_RUNNING {
+            return Err(Error::TooManyBackups(name.clone()));
+        }
+        let id = record::next_archive(admin, &entry.value, false).await?;
+        backups.archives.push(Archive {
+            id,
+            recovery_days: None,
+        });
+        if record::set(admin, &entry, (id, backups), deadline).await? {
+            return Ok((entry.value.clone(), id));
+        }
+    }
+}
+
+async fn fix_time(
+    admin: &Admin,
+    archives: &[(Table, u64)],
+    name: &str,
+    deadline: Instant,
+) -> Result<Vec<Backup>, Error> {
+    // The first `Close` only waits for the shards. An answer must not precede the start of the
+    // archive in another shard, because it would miss the transactions in between.
+    close_all(admin, archives, Timestamp::ZERO, deadline).await?;
+    let now = Timestamp::from_millis(admin.now_millis());
+    let highest = close_all(admin, archives, now, deadline).await?;
+    let time = if mutant!(TimeBelowHighest) {
+        now
+    } else {
+        highest
+    };
+    if !mutant!(AnswerBeforeClose) {
+        close_all(admin, archives, time, deadline).await?;
+    }
+    let sizes = describe::sizes(admin, archives.iter().map(|(table, _)| table).collect()).await;
+    let size = |table: &Table| sizes.get(&table.id).copied().unwrap_or_default();
+    let mut backups = Vec::new();
+    for some in archives.chunks(AT_ONCE) {
+        let written = try_join_all(
+            some.iter()
+                .map(|(table, id)| write_info(admin, (table, size(table)), *id, name, time)),
+        );
+        let late = |_| Error::Delayed("the backup store does not answer in time".to_owned());
+        backups.extend(timeout_at(deadline, written).await.map_err(late)??);
+    }
+    Ok(backups)
+}
+
+async fn write_info(
+    admin: &Admin,
+    (table, (items, bytes)): (&Table, (u64, u64)),
+    id: u64,
+    name: &str,
+    time: Timestamp,
+) -> Result<Backup, Error> {
+    let folder = own_folder(admin, table.id, id)?;
+    let info = Info {
+        table: Definition::of(table),
+        items,
+        bytes,
+        name: Some(name.to_owned()),
+        time: Some(time),
+        sources: table.shards.iter().map(|shard| shard.number).collect(),
+        gap: None,
+    };
+    folder.write_info(&info).await?;
+    Ok(Backup {
+        id: folder.id,
+        info,
+        state: State::Creating { copied_items: 0 },
+    })
+}
+
+/// Closes all shards of the tables at a time. Returns their highest timestamp.
+async fn close_all(
+    admin: &Admin,
+    archives: &[(Table, u64)],
+    time: Timestamp,
+    deadline: Instant,
+) -> Result<Timestamp, Error> {
+    let mut highest = time;
+    for some in archives.chunks(AT_ONCE) {
+        let closed = try_join_all(
+            some.iter()
+                .map(|(table, id)| close(admin, table, *id, time, deadline)),
+        );
+        highest = closed.await?.into_iter().fold(highest, Timestamp::max);
+    }
+    Ok(highest)
+}
+
+async fn close(
+    admin: &Admin,
+    table: &Table,
+    archive: u64,
+    time: Timestamp,
+    deadline: Instant,
+) -> Result<Timestamp, Error> {
+    let (mut backoff, mut waits_for) = (Backoff::new(), "its shards do not answer".to_owned());
+    let closed = async {
+        loop {
+            let answers = close::close(admin, table.id, archive, time).await?;
+            match answers.objection(admin.now_millis()).or(answers.refusal()) {
+                Some(objection) => waits_for = objection,
+                None => return Ok(answers.highest()),
+            }
+            backoff.pause().await;
+        }
+    };
+    let closed = timeout_at(deadline, closed).await;
+    closed.unwrap_or_else(|_| {
+        Err(Error::Delayed(format!(
+            "table {} can't be backed up now: {waits_for}",
+            table.name
+        )))
+    })
+}
+
+/// Stops the table's backup with this [`key`], if it is running. This needs no backup store.
+pub(crate) async fn cancel(
+    admin: &Admin,
+    table: &TableName,
+    wanted: (u64, u32),
+    deadline: Instant,
+) -> Result<(), Error> {
+    let cluster = own_cluster(admin)?;
+    let running = |table: &Table| {
+        let id = |archive: &Archive| ArchiveId {
+            number: archive.id,
+            table: table.id,
+            cluster,
+        };
+        table
+            .features
+            .backups
+            .on_demand()
+            .find(|it| key(id(it)) == wanted)
+            .copied()
+    };
+    match record::cancel(admin, table, running, deadline).await {
+        Ok(_) | Err(Error::TableNotFound(_) | Error::TableInUse(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Removes a backup that is not running, or an archive that has ended.
+pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> {
+    let (id, folder) = (backup.id, repository(admin)?.folder(backup.id));
+    let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
+    // A history under this cluster's id may be that of a copy.
+    if let State::Continuous(history) = &backup.state
+        && history.end.is_none()
+        && (*history.window.end() > since || folder.is_written_since(None, since).await?)
+    {
+        let cluster = id.cluster;
+        return Err(Error::BackupInUse(format!(
+            "cluster {cluster} may still write this history: turn it off there, or wait ten minutes if that cluster is gone"
+        )));
+    }
+    let restores = |table: &Table| {
+        let loading = table
+            .features
+            .backups
+            .loading
+            .as_ref()
+            .filter(|it| it.failure.is_none());
+        loading
+            .is_some_and(|it| matches!(it.from, LoadFrom::Archive { archive, .. } if archive == id))
+    };
+    let target = admin
+        .directory
+        .snapshot()
+        .tables()
+        .map(|it| &it.value)
+        .find(|it| restores(it))
+        .map(|it| it.name.clone());
+    if let Some(target) = target {
+        return Err(Error::BackupInUse(format!(
+            "the backup is being restored to table {target}"
+        )));
+    }
+    folder.withdraw().await?;
+    let purged = tokio::spawn(async move {
+        if let Err(error) = folder.purge().await {
+            warn!(archive = %id, %error, "the files of a deleted backup are still in the backup store");
+        }
+    });
+    drop(timeout(A_MOMENT, purged).await);
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! Changes the archives and the mark `loading` in a table's record. The controller then brings them
+//! to the shards, like all features.
+
+use std::sync::Arc;
+
+use model::{Archive, Backups, Table, TableId, TableName, TableState};
+use tokio::time::Instant;
+
+use super::Error;
+use crate::core::admin::Admin;
+use crate::core::background::shards::{current, has_shards, soon};
+use crate::core::directory::TableEntry;
+use crate::core::tables::settings;
+
+/// The latest record of a table that serves clients.
+pub(super) async fn available(
+    admin: &Admin,
+    name: &TableName,
+    deadline: Instant,
+) -> Result<Arc<TableEntry>, Error> {
+    available_or(admin, name, |_| false, deadline).await
+}
+
+async fn available_or(
+    admin: &Admin,
+    name: &TableName,
+    also: fn(&Table) -> bool,
+    deadline: Instant,
+) -> Result<Arc<TableEntry>, Error> {
+    let entry = admin.directory.look_up(name.clone(), deadline).await?;
+    let entry = entry.filter(|entry| !entry.value.is_hidden());
+    let entry = entry.ok_or_else(|| Error::TableNotFound(name.clone()))?;
+    if entry.value.state == TableState::Available || also(&entry.value) {
+        return Ok(entry);
+    }
+    Err(Error::TableInUse(name.clone()))
+}
+
+/// The version for a change of the features. It must not replace one that ZooKeeper has lost: the
+/// controller gets that back from the shards.
+pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Error> {
+    // Sealed shards get no features.
+    if table.state == TableState::Deleting {
+        return Ok(table.features.version);
+    }
+    if admin.has_lost_features(table, soon()).await? {
+        let name = &table.name;
+        return Err(Error::Delayed(format!(
+            "the features of table {name} are changing: try again"
+        )));
+    }
+    Ok(table.features.next_version(admin.now_millis()))
+}
+
+/// The id for a new archive: even for a continuous one, and otherwise odd. A continuous archive gets
+/// its `archive.json` before its id is certain, and that file must not replace a backup's.
+pub(super) async fn next_archive(
+    admin: &Admin,
+    table: &Table,
+    continuous: bool,
+) -> Result<u64, Error> {
+    let version = next_version(admin, table).await?;
+    Ok(version + u64::from(is_continuous(version) != continuous))
+}
+
+/// What [`next_archive`] has made this id for.
+pub(super) fn is_continuous(archive: u64) -> bool {
+    archive.is_multiple_of(2)
+}
+
+/// Records new archives. Returns false if the table has changed since it was read.
+pub(super) async fn set(
+    admin: &Admin,
+    entry: &TableEntry,
+    (version, backups): (u64, Backups),
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let mut next = entry.value.clone();
+    (next.features.version, next.features.backups) = (version, backups);
+    let changed = settings::change(admin, entry, next, deadline).await?;
+    // What follows must find the change in the directory.
+    drop(
+        admin
+            .directory
+            .look_up(entry.value.name.clone(), deadline)
+            .await,
+    );
+    Ok(changed.is_some())
+}
+
+/// Applies `edit` to the table with this id, if that still exists.
+pub(crate) async fn edit(
+    admin: &Admin,
+    id: TableId,
+    edit: impl Fn(&mut Backups),
+) -> Result<(), Error> {
+    let Ok(known) = current(admin, id) else {
+        return Ok(());
+    };
+    loop {
+        let entry = admin
+            .directory
+            .look_up(known.value.name.clone(), soon())
+            .await?;
+        let is_alive = |it: &Arc<TableEntry>| it.value.id == id && has_shards(&it.value);
+        let Some(entry) = entry.filter(is_alive) else {
+            return Ok(());
+        };
+        let before = &entry.value.features.backups;
+        let mut backups = before.clone();
+        edit(&mut backups);
+        if backups == *before {
+            return Ok(());
+        }
+        // Shards need not know why a load has failed.
+        let is_news = backups.archives != before.archives || backups.loading.is_none();
+        let version = if is_news {
+            next_version(admin, &entry.value).await?
+        } else {
+            entry.value.features.version
+        };
+        if set(admin, &entry, (version, backups), soon()).await? {
+            return Ok(());
+        }
+    }
+}
+
+/// Makes the shards stop logging for an archive.
+pub(super) async fn remove_archive(
+    admin: &Admin,
+    table: TableId,
+    archive: u64,
+) -> Result<(), Error> {
+    edit(admin, table, |backups| {
+        backups.archives.retain(|it| it.id != archive);
+    })
+    .await
+}
+
+/// [`remove_archive`] on a user's request. It works without the shards, so that every table can be
+/// deleted. Returns the table if it had an archive that `chooses` takes.
+pub(super) async fn cancel(
+    admin: &Admin,
+    name: &TableName,
+    chooses: impl Fn(&Table) -> Option<Archive>,
+    deadline: Instant,
+) -> Result<Option<Arc<TableEntry>>, Error> {
+    loop {
+        let entry = available_or(admin, name, Table::stores_last_writes, deadline).await?;
+        let table = &entry.value;
+        let Some(archive) = chooses(table) else {
+            return Ok(None);
+        };
+        let mut backups = table.features.backups.clone();
+        backups.archives.retain(|it| *it != archive);
+        let version = match next_version(admin, table).await {
+            Err(Error::Database(_)) => table.features.next_version(admin.now_millis()),
+            version => version?,
+        };
+        if set(admin, &entry, (version, backups), deadline).await? {
+            return Ok(Some(entry));
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! Begins a restore: chooses an archive, a copy and a time, and creates a table with the mark
+//! `loading`. The table's router then [fills](super::load) it.
+
+use std::ops::RangeInclusive;
+
+use ::dynamodb::time::utc;
+use backup::{Definition, Ending, Folder, Timeline};
+use model::table::default_shape;
+use model::{
+    ArchiveId, Backups, Features, GlobalIndex, Level, LoadFrom, Loading, Table, TableName,
+    TableSettings, TableState, Timestamp, limits,
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::catalog::{self, Backup, State};
+use super::round::Writer;
+use super::{Error, continuous, fork, own_cluster, own_folder, period_start, repository};
+use crate::core::admin::Admin;
+use crate::core::background::shards::{has_shards, soon};
+use crate::core::tables::create::{self, NewTable};
+use crate::core::tables::{A_MOMENT, Wait};
+
+/// A restored table gets at least one shard for this many bytes.
+const SHARD_BYTES: u64 = 1 << 30;
+
+/// What a restore loads.
+#[derive(Debug, Clone)]
+pub(crate) struct Point {
+    pub(crate) archive: ArchiveId,
+    pub(crate) copy: u64,
+    pub(crate) time: Timestamp,
+    /// The newest definition of the table that is known.
+    pub(crate) table: Definition,
+    /// The numbers of the copy.
+    pub(crate) items: u64,
+    bytes: u64,
+}
+
+/// The content of a backup. Only a continuous archive takes a time `at`, and has its newest moment
+/// as the default.
+pub(crate) async fn of_backup(
+    admin: &Admin,
+    backup: &Backup,
+    at: Option<u64>,
+) -> Result<Point, Error> {
+    let folder = repository(admin)?.folder(backup.id);
+    match (&backup.state, backup.info.time) {
+        (State::Creating { .. }, _) if backup.id.cluster != own_cluster(admin)? => {
+            let lack = folder.lacks_copy(&folder.copies().await?);
+            Err(Error::BackupInUse(format!(
+                "the backup's cluster has not completed it: {lack}"
+            )))
+        }
+        (State::Creating { .. }, _) => Err(Error::BackupInUse(
+            "the backup is still being created".to_owned(),
+        )),
+        (State::Failed(reason), _) => Err(Error::Broken(format!(
+            "the backup can't be restored: {reason}"
+        ))),
+        (State::Continuous(history), _) => {
+            let timeline = Timeline::read_for(&folder, at).await?;
+            in_timeline(
+                &folder,
+                &timeline,
+                &history.window,
+                at,
+                history.table.clone(),
+            )
+        }
+        (State::Available { .. }, Some(time)) if at.is_none() => {
+            let copies = folder.copies().await?;
+            let (copy, manifest) = copies
+                .serving(Timestamp(u64::MAX))
+                .ok_or_else(|| folder.lacks_copy(&copies))?;
+            Ok(Point {
+                archive: backup.id,
+                copy: *copy,
+                time,
+                table: backup.info.table.clone(),
+                items: manifest.items,
+                bytes: manifest.bytes,
+            })
+        }
+        (State::Available { .. }, _) => Err(Error::InvalidTime(
+            "a backup on demand has only one time".to_owned(),
+        )),
+    }
+}
+
+/// A table at the end of the millisecond `at`, or with all writes that were confirmed before the
+/// call. The time may also be in an earlier archive of this name, such as that of a deleted table.
+pub(crate) async fn at_time(
+    admin: &Admin,
+    name: &TableName,
+    at: Option<u64>,
+    deadline: Instant,
+) -> Result<Point, Error> {
+    let mut entry = admin.directory.look_up(name.clone(), deadline).await?;
+    if let Some(id) = entry
+        .as_ref()
+        .filter(|it| it.value.stores_last_writes())
+        .map(|it| it.value.id)
+    {
+        // The shards are about to go, so a round could fail.
+        let mut changes = admin.directory.changes();
+        let now = || admin.directory.snapshot().by_id(id).cloned();
+        let stored = changes.wait_for(|_| now().is_none_or(|it| !it.value.stores_last_writes()));
+        drop(timeout_at(deadline.min(soon()), stored).await);
+        entry = now();
+    }
+    let entry = entry.filter(|it| !it.value.is_hidden() && has_shards(&it.value));
+    let mut refusal = match &entry {
+        None if admin.options.backup_store.is_none() => {
+            return Err(Error::TableNotFound(name.clone()));
+        }
+        None => Error::TableNotFound(name.clone()),
+        Some(entry) => match of_table(admin, &entry.value, at, deadline).await {
+            Err(refusal @ Error::InvalidTime(_)) if at.is_some() => refusal,
+            found => return found,
+        },
+    };
+    for backup in catalog::histories(admin, name).await? {
+        if let (None, State::Continuous(history)) = (at, &backup.state)
+            && let Some(Ending::Broken(reason)) = history.end.as_ref().map(|it| &it.cause)
+        {
+            let latest = utc(*history.window.end());
+            return Err(Error::InvalidTime(format!(
+                "the history of table {name} lacks its last writes, because {reason}: restore to {latest} or earlier"
+            )));
+        }
+        match of_backup(admin, &backup, at).await {
+            Err(error @ Error::InvalidTime(_)) if matches!(refusal, Error::TableNotFound(_)) => {
+                refusal = error;
+            }
+            Err(Error::InvalidTime(_)) => {}
+            found => return found,
+        }
+    }
+    Err(refusal)
+}
+
+async fn of_table(
+    admin: &Admin,
+    table: &Table,
+    mut at: Option<u64>,
+    deadline: Instant,
+) -> Result<Point, Error> {
+    let archive = table.features.backups.continuous();
+    let archive = archive.ok_or_else(|| Error::TurnedOff(table.name.clone()))?;
+    let folder = own_folder(admin, table.id, archive.id)?;
+    let mut timeline = Timeline::read_for(&folder, at).await?;
+    let start = period_start(admin, archive.recovery_days.unwrap_or_default());
+    let mut window = timeline.window(start);
+    let is_later = |at: u64| window.as_ref().map_or(archive.id, |it| *it.end()) < at;
+    // Another clock may be a little ahead. The round then tells whether that time has come.
+    let is_near = |at: u64| {
+        at <= admin
+            .now_millis()
+            .saturating_add(limits::MAX_CLOCK_AHEAD_MILLIS)
+    };
+    if at.is_none_or(|at| is_later(at) && is_near(at)) {
+        let soon = deadline - deadline.saturating_duration_since(Instant::now()) / 4;
+        let latest = continuous::flush(admin, table, archive.id, soon)
+            .await
+            .map_err(|error| {
+                Error::Delayed(format!(
+                    "the latest writes to table {} can't be restored now: {error}",
+                    table.name
+                ))
+            })?;
+        at = at.or(Some(latest));
+        timeline = Timeline::read_for(&folder, at).await?;
+        window = timeline
+            .window(start)
+            .map(|it| *it.start()..=latest.max(*it.end()));
+    } else {
+        refuse_fork(admin, &folder, &timeline, deadline).await?;
+    }
+    let Some(window) = window else {
+        let damage = timeline
+            .damage
+            .or(timeline.copies.damage.into_iter().next());
+        let incomplete = || {
+            Error::InvalidTime(format!(
+                "the first copy of table {} is not complete yet",
+                table.name
+            ))
+        };
+        return Err(damage.map_or_else(incomplete, Error::from));
+    };
+    in_timeline(&folder, &timeline, &window, at, Definition::of(table))
+}
+
+/// The newest times may come from a copy of the cluster, until a round notices that. A table whose
+/// shards are lost must be restored all the same.
+async fn refuse_fork(
+    admin: &Admin,
+    folder: &Folder,
+    timeline: &Timeline,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let origin = timeline.newest.as_ref().and_then(|it| it.origin.as_ref());
+    if origin.is_some_and(|it| !admin.shared.round_ids.is_own(it.round)) {
+        let mut writer = Writer::new(admin, folder.clone());
+        let patience = deadline.saturating_duration_since(Instant::now()) / 4;
+        drop(tokio::time::timeout(patience, writer.round(Timestamp::ZERO)).await);
+    }
+    if own_cluster(admin)? == folder.id.cluster {
+        return Ok(());
+    }
+    Err(Error::InvalidTime(fork::reason(folder.id.cluster)))
+}
+
+fn in_timeline(
+    folder: &Folder,
+    timeline: &Timeline,
+    window: &RangeInclusive<u64>,
+    at: Option<u64>,
+    table: Definition,
+) -> Result<Point, Error> {
+    let latest = utc(*window.end());
+    if let Some(damage) = timeline
+        .damage
+        .as_ref()
+        .filter(|_| at.is_none_or(|at| at > *window.end()))
+    {
+        return Err(Error::Broken(format!(
+            "{damage}: restore to {latest} or earlier"
+        )));
+    }
+    let at = at.unwrap_or(*window.end());
+    let time = Timestamp::end_of_millis(at);
+    let Some((copy, manifest)) = timeline
+        .copies
+        .serving(time)
+        .filter(|_| window.contains(&at))
+    else {
+        if let Some(damage) = timeline
+            .copies
+            .damage
+            .first()
+            .filter(|_| at < *window.start())
+        {
+            return Err(damage.clone().into());
+        }
+        let (name, earliest) = (&table.name, utc(*window.start()));
+        return Err(Error::InvalidTime(format!(
+            "table {name} can be restored to times from {earliest} to {latest}"
+        )));
+    };
+    Ok(Point {
+        archive: folder.id,
+        copy: *copy,
+        time,
+        table,
+        items: manifest.items,
+        bytes: manifest.bytes,
+    })
+}
+
+/// Creates the table of a restore, with these settings and the indexes of these features. It never
+/// replaces a table. Returns the table as it was recorded. A small one serves by then.
+pub(crate) async fn begin(
+    admin: &Admin,
+    point: &Point,
+    (name, settings, features): (TableName, TableSettings, Features),
+    deadline: Instant,
+) -> Result<Table, Error> {
+    let nodes = admin.directory.snapshot().live.len();
+    let for_size = point
+        .bytes
+        .div_ceil(SHARD_BYTES)
+        .min(limits::MAX_SHARDS.into()) as u32;
+    // A table from a smaller cluster should still use all nodes of this one.
+    let is_foreign = point.archive.cluster != own_cluster(admin)?;
+    let has_default = admin
+        .options
+        .dynamodb
+        .as_ref()
+        .is_some_and(|it| it.default_shards.is_some());
+    let for_nodes = if is_foreign && !has_default {
+        default_shape(nodes, nodes).0
+    } else {
+        1
+    };
+    let replicas = point.table.replicas;
+    let table = NewTable {
+        id: None,
+        name,
+        shards: Some(
+            point
+                .table
+                .shards
+                .max(for_size)
+                .max(for_nodes)
+                .min(limits::MAX_SHARDS),
+        ),
+        replicas: Some(replicas)
+            .filter(|it| limits::REPLICAS.contains(it) && *it as usize <= nodes),
+        settings,
+        features,
+    };
+    let from = LoadFrom::Archive {
+        archive: point.archive,
+        copy: point.copy,
+        time: point.time,
+    };
+    let table = create_loading(admin, table, from, deadline).await?;
+    let mut changes = admin.directory.changes();
+    drop(admin.directory.look_up(table.name.clone(), deadline).await);
+    let has_ended = |now: &Table| {
+        now.state != TableState::Creating
+            || now
+                .features
+                .backups
+                .loading
+                .as_ref()
+                .is_some_and(|it| it.failure.is_some())
+    };
+    let ended = changes.wait_for(|_| {
+        admin
+            .directory
+            .snapshot()
+            .by_id(table.id)
+            .is_none_or(|it| has_ended(&it.value))
+    });
+    drop(timeout_at(deadline.min(Instant::now() + A_MOMENT), ended).await);
+    Ok(table)
+}
+
+/// Records a table that a router must fill before it serves. Of its features, only the
+/// indexes count. The global ones are built afterwards.
+pub(crate) async fn create_loading(
+    admin: &Admin,
+    mut table: NewTable,
+    from: LoadFrom,
+    deadline: Instant,
+) -> Result<Table, Error> {
+    let level = table.features.level().max(Level::BACKUPS);
+    admin.check_level(level, deadline).await?;
+    let empty = |global: GlobalIndex| GlobalIndex {
+        index: global.index,
+        serving: None,
+        building: None,
+        is_damaged: false,
+    };
+    table.features = Features {
+        version: admin.now_millis().max(1),
+        local: table.features.local,
+        global: table.features.global.into_iter().map(empty).collect(),
+        backups: Backups {
+            archives: Vec::new(),
+            loading: Some(Loading {
+                from,
+                failure: None,
+            }),
+        },
+        ..Features::default()
+    };
+    Ok(create::create(admin, &table, Wait::No, deadline).await?)
+}

@@ -1,0 +1,397 @@
+//! A *round* moves the new changes of a table's shards to an archive.
+//!
+//! 1. It closes all shards at a time, and checks that no [copy](super::fork) of the cluster writes.
+//! 2. It reads their changes, up to the positions in their answers.
+//! 3. It writes them as change files. The last one names the lowest resolved time of all shards.
+//! 4. Only then it lets the shards trim these changes.
+//!
+//! Several routers may run rounds at once. Each one continues only from positions that it has seen
+//! in the store, under a number above all that it has seen. So the files never have a gap.
+//!
+//! A restore loads the sources of one file in any order. But the upper child of a split is a new
+//! source, whose changes must follow its parent's. So it *enters* by a file that has none of its
+//! changes, after the round has read its predecessor to the end.
+
+use std::collections::BTreeSet;
+
+use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
+use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp, split};
+use tokio::sync::SemaphorePermit;
+
+use super::Error;
+use super::close::{self, Answers};
+use super::fork::Guard;
+use crate::core::admin::Admin;
+use crate::core::background::{changes, shards};
+
+/// A transaction that holds the resolved time back for this long is reported, in milliseconds.
+const STUCK_MILLIS: u64 = 30_000;
+/// What a line needs in memory besides its key and its item, in bytes.
+const LINE_BYTES: usize = 200;
+
+/// Writes the change files of one archive. A round may be dropped at any moment.
+pub(super) struct Writer<'a> {
+    admin: &'a Admin,
+    folder: Folder,
+    guard: Guard,
+    /// The store has the changes up to these positions.
+    stored: Positions,
+    /// The highest number of a change file that it knows. `None` until it has looked.
+    number: Option<u64>,
+    /// The highest resolved time in the files that it knows. Each new file names at least this one,
+    /// because readers look only at the last files, and a delayed round has an old time.
+    resolved: Option<Timestamp>,
+}
+
+/// The result of a round.
+pub(super) struct Round {
+    /// `None` unless all shards have answered, and all their changes are stored.
+    pub(super) complete: Option<Complete>,
+    /// Why the resolved time does not advance.
+    pub(super) trouble: Option<String>,
+    /// The size of the changes that it has stored.
+    pub(super) bytes: usize,
+}
+
+pub(super) struct Complete {
+    /// No write that was applied before the round has a higher timestamp.
+    pub(super) highest: Timestamp,
+    pub(super) resolved: Timestamp,
+    /// The positions at which the archive began.
+    pub(super) start: Positions,
+    /// The positions after the round.
+    pub(super) stored: Positions,
+    /// The number of the last change file.
+    pub(super) number: u64,
+}
+
+/// The changes for the next file.
+#[derive(Default)]
+struct Pending {
+    lines: Vec<ChangeLine>,
+    bytes: usize,
+    after: Positions,
+}
+
+/// What a round has read so far.
+#[derive(Default)]
+struct Reading<'a> {
+    pending: Pending,
+    /// The size of the changes in the round's earlier files.
+    bytes: usize,
+    /// The sources that were read to the end.
+    done: BTreeSet<u32>,
+    /// Why another source was not.
+    failure: Option<String>,
+    permit: Option<SemaphorePermit<'a>>,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(admin: &'a Admin, folder: Folder) -> Self {
+        Self {
+            admin,
+            folder,
+            guard: Guard::default(),
+            stored: Positions::new(),
+            number: None,
+            resolved: None,
+        }
+    }
+
+    /// Runs a round that closes the shards now, or at `least` if that is later.
+    pub(super) async fn round(&mut self, least: Timestamp) -> Result<Round, Error> {
+        let (admin, id) = (self.admin, self.folder.id);
+        let Some(info) = self.folder.info().await? else {
+            return Err(Error::Delayed(format!(
+                "the backup store has no file {id}/archive.json: give all routers the same --backup-store. \
+                 If the file is lost, run `minidynamo backup enable` again"
+            )));
+        };
+        let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
+        let answers = close::close(admin, id.table, id.number, time).await?;
+        let first = first_sources(&info, &answers)?;
+        if self.number.is_none() || self.lacks_settled(&answers).is_some() {
+            self.guard.rests_until = None;
+            self.find_stored(&answers).await?;
+        }
+        let newest = self.number.unwrap_or_default();
+        for (number, header) in self
+            .guard
+            .check(admin, &self.folder, newest, &answers)
+            .await?
+        {
+            self.number = self.number.max(Some(number));
+            self.learn(&header);
+        }
+        for (source, start) in first {
+            self.stored.entry(source).or_insert(start);
+        }
+        let objection = answers.objection(admin.now_millis());
+        let Reading {
+            pending,
+            mut bytes,
+            failure,
+            permit,
+            ..
+        } = self.read_all(&info, &answers).await?;
+        let objection = failure.or(objection);
+        let lowest = answers.bounds.values().min_by_key(|it| it.resolved);
+        let resolved = lowest.map(|it| it.resolved).filter(|_| objection.is_none());
+        bytes += pending.bytes;
+        if !pending.after.is_empty() || (resolved.is_some() && info.time.is_none()) {
+            self.store(pending, resolved, &answers).await?;
+        }
+        drop(permit);
+        let unsettled = answers
+            .bounds
+            .iter()
+            .filter(|(source, it)| self.stored.get(source) > Some(&it.settled));
+        self.settle(unsettled.map(|(source, _)| *source).collect())
+            .await;
+        Ok(Round {
+            complete: resolved.map(|resolved| Complete {
+                highest: answers.highest(),
+                resolved,
+                start: answers
+                    .bounds
+                    .iter()
+                    .map(|(source, it)| (*source, it.start))
+                    .collect(),
+                stored: self.stored.clone(),
+                number: self.number.unwrap_or_default(),
+            }),
+            trouble: objection
+                .or(answers.refusal())
+                .or_else(|| lowest.and_then(|it| stuck(it, time))),
+            bytes,
+        })
+    }
+
+    /// Reads the sources that the files name. Then lets new ones enter, and reads those.
+    async fn read_all(&mut self, info: &Info, answers: &Answers) -> Result<Reading<'a>, Error> {
+        let (mut reading, mut sources) = (Reading::default(), answers.bounds.iter());
+        if sources.any(|(source, it)| self.stored.get(source) < Some(&it.last)) {
+            reading.permit = self.admin.shared.rounds.acquire().await.ok();
+        }
+        let (mut next, mut new): (Vec<_>, Vec<_>) = (answers.bounds.clone().into_iter())
+            .partition(|(source, _)| self.stored.contains_key(source));
+        loop {
+            for source in next {
+                self.read(source, &mut reading, info, answers).await?;
+            }
+            (next, new) = new.into_iter().partition(|(source, _)| {
+                changes::predecessor(*source).is_none_or(|it| reading.done.contains(&it))
+            });
+            if next.is_empty() {
+                break;
+            }
+            let starts = next.iter().map(|(source, it)| (*source, it.start));
+            reading.pending.after.extend(starts);
+            if !mutant!(SourceEntersWithChanges) {
+                self.end_file(&mut reading, answers).await?;
+            }
+        }
+        if let Some((source, _)) = new.first() {
+            let lack = || format!("the changes before those of shard {source} are not stored yet");
+            let lack = answers.lack.clone().unwrap_or_else(lack);
+            reading.failure.get_or_insert(lack);
+        }
+        Ok(reading)
+    }
+
+    /// Reads a source, and stores each file that gets full. Fails only if the store does.
+    async fn read(
+        &mut self,
+        (source, bounds): (u32, Bounds),
+        reading: &mut Reading<'a>,
+        info: &Info,
+        answers: &Answers,
+    ) -> Result<(), Error> {
+        let (admin, table) = (self.admin, self.folder.id.table);
+        let mut after = self.stored.get(&source).copied().unwrap_or(bounds.start);
+        while after < bounds.last {
+            let changes = match changes::read(admin, table, source, (after, bounds.last)).await {
+                Ok(changes) => changes,
+                Err(_) if mutant!(ResolvedDespiteUnread) => break,
+                Err(error) => {
+                    reading.failure = Some(error.to_string());
+                    return Ok(());
+                }
+            };
+            for (position, change) in changes {
+                after = position;
+                reading.pending.add(line(info, source, position, change));
+            }
+            reading.pending.after.insert(source, after);
+            if reading.pending.bytes >= admin.options.timing.backups.file_bytes {
+                self.end_file(reading, answers).await?;
+            }
+        }
+        reading.done.insert(source);
+        Ok(())
+    }
+
+    /// Stores a file that is not the round's last one.
+    async fn end_file(
+        &mut self,
+        reading: &mut Reading<'a>,
+        answers: &Answers,
+    ) -> Result<(), Error> {
+        let pending = std::mem::take(&mut reading.pending);
+        reading.bytes += pending.bytes;
+        let sources = pending.after.keys().copied().collect();
+        self.store(pending, None, answers).await?;
+        // A long backlog must not keep other archives waiting.
+        reading.permit = None;
+        self.settle(sources).await;
+        reading.permit = self.admin.shared.rounds.acquire().await.ok();
+        Ok(())
+    }
+
+    /// A source that has settled changes which this writer has not seen in the store.
+    fn lacks_settled(&self, answers: &Answers) -> Option<u32> {
+        let lacks = |(source, it): &(&u32, &Bounds)| {
+            *self.stored.get(source).unwrap_or(&it.start) < it.settled
+        };
+        answers.bounds.iter().find(lacks).map(|(source, _)| *source)
+    }
+
+    /// Reads the newest change files, until it has seen all that the shards have settled.
+    async fn find_stored(&mut self, answers: &Answers) -> Result<(), Error> {
+        let Timeline { copies, newest, .. } = Timeline::read(&self.folder).await?;
+        let recent = copies.complete.last().map_or(0, |(_, it)| it.first_change);
+        let (mut number, mut damage) = (self.number.unwrap_or_default(), None);
+        for first in [recent, 0] {
+            let files = self.folder.change_files(first).await?;
+            number = files
+                .last()
+                .map_or(number, |(name, _)| name.number.max(number));
+            // The number must be known before the positions, in case this future is dropped.
+            self.number = Some(number);
+            if let Some(header) = &newest {
+                self.learn(header);
+            }
+            for (name, _) in files.iter().rev() {
+                match self.folder.read_header(name).await {
+                    Ok(header) => self.learn(&header),
+                    Err(error) if error.is_damage() => damage = Some(error),
+                    Err(error) => return Err(error.into()),
+                }
+                if self.lacks_settled(answers).is_none() {
+                    return Ok(());
+                }
+            }
+        }
+        match (self.lacks_settled(answers), damage) {
+            (None, _) => Ok(()),
+            (Some(_), Some(damage)) => Err(Error::Broken(damage.to_string())),
+            (Some(shard), None) => Err(Error::Broken(format!(
+                "the backup store has lost changes of shard {shard}"
+            ))),
+        }
+    }
+
+    fn learn(&mut self, stored: &Header) {
+        stored.advance(&mut self.stored);
+        self.resolved = self.resolved.max(stored.resolved);
+    }
+
+    async fn store(
+        &mut self,
+        pending: Pending,
+        resolved: Option<Timestamp>,
+        answers: &Answers,
+    ) -> Result<(), Error> {
+        let id = self.folder.id;
+        let entry = shards::current(self.admin, id.table)?;
+        let mut after = self.stored.clone();
+        after.extend(&pending.after);
+        let resolved = resolved.max(self.resolved);
+        let header = Header {
+            table: Definition::of(&entry.value),
+            before: self.stored.clone(),
+            after: after.clone(),
+            resolved,
+            origin: answers.origin(),
+        };
+        if mutant!(SettleBeforeUpload) {
+            self.stored = after.clone();
+            self.settle(pending.after.into_keys().collect()).await;
+        }
+        // A write that fails may still store its file, so the next round must look again.
+        let number = self.number.take().unwrap_or_default() + 1;
+        let name = self
+            .folder
+            .write_changes(number, header, pending.lines)
+            .await?;
+        self.guard.known.insert(name);
+        (self.stored, self.number, self.resolved) = (after, Some(number), resolved);
+        Ok(())
+    }
+
+    /// Lets shards trim what is stored. If that fails, the next round repeats it.
+    async fn settle(&self, sources: Vec<u32>) {
+        let id = self.folder.id;
+        let stored = |source| Some((source, *self.stored.get(&source)?));
+        let positions = sources.into_iter().filter_map(stored).collect();
+        changes::settle(self.admin, id.table, Archive::feed(id.number), positions).await;
+    }
+}
+
+impl Pending {
+    fn add(&mut self, line: Option<ChangeLine>) {
+        if let Some(line) = line {
+            self.bytes +=
+                LINE_BYTES + line.key.bytes() + line.item.as_ref().map_or(0, bytes::Bytes::len);
+            self.lines.push(line);
+        }
+    }
+}
+
+/// The starts of the sources with which the archive began. Fails unless all others come from splits:
+/// a shard that was recovered from a replica without the archive takes it for a new one.
+fn first_sources(info: &Info, answers: &Answers) -> Result<Positions, Error> {
+    let shards: BTreeSet<_> = info.sources.iter().copied().collect();
+    let sources: BTreeSet<_> = shards.iter().copied().map(split::source).collect();
+    let mut first = Positions::new();
+    for (&source, bounds) in &answers.bounds {
+        if sources.contains(&source) {
+            first.insert(source, bounds.start);
+        } else if !split::ancestors(source).any(|it| shards.contains(&it))
+            && !mutant!(ArchiveSurvivesRecovery)
+        {
+            return Err(Error::Broken(Breakage::Recovered.to_string()));
+        }
+    }
+    Ok(first)
+}
+
+/// What the archive keeps of a change. A backfill changes no item, and a backup on demand only
+/// needs what it must undo.
+fn line(info: &Info, source: u32, position: u64, change: Change) -> Option<ChangeLine> {
+    let timestamp = match change.cause {
+        Cause::Timed { timestamp, .. } => timestamp,
+        _ if mutant!(BackfillUndone) => Timestamp::end_of_millis(change.millis),
+        _ => return None,
+    };
+    let item = match info.time {
+        Some(time) if timestamp <= time => return None,
+        Some(_) => change.old,
+        None => change.new,
+    };
+    Some(ChangeLine {
+        source,
+        position,
+        timestamp,
+        key: change.key,
+        item,
+    })
+}
+
+fn stuck(bounds: &Bounds, time: Timestamp) -> Option<String> {
+    let age = time.millis().saturating_sub(bounds.resolved.millis());
+    let transaction = bounds.waits_for.filter(|_| age > STUCK_MILLIS)?;
+    Some(format!(
+        "transaction {transaction} is undecided, and holds later writes back"
+    ))
+}

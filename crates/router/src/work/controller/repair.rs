@@ -1,0 +1,85 @@
+//! Replaces lost and damaged replicas, and spreads replicas and leaders over the data nodes.
+//!
+//! [`planner`] decides, and this module asks and acts. Everything that is in progress is in the
+//! shards' logs and in ZooKeeper. So the next controller continues where this one ends.
+
+mod balance;
+mod nodes;
+mod planner;
+pub(crate) mod sample;
+mod step;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordination::registry;
+use futures::future::join_all;
+use model::Table;
+use tokio::time::Instant;
+use tracing::{debug, info};
+
+use self::planner::Planner;
+use super::pace::Pace;
+use crate::core::database::Database;
+use crate::core::directory::TableEntry;
+use crate::core::placement::Cluster;
+use crate::core::session::Session;
+
+/// Pause between two looks at the nodes: initial and maximum.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+
+/// Runs until it is dropped.
+pub(super) async fn run(database: &Database, session: &Session) {
+    let timing = &database.options.timing;
+    let (mut planner, begin) = (Planner::new(timing.clone()), Instant::now());
+    let longest = PAUSE
+        .1
+        .min(timing.replace_stopped_after)
+        .min(timing.balance_every);
+    let mut pace = Pace::new(&database.directory, PAUSE.0, longest);
+    loop {
+        pace.wait().await;
+        let snapshot = Arc::clone(&database.directory.snapshot());
+        if !snapshot.complete {
+            pace.rest(false);
+            continue;
+        }
+        let answers = database
+            .data_nodes
+            .describe_all(snapshot.live.clone(), None)
+            .await;
+        let plan = planner.plan(begin.elapsed(), &mut Cluster::new(&snapshot, &answers));
+        pace.looked_at(&snapshot);
+        let changes = plan.changes.iter().map(|change| async move {
+            if let Err(reason) = database.data_nodes.change_members(change).await {
+                debug!(
+                    ?change,
+                    reason, "the members of a group can't be changed now"
+                );
+            }
+        });
+        join_all(changes).await;
+        for table in plan.tables {
+            if let Some(entry) = snapshot.by_id(table.id) {
+                record(session, entry, table).await;
+            }
+        }
+        pace.rest(plan.is_busy);
+    }
+}
+
+/// Records where the replicas of a table are or will be.
+async fn record(session: &Session, entry: &TableEntry, next: Table) {
+    let moving = next
+        .shards
+        .iter()
+        .filter_map(|shard| shard.incoming)
+        .count();
+    let table = &entry.value.name;
+    match registry::set_table_placement(&*session.store, entry, next).await {
+        Ok(_) => info!(%table, moving, "recorded the places of the replicas"),
+        Err(error) => debug!(%table, %error, "the places of the replicas were not recorded"),
+    }
+}

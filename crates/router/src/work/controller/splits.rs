@@ -1,0 +1,150 @@
+//! Splits the shards that are too large, and finishes the splits that others have left.
+//!
+//! The nodes only name the tables that have such work. The controller asks for the replicas if
+//! there is any. [`crate::core::tables::split`] has the steps.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordination::records::OversizedShard;
+use model::{Level, TableId};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tracing::{debug, warn};
+
+use super::features::soon;
+use super::pace::Pace;
+use crate::core::admin::Admin;
+use crate::core::background::reporter::{Reports, Splits};
+use crate::core::directory::Snapshot;
+use crate::core::placement::Cluster;
+use crate::core::tables::split::planner::{Plan, Planner};
+use crate::core::tables::split::{self, driver};
+
+/// The first and the longest pause between two looks.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+/// With a lower split size, shards outgrow it within seconds. So the pause does not grow.
+const SMALL_BYTES: u64 = 64 << 20;
+/// After a split, the slowest replica gets this time to start the children. The pause doubles
+/// while no other split can begin, because no event tells when that replica is ready.
+const SETTLE: Duration = Duration::from_millis(20);
+
+/// Ends the report when this router is no longer the controller.
+struct Reporting<'a>(&'a Reports);
+
+impl Drop for Reporting<'_> {
+    fn drop(&mut self) {
+        *self.0.splits.lock() = Splits::default();
+    }
+}
+
+/// Runs until it is dropped.
+pub(super) async fn run(admin: &Admin) {
+    let split_bytes = admin.options.split_bytes;
+    let longest = if (1..SMALL_BYTES).contains(&split_bytes) {
+        PAUSE.0
+    } else {
+        PAUSE.1
+    };
+    let mut pace = Pace::new(&admin.directory, PAUSE.0, longest);
+    let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
+    let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
+    let mut settle = PAUSE.0;
+    loop {
+        let mut ended = tokio::select! {
+            biased;
+            Some(ended) = drivers.join_next() => Some(ended),
+            () = pace.wait() => None,
+        };
+        if ended.is_some() {
+            pace.look_within(SETTLE);
+            pace.wait().await;
+        }
+        while let Some(ended) = ended.take().or_else(|| drivers.try_join_next()) {
+            match ended {
+                Ok((id, None)) => {
+                    planner.ended(begin.elapsed(), id, None);
+                    settle = SETTLE;
+                }
+                Ok((id, failure)) => planner.ended(begin.elapsed(), id, failure),
+                Err(error) => {
+                    warn!(%error, "the driver of a split has failed");
+                    (planner, drivers) = (Planner::new(split_bytes), JoinSet::new());
+                }
+            }
+        }
+        let snapshot = Arc::clone(&admin.directory.snapshot());
+        let tables = tables_with_work(admin, &snapshot).await;
+        let mut plan = Plan::default();
+        if !tables.is_empty() {
+            plan = look(admin, &tables, &mut planner, begin).await;
+            pace.looked_at(&snapshot);
+        } else if drivers.is_empty() {
+            planner = Planner::new(split_bytes);
+        }
+        pace.rest(false);
+        settle = (settle * 2).min(PAUSE.0);
+        if settle < PAUSE.0 && plan.start.is_empty() && !tables.is_empty() {
+            pace.look_within(settle);
+        }
+        for (id, work) in plan.start {
+            let admin = admin.clone();
+            drivers.spawn(async move {
+                let failure = driver::perform(&admin, id, work).await.err();
+                debug!(shard = %id, ?work, ?failure, "the driver of a split has ended");
+                (id, failure)
+            });
+        }
+        let oversized = plan
+            .oversized
+            .into_iter()
+            .map(|(shard, reason)| OversizedShard { shard, reason });
+        *reporting.0.splits.lock() = Splits {
+            splitting: plan.splitting,
+            oversized: oversized.collect(),
+        };
+    }
+}
+
+async fn tables_with_work(admin: &Admin, snapshot: &Snapshot) -> BTreeSet<TableId> {
+    if !snapshot.complete || snapshot.tables().next().is_none() {
+        return BTreeSet::new();
+    }
+    admin
+        .data_nodes
+        .splitting_tables(&snapshot.live, admin.options.split_bytes)
+        .await
+}
+
+/// Lists the children that serve, and plans the next splits.
+async fn look(
+    admin: &Admin,
+    tables: &BTreeSet<TableId>,
+    planner: &mut Planner,
+    begin: Instant,
+) -> Plan {
+    let snapshot = Arc::clone(&admin.directory.snapshot());
+    let only = tables.first().copied().filter(|_| tables.len() == 1);
+    let answers = admin
+        .data_nodes
+        .describe_all(snapshot.live.clone(), only)
+        .await;
+    for &table in tables {
+        if let Some(entry) = snapshot.by_id(table)
+            && let Err(error) = split::list(admin, entry, &answers).await
+        {
+            debug!(%table, %error, "can't list new shards now");
+        }
+    }
+    let veto = admin
+        .check_level(Level::SPLITS, soon())
+        .await
+        .err()
+        .map(|it| it.message);
+    planner.plan(
+        begin.elapsed(),
+        &Cluster::new(&snapshot, &answers),
+        veto.as_deref(),
+    )
+}

@@ -1,0 +1,213 @@
+//! Executes Lambda's calls for both front ends, and asks the gate for their rights.
+//!
+//! Every call needs `admin` for the stream's table. A trigger sends that table's data elsewhere, so
+//! its function and its destination must list the table too. Otherwise the caller needs `operator`.
+
+use ::dynamodb::access::{Right, matches};
+use ::triggers::{
+    Destination, Error, Exception, Operation, Request, Settings, parse_tags, uuid_of_arn,
+};
+use serde_json::{Map, Value, json};
+use tokio::time::timeout_at;
+
+use super::catalog::Catalog;
+use super::{Trigger, Triggers};
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+
+/// The longest request, with room for all filters and tags.
+const MAX_BODY_BYTES: usize = 256 << 10;
+
+/// One of Lambda's calls. Terraform needs those for tags.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Mapping(Operation),
+    ListTags,
+    Tag,
+    Untag,
+}
+
+impl Action {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Mapping(operation) => operation.name(),
+            Self::ListTags => "ListTags",
+            Self::Tag => "TagResource",
+            Self::Untag => "UntagResource",
+        }
+    }
+
+    /// The HTTP status of a success.
+    pub(crate) fn status(self) -> u16 {
+        match self {
+            Self::Mapping(operation) => operation.status(),
+            Self::ListTags => 200,
+            Self::Tag | Self::Untag => 204,
+        }
+    }
+}
+
+/// Executes a call and returns the body of the response. `parameters` replace members of `body`.
+pub(crate) async fn execute(
+    database: &Database,
+    shared: &Triggers,
+    call: Call<'_>,
+    action: Action,
+    parameters: Map<String, Value>,
+    body: &[u8],
+) -> Result<String, Error> {
+    let admin = database.admin(call, None, Right::Admin).map_err(denied)?;
+    let calls = Calls {
+        database,
+        catalog: Catalog { admin, shared },
+        call,
+    };
+    let answer = async {
+        let request = database
+            .scheduler()
+            .compute(|| parse(body, parameters))
+            .await?;
+        match action {
+            Action::Mapping(operation) => calls.mappings(operation, &request).await,
+            Action::ListTags | Action::Tag | Action::Untag => calls.tags(action, &request).await,
+        }
+    };
+    let late = |_| Error::new(Exception::Service, "The cluster does not answer in time");
+    timeout_at(call.deadline, Box::pin(answer))
+        .await
+        .map_err(late)?
+}
+
+fn parse(body: &[u8], parameters: Map<String, Value>) -> Result<Value, Error> {
+    let mut members = match body.len() {
+        0 => Map::new(),
+        1..=MAX_BODY_BYTES => serde_json::from_slice(body).map_err(|_| {
+            Error::new(
+                Exception::InvalidRequestContent,
+                "The body is not a JSON object",
+            )
+        })?,
+        _ => return Err(too_long()),
+    };
+    members.extend(parameters);
+    Ok(members.into())
+}
+
+pub(crate) fn too_long() -> Error {
+    let message = format!("The body is longer than {MAX_BODY_BYTES} bytes");
+    Error::new(Exception::InvalidRequestContent, message)
+}
+
+fn denied(error: api::Error) -> Error {
+    Error::new(Exception::AccessDenied, error.message)
+}
+
+/// The calls of one caller.
+struct Calls<'a> {
+    database: &'a Database,
+    catalog: Catalog<'a>,
+    call: Call<'a>,
+}
+
+impl Calls<'_> {
+    async fn mappings(&self, operation: Operation, request: &Value) -> Result<String, Error> {
+        let (catalog, scheduler) = (&self.catalog, self.database.scheduler());
+        let trigger = match scheduler
+            .compute(|| Request::parse(operation, request))
+            .await?
+        {
+            Request::Create(settings) => {
+                let table = settings.stream()?.table;
+                self.permit(table.as_str(), Right::Admin)?;
+                self.permit_targets(table.as_str(), &settings)?;
+                catalog.create_trigger(settings, self.call.deadline).await?
+            }
+            Request::List(list) => {
+                let mut all = catalog.triggers().await?;
+                all.retain(|it| {
+                    self.call
+                        .caller
+                        .allows(Right::Admin, Some(it.table.as_str()))
+                });
+                let answer = || list.answer(all.iter().map(|it| catalog.mapping(it)).collect());
+                return Ok(scheduler.compute(|| answer().to_string()).await);
+            }
+            Request::Get(uuid) => self.open(&uuid).await?,
+            Request::Update(uuid, update) => {
+                self.open(&uuid).await?;
+                let edit = |trigger: &Trigger| {
+                    let settings = update.apply(&trigger.settings)?;
+                    // Also if the targets stay, because filters and `Enabled` decide what they get.
+                    if !mutant!(TriggerUpdateUnchecked) {
+                        self.permit_targets(trigger.table.as_str(), &settings)?;
+                    }
+                    Ok(settings)
+                };
+                catalog.update_trigger(&uuid, edit).await?
+            }
+            Request::Delete(uuid) => {
+                self.open(&uuid).await?;
+                catalog.delete_trigger(&uuid).await?
+            }
+        };
+        let mut mapping = catalog.mapping(&trigger);
+        mapping.is_deleted = operation == Operation::Delete;
+        Ok(mapping.answer().to_string())
+    }
+
+    async fn tags(&self, action: Action, request: &Value) -> Result<String, Error> {
+        let uuid = request["Resource"].as_str().and_then(uuid_of_arn);
+        let trigger = self.open(uuid.ok_or_else(Error::not_found)?).await?;
+        if action == Action::ListTags {
+            return Ok(json!({"Tags": trigger.settings.tags}).to_string());
+        }
+        let edit = |trigger: &Trigger| {
+            let mut settings = trigger.settings.clone();
+            if action == Action::Tag {
+                settings.tags.extend(parse_tags(&request["Tags"])?);
+                // The limits hold for old and new tags together.
+                parse_tags(&json!(settings.tags))?;
+            } else if let Some(keys) = request["TagKeys"].as_array() {
+                settings
+                    .tags
+                    .retain(|key, _| !keys.iter().any(|it| it == key));
+            }
+            Ok(settings)
+        };
+        self.catalog.update_trigger(&trigger.uuid, edit).await?;
+        Ok(String::new())
+    }
+
+    /// A trigger of a table that the caller administers. A refusal does not name the table.
+    async fn open(&self, uuid: &str) -> Result<Trigger, Error> {
+        let trigger = self.catalog.trigger(uuid).await?;
+        let message =
+            "the access key lacks the right `admin` for this trigger's table: use another key";
+        let permitted = self.permit(trigger.table.as_str(), Right::Admin);
+        permitted.map_err(|error| Error::new(error.exception, message))?;
+        Ok(trigger)
+    }
+
+    fn permit(&self, table: &str, right: Right) -> Result<(), Error> {
+        self.database
+            .permit(self.call, Some(table), right)
+            .map_err(denied)
+    }
+
+    /// A refusal does not show whether a function exists.
+    fn permit_targets(&self, table: &str, settings: &Settings) -> Result<(), Error> {
+        let lists_table = |name: &str| {
+            let function = self.catalog.admin.function(name);
+            function.is_some_and(|it| it.tables.iter().any(|pattern| matches(pattern, table)))
+        };
+        let unlisted = |name: &str| format!("function {name} does not list the table");
+        let reason = match settings.destination() {
+            _ if !lists_table(&settings.function) => unlisted(&settings.function),
+            Some(Destination::Function(name)) if !lists_table(&name) => unlisted(&name),
+            Some(Destination::Bucket(_)) => "the destination is a bucket".to_owned(),
+            Some(Destination::Function(_)) | None => return Ok(()),
+        };
+        let permitted = self.permit(table, Right::Operator);
+        permitted.map_err(|error| Error::new(error.exception, format!("{reason}, and {error}")))
+    }
+}

@@ -1,0 +1,130 @@
+//! What the tasks of one running trigger share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{Stream, TableState};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::Triggers;
+use super::claim::Lease;
+use super::positions::Positions;
+use super::record::{State, Trigger};
+use crate::core::admin::Admin;
+use crate::core::background::shards::soon;
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+use crate::core::database::gate::OpenTable;
+use crate::core::session::Session;
+
+/// A trigger begins no read while its shards hold more bytes of records.
+const MAX_HELD_BYTES: usize = 32 << 20;
+/// An error is cut off after this many characters.
+const MAX_ERROR_CHARS: usize = 500;
+
+pub(super) struct Run {
+    pub(super) database: Arc<Database>,
+    pub(super) shared: Arc<Triggers>,
+    pub(super) session: Arc<Session>,
+    pub(super) trigger: Trigger,
+    /// Once it is cancelled, no read and no call begins.
+    pub(super) stop: CancellationToken,
+    pub(super) lease: Lease,
+    /// Each permit stands for a page that is not counted as held yet.
+    pub(super) reads: Semaphore,
+    /// Shards that don't answer need one of these first, so that they leave reads to the others.
+    pub(super) repeated_reads: Semaphore,
+    /// Whether the shards hold [`MAX_HELD_BYTES`].
+    pub(super) is_full: watch::Sender<bool>,
+    pub(super) progress: Mutex<Progress>,
+    /// Notified when there may be something to save.
+    pub(super) changed: Notify,
+}
+
+#[derive(Default)]
+pub(super) struct Progress {
+    pub(super) state: State,
+    pub(super) positions: Positions,
+    /// The shards that are being read.
+    pub(super) shards: BTreeMap<u32, ShardHealth>,
+    pub(super) held_bytes: usize,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct ShardHealth {
+    pub(super) behind_millis: Option<u64>,
+    pub(super) is_failing: bool,
+    pub(super) held_bytes: usize,
+}
+
+impl Run {
+    pub(super) fn admin(&self) -> &Admin {
+        self.database.own_admin()
+    }
+
+    /// `None` if the table or the stream is gone. A new table with the same name does not count.
+    pub(super) fn source(&self) -> Option<(OpenTable, Stream)> {
+        let (call, right) = (Call::trusted(soon()), ::dynamodb::access::Right::Read);
+        let open = self
+            .database
+            .open_known(call, self.trigger.table.as_str(), right)
+            .ok()??;
+        let table = &open.value;
+        let stream = *table
+            .features
+            .streams
+            .iter()
+            .find(|it| it.id == self.trigger.stream)?;
+        (table.id == self.trigger.table_id && table.state != TableState::Deleting)
+            .then_some((open, stream))
+    }
+
+    pub(super) fn change(&self, edit: impl FnOnce(&mut Progress)) {
+        edit(&mut self.progress.lock());
+        self.changed.notify_one();
+    }
+
+    pub(super) fn note_shard(&self, shard: u32, position: u64, health: ShardHealth) {
+        self.change(|progress| {
+            progress.positions.after.insert(shard, position);
+            let old = progress.shards.insert(shard, health).unwrap_or_default();
+            progress.held_bytes = progress.held_bytes + health.held_bytes - old.held_bytes;
+            let is_full = progress.held_bytes >= MAX_HELD_BYTES;
+            self.is_full
+                .send_if_modified(|it| std::mem::replace(it, is_full) != is_full);
+        });
+    }
+
+    /// The text may come from a function.
+    pub(super) fn note_error(&self, text: &str) {
+        let plain = text
+            .chars()
+            .map(|it| if it.is_control() { ' ' } else { it });
+        let text = plain.take(MAX_ERROR_CHARS).collect();
+        self.change(|it| it.state.last_error = Some(text));
+    }
+
+    pub(super) fn note_gap(&self, reason: &str) {
+        warn!(trigger = %self.trigger.uuid, table = %self.trigger.table, reason, "a trigger has a gap");
+        self.note_error(reason);
+        self.change(|it| it.state.gaps += 1);
+    }
+
+    /// What to save.
+    pub(super) fn records(&self) -> (State, Positions) {
+        let is_gone = self.source().is_none();
+        let progress = self.progress.lock();
+        let (mut state, mut shards) = (progress.state.clone(), progress.shards.values());
+        state.behind_millis = shards.clone().filter_map(|it| it.behind_millis).min();
+        state.is_failing = shards.any(|it| it.is_failing);
+        if is_gone && !progress.positions.after.is_empty() {
+            let error =
+                "its table or stream was deleted, with all unread records: delete the trigger";
+            (state.is_failing, state.last_error) = (true, Some(error.to_owned()));
+        }
+        (state, progress.positions.clone())
+    }
+}
