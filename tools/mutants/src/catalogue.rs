@@ -1179,6 +1179,12 @@ catalogue! {
         needs: "a replica that is cut off or slow while an index is filled, and then an eventual read from it",
         caught_by: Soak("indexes"),
     }
+    SearchTrustsFailedBounds "search-trusts-failed-bounds" {
+        mistake: "A search keeps its narrow margin after it has read a cost below its bound.",
+        violates: "a search finds the nearest items",
+        needs: "many vectors with one direction",
+        caught_by: Test("shard"),
+    }
     SearchIgnoresMark "search-ignores-mark" {
         mistake: "A replica of a vector index answers searches although it has missed the backfill.",
         violates: "a search has no partial result",
@@ -1778,6 +1784,48 @@ catalogue! {
         needs: "a split with a stream",
         caught_by: Soak("splits"),
     }
+    CaughtUpWithoutChildren "caught-up-without-children" {
+        mistake: "A node counts as caught up while it lacks the children of a retired shard.",
+        violates: "a rolling restart stops no shard",
+        needs: "a restart between the copy of a split and the start of the children",
+        caught_by: Ci("splits", "caught-up-is-true"),
+    }
+    StatusCountsUnbuiltChild "status-counts-unbuilt-child" {
+        mistake: "`status` counts an ancestor on a node as a whole replica of its child.",
+        violates: "status shows each missing replica",
+        needs: "a node that does not build the children of a split",
+        caught_by: Ci("splits", "status-is-true"),
+    }
+    ChangeLogsShareEqually "change-logs-share-equally" {
+        mistake: "Each change log is cut to an equal share of the space, although the space suffices.",
+        violates: "a change log is cut only when space is short",
+        needs: "a split of a shard whose change log has most of the space",
+        caught_by: Ci("splits", "cut-only-when-short"),
+    }
+    CopyRemovedBeforeStart "copy-removed-before-start" {
+        mistake: "A node removes the copy of a split key by key before it starts.",
+        violates: "a node starts on a full disk",
+        needs: "a restart on a full disk during a split",
+        caught_by: Ci("splits", "starts-on-full-disk"),
+    }
+    CopyKeepsGeneration "copy-keeps-generation" {
+        mistake: "Each attempt to copy a shard uses the same generation.",
+        violates: "the children hold what their parent held",
+        needs: "keys of a discarded copy that are not removed yet",
+        caught_by: Test("shard"),
+    }
+    SplitCopyStays "split-copy-stays" {
+        mistake: "A node never removes a copy that was given up.",
+        violates: "no copies of splits are left",
+        needs: "a restart during a split",
+        caught_by: Soak("splits"),
+    }
+    StreamFiltersOriginalShards "stream-filters-original-shards" {
+        mistake: "A stream drops the records of each key whose shard does not stem from the stream shard.",
+        violates: "a stream hides no record silently",
+        needs: "a recovery of a child, and a later split",
+        caught_by: Ci("split-recovery", "stream-hides-nothing"),
+    }
 
     // Triggers.
     TriggerSavesAhead "trigger-saves-ahead" {
@@ -1790,6 +1838,18 @@ catalogue! {
         mistake: "A new trigger reads a shard beside its unfinished parent.",
         violates: "a function gets the changes of a key in order",
         needs: "a trigger that is created with TRIM_HORIZON after a split",
+        caught_by: Test("router"),
+    }
+    TriggerAwaitsOnlyParent "trigger-awaits-only-parent" {
+        mistake: "A trigger reads a shard once its direct parent is finished, whatever the older ancestors hold.",
+        violates: "a function gets the changes of a key in order",
+        needs: "a trigger that is created after several splits",
+        caught_by: Ci("triggers", "trigger-skips-nothing"),
+    }
+    TriggerIgnoresBudget "trigger-ignores-budget" {
+        mistake: "A trigger reads pages whatever the other triggers of its router hold.",
+        violates: "memory is bounded",
+        needs: "many triggers with slow functions",
         caught_by: Test("router"),
     }
     TriggerTakesOverAtOnce "trigger-takes-over-at-once" {
@@ -1828,6 +1888,24 @@ catalogue! {
         mistake: "`sync` sets its tag again after it has lost it.",
         violates: "nothing overwrites a promoted table",
         needs: "a restart with `--adopt` after a promotion",
+        caught_by: Test("sync"),
+    }
+    SyncPromotesBeforeRecords "sync-promotes-before-records" {
+        mistake: "A promotion ignores the records that are stored, and not yet applied.",
+        violates: "a failover loses only what the standby never got",
+        needs: "a target that was away before the source was lost",
+        caught_by: Test("sync"),
+    }
+    SyncTakesTableWithoutLease "sync-takes-table-without-lease" {
+        mistake: "`sync` takes a new table although it holds the lease of none of its copies.",
+        violates: "nothing overwrites a promoted table",
+        needs: "a source that loses all tables, and a promotion",
+        caught_by: Test("sync"),
+    }
+    SyncParkedCountsAsWhole "sync-parked-counts-as-whole" {
+        mistake: "A table that `sync` has stopped following stays marked as whole.",
+        violates: "only `--force` promotes a partial copy",
+        needs: "a target that refuses the items of one table",
         caught_by: Test("sync"),
     }
     SyncFollowsItsFollower "sync-follows-its-follower" {
