@@ -4,7 +4,7 @@
 //! store runs all of them: the one on disk, the model in memory, and any store of another crate.
 //! Behind the cargo feature `testing`.
 //!
-//! ```ignore
+//! ```text
 //! mod my_store {
 //!     storage::state_store_suite!(MyHost::new);
 //! }

@@ -38,6 +38,10 @@ pub(crate) struct Arguments {
     /// For each of these mutants, run the seeds of its scenario until one catches it.
     #[arg(long, conflicts_with_all = ["mutant", "scenario", "trace", "minutes", "keep_going"])]
     mutants: Option<mutant_search::Selection>,
+    /// With --mutants: then run one seed of each short scenario that no search has run without
+    /// its mutant.
+    #[arg(long, requires = "mutants")]
+    other_scenarios: bool,
     /// Ignore the invariants that look into the nodes. This shows what clients notice of a mutant.
     #[arg(long, requires = "mutant")]
     clients_only: bool,
@@ -89,7 +93,7 @@ fn main() -> ExitCode {
     if let Some(selection) = arguments.mutants {
         return mutant_search::run(&arguments, selection);
     }
-    let summary = runner::run(&arguments);
+    let summary = runner::run(&arguments, |number| arguments.from.wrapping_add(number));
     print!("{summary}");
     ExitCode::from(u8::from(summary.failures() > 0))
 }

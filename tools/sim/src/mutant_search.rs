@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use mutants::{CaughtBy, Mutant};
 use parking_lot::Mutex;
+use sim::scenario;
 
 use crate::{Arguments, runner};
 
@@ -73,7 +74,24 @@ pub(crate) fn run(arguments: &Arguments, selection: Selection) -> ExitCode {
     });
     let caught = caught.into_inner();
     println!("{caught} of {} mutants caught", searches.len());
-    ExitCode::from(u8::from(caught < searches.len()))
+    let mut has_failed = caught < searches.len();
+    if arguments.other_scenarios {
+        let ran: BTreeSet<_> = baselines.0.lock().keys().map(|it| it.0).collect();
+        // Consecutive seeds select each short scenario once.
+        let seeds = (0..scenario::short().len() as u64).map(|it| arguments.from.wrapping_add(it));
+        let seeds: Vec<_> = seeds
+            .filter(|&it| !ran.contains(scenario::of_seed(it).name))
+            .collect();
+        let others = Arguments {
+            seeds: seeds.len() as u64,
+            keep_going: true,
+            ..arguments.clone()
+        };
+        let summary = runner::run(&others, |number| seeds[number as usize]);
+        print!("{summary}");
+        has_failed |= summary.failures() > 0;
+    }
+    ExitCode::from(u8::from(has_failed))
 }
 
 fn searches(selection: Selection) -> Vec<Search> {

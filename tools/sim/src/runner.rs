@@ -21,7 +21,7 @@ const LONGEST: Duration = Duration::from_secs(1200);
 const PROGRESS: Duration = Duration::from_secs(10);
 
 /// Runs the seeds in parallel. Stops at the first failure, unless the arguments say otherwise.
-pub(crate) fn run(arguments: &Arguments) -> Summary {
+pub(crate) fn run(arguments: &Arguments, seed_of: impl Fn(u64) -> u64 + Sync) -> Summary {
     let begun = Instant::now();
     let end = arguments
         .minutes
@@ -40,8 +40,7 @@ pub(crate) fn run(arguments: &Arguments) -> Summary {
                     if late || stop || number >= arguments.seeds {
                         return;
                     }
-                    let seed = arguments.from.wrapping_add(number);
-                    let outcome = one(arguments, seed);
+                    let outcome = one(arguments, seed_of(number));
                     if outcome.is_failure() {
                         failed.store(true, Ordering::Relaxed);
                     }
