@@ -37,7 +37,7 @@ pub(crate) mod store_check;
 
 use std::sync::Arc;
 
-use backup::{Folder, Repository};
+use backup::{Folder, Repository, Timeline};
 use model::{ArchiveId, ClusterId, TableId, TableName};
 
 use self::marked_store::MarkedStore;
@@ -108,6 +108,16 @@ fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Erro
         cluster,
     };
     Ok(repository(admin)?.folder(id).into_own())
+}
+
+/// Reads a timeline for a client's call, with the copy for a restore to `millis`.
+async fn timeline(
+    admin: &Admin,
+    folder: &Folder,
+    millis: Option<u64>,
+) -> Result<Timeline, backup::Error> {
+    let read = Box::pin(Timeline::read_for(folder, millis));
+    admin.shared.call_lists.in_turn(read).await
 }
 
 /// The start of a recovery period of so many days, in milliseconds since the Unix epoch.

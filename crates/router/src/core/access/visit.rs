@@ -30,6 +30,17 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
+    pub(crate) fn is_batch(&self) -> bool {
+        use OperationName::{BatchExecuteStatement, BatchGetItem, BatchWriteItem};
+        match self {
+            Self::Dynamodb(it) => {
+                matches!(it, BatchExecuteStatement | BatchGetItem | BatchWriteItem)
+            }
+            Self::Call(_) => matches!(self.name(), "BatchGet" | "BatchPut"),
+            Self::Lambda(_) | Self::Streamed(_) => false,
+        }
+    }
+
     pub(crate) fn name(&self) -> &str {
         match self {
             Self::Dynamodb(operation) => operation.name(),

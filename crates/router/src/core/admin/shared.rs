@@ -13,6 +13,12 @@ pub(crate) struct Shared {
     pub(crate) rounds: Semaphore,
     pub(crate) copies: Arc<Semaphore>,
     pub(crate) loads: Semaphore,
+    /// For the lists of an archive's files that its archiver reads.
+    pub(crate) archive_lists: Listings,
+    /// The same for clients' calls, which must not wait behind the archivers.
+    pub(crate) call_lists: Listings,
+    /// For the files of imports that have no turn yet.
+    pub(crate) import_lists: Listings,
     pub(crate) round_ids: RoundIds,
     pub(crate) mark: KnownMark,
     pub(crate) share: Share,
@@ -26,11 +32,25 @@ impl Default for Shared {
             rounds: Semaphore::new(3),
             copies: Arc::new(Semaphore::new(3)),
             loads: Semaphore::new(2),
+            archive_lists: Listings(Semaphore::new(8)),
+            call_lists: Listings(Semaphore::new(8)),
+            import_lists: Listings(Semaphore::new(2)),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
             share: Share::default(),
             store_trouble: Mutex::default(),
         }
+    }
+}
+
+/// Bounds how many lists of files are in memory at a time.
+pub(crate) struct Listings(Semaphore);
+
+impl Listings {
+    /// `read` must not wait for another turn, and should not return the list.
+    pub(crate) async fn in_turn<T>(&self, read: impl Future<Output = T>) -> T {
+        let _permit = self.0.acquire().await;
+        read.await
     }
 }
 

@@ -1,6 +1,10 @@
 //! Searches vector indexes.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use api::Error;
+use environment::Held;
 use items::EncodedItem;
 use model::{Consistency, Hit, KeyHash, Operation, Read, Response, Search, TableId};
 use parking_lot::Mutex;
@@ -17,6 +21,9 @@ use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
 use crate::core::metrics::{Kind, failure};
 use crate::core::{fresh_index, nearest};
+
+/// What a search needs for each shard that it asks, apart from large answers.
+const QUESTION_BYTES: usize = 4 << 10;
 
 impl Database {
     /// The nearest entries in the index table `entries` of `owner`, best first. Fails if any shard
@@ -124,6 +131,10 @@ impl Database {
         if let Some(partition) = &search.partition {
             return Ok(ask(KeyHash::of(partition), search.limit).await?.0);
         }
+        let questions = Held::new(Arc::clone(&self.memory), Arc::default());
+        if !questions.grow(index.shards.len() * QUESTION_BYTES) {
+            return Err(no_memory());
+        }
         let shards = index.shards.iter().map(|shard| shard.range).collect();
         nearest::gather(shards, search.limit, ask).await
     }
@@ -133,6 +144,11 @@ fn size(hits: &[Hit]) -> usize {
     hits.iter()
         .map(|hit| EncodedItem::from_bytes(hit.item.clone()).size())
         .sum()
+}
+
+fn no_memory() -> Error {
+    let message = "the router has no free memory for the search: try again later";
+    Error::new(api::Reason::Overloaded, message).retry_after(Duration::from_millis(100))
 }
 
 fn too_large() -> Error {

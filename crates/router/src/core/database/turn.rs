@@ -182,7 +182,7 @@ impl Database {
             return Ok(Admitted(None));
         };
         visit.reads.lock().turn = None;
-        let (lane, cost) = work.lane_and_cost(visit.operation.name().starts_with("Batch"));
+        let (lane, cost) = work.lane_and_cost(visit.operation.is_batch());
         let key = visit.key_id().map_or(0, |id| xxh3_64(id.as_bytes()));
         let tenant = xxh3_64_with_seed(table.as_bytes(), key);
         let (scheduler, flow) = (self.scheduler(), Flow { tenant, lane });

@@ -102,7 +102,8 @@ async fn attempt(
     if !archive.is_continuous() {
         return record::remove_archive(admin, table, archive.id).await;
     }
-    let resolved = Timeline::read(&folder).await?.resolved();
+    let timeline = admin.shared.archive_lists.in_turn(Timeline::read(&folder));
+    let resolved = timeline.await?.resolved();
     let after_millis = resolved.map_or(archive.id, Timestamp::ended_millis);
     // A cause may last a while, and each attempt leaves an archive.
     tokio::time::sleep_until(began + admin.options.timing.backups.busy_round_every).await;
@@ -135,7 +136,8 @@ impl<'a> Archiver<'a> {
             );
             let recent = gap.as_ref().filter(|_| age < timing.day);
             notice.trouble(recent.map(describe_gap));
-            if self.is_copy_due().await? {
+            let lists = &self.admin.shared.archive_lists;
+            if lists.in_turn(Box::pin(self.is_copy_due())).await? {
                 self.continuous_copy().await?;
             }
             let until = Instant::now() + timing.copy_every.0;
@@ -224,14 +226,22 @@ impl<'a> Archiver<'a> {
         let last = self.resolve(Timestamp::ZERO).await?;
         let mut had = last.start.clone();
         let (id, mut manifest) = manifest(copied, last.highest, before);
-        for (name, _) in self.folder.change_files(0).await? {
-            let header = self.folder.read_header(&name).await.map_err(as_broken)?;
-            if header.leaves_gap(&had) {
-                return Err(as_broken(self.folder.gap_before(&name)));
+        let check = async {
+            for (name, _) in self.folder.change_files(0).await? {
+                let header = self.folder.read_header(&name).await.map_err(as_broken)?;
+                if header.leaves_gap(&had) {
+                    return Err(as_broken(self.folder.gap_before(&name)));
+                }
+                header.advance(&mut had);
+                manifest.changes.push(name.to_string());
             }
-            header.advance(&mut had);
-            manifest.changes.push(name.to_string());
-        }
+            Ok::<_, Error>(())
+        };
+        self.admin
+            .shared
+            .archive_lists
+            .in_turn(Box::pin(check))
+            .await?;
         if last
             .stored
             .iter()
@@ -247,7 +257,8 @@ impl<'a> Archiver<'a> {
     /// Writes the manifest. A passing failure of the store must not cost the whole copy.
     async fn complete(&self, copy: u64, manifest: &Manifest) -> Result<(), Error> {
         let write = || async {
-            match self.folder.write_manifest(copy, manifest).await {
+            let write = self.folder.write_manifest(copy, manifest);
+            match self.admin.shared.archive_lists.in_turn(write).await {
                 Err(error) if !error.is_damage() => Err(error),
                 written => Ok(written),
             }

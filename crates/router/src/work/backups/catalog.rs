@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::key;
-use backup::{Definition, End, Ending, Folder, Info, Timeline};
+use backup::{Definition, End, Ending, Folder, Info};
 use futures::future::join_all;
 use model::{ArchiveId, Table, TableName, Timestamp};
 use tracing::warn;
@@ -154,7 +154,7 @@ async fn read(
         Ok(info) if is_wanted(folder.id, &info) => info,
         Ok(_) => return Ok(None),
         Err(damage) if damage.is_damage() => {
-            return nameless(folder, damage, is_wanted).await.map(Some);
+            return nameless(admin, folder, damage, is_wanted).await.map(Some);
         }
         Err(error) => return Err(error.into()),
     };
@@ -173,13 +173,14 @@ async fn read(
 /// An archive whose `archive.json` is damaged must still be listed, or a restore of its cluster
 /// would leave its table out unnoticed. Unless a change file has the table, its id is its name.
 async fn nameless(
+    admin: &Admin,
     folder: &Folder,
     damage: backup::Error,
     is_wanted: Filter<'_>,
 ) -> Result<Backup, Error> {
     let id = folder.id;
     let table = match (
-        Timeline::read(folder).await?.newest,
+        super::timeline(admin, folder, None).await?.newest,
         id.table.to_string().parse(),
     ) {
         (Some(header), _) => header.table,
@@ -266,7 +267,7 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
 }
 
 async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error> {
-    let timeline = Timeline::read(folder).await?;
+    let timeline = super::timeline(admin, folder, None).await?;
     let (Some(newest), Some((_, copy))) = (&timeline.newest, timeline.copies.complete.last())
     else {
         let damage = timeline.damage.as_ref().or(timeline.copies.damage.first());

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use backup::{Definition, End, Ending, Gap, Info, Timeline};
+use backup::{Definition, End, Ending, Gap, Info};
 use model::{Archive, Level, Table, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -27,7 +27,7 @@ pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) ->
     let archive = table.features.backups.continuous()?;
     let days = archive.recovery_days?;
     let read = async {
-        let timeline = Timeline::read(&own_folder(admin, table.id, archive.id).ok()?)
+        let timeline = super::timeline(admin, &own_folder(admin, table.id, archive.id).ok()?, None)
             .await
             .ok()?;
         timeline.window(period_start(admin, days))
@@ -71,7 +71,7 @@ pub(crate) async fn turn_on(
     let window = async {
         let mut backoff = Backoff::new();
         loop {
-            let timeline = Timeline::read(&folder).await.ok();
+            let timeline = super::timeline(admin, &folder, None).await.ok();
             if let Some(window) = timeline.and_then(|it| it.window(period_start(admin, days))) {
                 return window;
             }

@@ -58,7 +58,7 @@ pub(crate) async fn of_backup(
             "the backup can't be restored: {reason}"
         ))),
         (State::Continuous(history), _) => {
-            let timeline = Timeline::read_for(&folder, at).await?;
+            let timeline = super::timeline(admin, &folder, at).await?;
             in_timeline(
                 &folder,
                 &timeline,
@@ -148,7 +148,7 @@ async fn of_table(
     let archive = table.features.backups.continuous();
     let archive = archive.ok_or_else(|| Error::TurnedOff(table.name.clone()))?;
     let folder = own_folder(admin, table.id, archive.id)?;
-    let mut timeline = Timeline::read_for(&folder, at).await?;
+    let mut timeline = super::timeline(admin, &folder, at).await?;
     let start = period_start(admin, archive.recovery_days.unwrap_or_default());
     let mut window = timeline.window(start);
     let is_later = |at: u64| window.as_ref().map_or(archive.id, |it| *it.end()) < at;
@@ -169,7 +169,7 @@ async fn of_table(
                 ))
             })?;
         at = at.or(Some(latest));
-        timeline = Timeline::read_for(&folder, at).await?;
+        timeline = super::timeline(admin, &folder, at).await?;
         window = timeline
             .window(start)
             .map(|it| *it.start()..=latest.max(*it.end()));

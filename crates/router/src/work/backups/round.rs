@@ -112,7 +112,8 @@ impl<'a> Writer<'a> {
         let first = first_sources(&info, &answers)?;
         if self.number.is_none() || self.lacks_settled(&answers).is_some() {
             self.guard.rests_until = None;
-            self.find_stored(&answers).await?;
+            let find = Box::pin(self.find_stored(&answers));
+            admin.shared.archive_lists.in_turn(find).await?;
         }
         let newest = self.number.unwrap_or_default();
         for (number, header) in self

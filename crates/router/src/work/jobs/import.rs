@@ -62,7 +62,9 @@ pub(super) async fn attempt(admin: &Admin, mut job: Job, work: &Work<'_>) -> Res
 
 /// Fixes the files, and creates the table unless an earlier attempt has done that.
 async fn begin(admin: &Admin, job: &Job) -> Result<Job, Stop> {
-    let files = identify(&Bucket::of(admin, job)?.list(&job.prefix).await?);
+    let bucket = Bucket::of(admin, job)?;
+    let list = admin.shared.import_lists.in_turn(bucket.list(&job.prefix));
+    let files = identify(&list.await?);
     let from = LoadFrom::Import(job.id.to_string());
     let found = admin.directory.look_up(job.table.clone(), soon()).await?;
     // Another router may have created the table meanwhile, which may even be complete or deleted.
@@ -165,8 +167,8 @@ async fn load_all(
     if mutant!(ImportSkipsBegunFile) && import.progress.line > 0 {
         (import.progress.files, import.progress.line) = (import.progress.files + 1, 0);
     }
-    for file in files.iter().skip(import.progress.files) {
-        import.load_file(file).await?;
+    for file in files.into_iter().skip(import.progress.files) {
+        import.load_file(&file).await?;
     }
     fixed_files(&import.bucket, job).await?;
     import.save().await
