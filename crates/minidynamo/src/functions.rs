@@ -13,6 +13,7 @@ use bytes::Bytes;
 use reqwest::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use reqwest::{Certificate, Client, Response, Url, redirect};
 use router::{Function, Functions};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 use triggers::{MAX_ANSWER_BYTES, Outcome, is_function_name};
 use zookeeper::small_file;
@@ -30,6 +31,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 const EMULATOR_PATH: &str = "/functions/function/invocations";
 /// Longer answers are not parsed on the runtime's threads.
 const LARGE_ANSWER_BYTES: usize = 16 << 10;
+/// Only so many of those are in memory at a time, for all functions together.
+static LARGE_ANSWERS: Semaphore = Semaphore::const_new(8);
 
 /// See the [module](self).
 pub(crate) struct HttpFunctions {
@@ -183,6 +186,7 @@ struct Answer {
     /// The header `X-Amz-Function-Error`.
     error: Option<String>,
     body: Vec<u8>,
+    _permit: Option<SemaphorePermit<'static>>,
 }
 
 impl Answer {
@@ -191,15 +195,20 @@ impl Answer {
         let error = response.headers().get("x-amz-function-error");
         let error = error.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
         let (status, mut body) = (response.status().as_u16(), Vec::new());
+        let mut permit = None;
         while body.len() <= MAX_ANSWER_BYTES
             && let Some(chunk) = response.chunk().await?
         {
             body.extend_from_slice(&chunk);
+            if body.len() > LARGE_ANSWER_BYTES && permit.is_none() {
+                permit = LARGE_ANSWERS.acquire().await.ok();
+            }
         }
         Ok(Self {
             status,
             error,
             body,
+            _permit: permit,
         })
     }
 
@@ -208,6 +217,7 @@ impl Answer {
             status,
             error,
             body,
+            ..
         } = self;
         let outcome = Outcome::of_answer(status, error.as_deref(), &body, partial_failures);
         // Some servers' error pages quote the request.

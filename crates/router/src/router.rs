@@ -106,7 +106,7 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
     }
 
     let database = Arc::new(Database::new(options, no_dynamodb));
-    let triggers = Arc::new(Triggers::default());
+    let triggers = Arc::new(Triggers::new(database.options.request_memory));
     let service = || dynamodb::Service::new(Arc::clone(&database), Arc::clone(&triggers));
     let [stop_server, stop_session] = [(); 2].map(|()| CancellationToken::new());
     let reporter = HealthReporter::new();

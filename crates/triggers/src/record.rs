@@ -25,31 +25,41 @@ pub struct Record {
 
 impl Record {
     /// The records of those changes that pass the trigger's filters. This is a long computation.
+    ///
+    /// It ends once they fill `room` bytes. Then it also returns the position of the next change.
     pub fn of_changes(
         settings: &Settings,
         table: &Table,
         stream: &Stream,
         shard: u32,
-        changes: Vec<(u64, Change)>,
-    ) -> Result<Vec<Self>, Error> {
+        (changes, mut room): (Vec<(u64, Change)>, usize),
+    ) -> Result<(Vec<Self>, Option<u64>), Error> {
         let name = settings.stream()?;
         let arn = &settings.stream_arn;
-        let records = changes.into_iter().filter_map(|(position, change)| {
+        let mut records = Vec::new();
+        for (position, change) in changes {
+            if room == 0 {
+                return Ok((records, Some(position)));
+            }
             let (key_hash, millis) = (change.key.whole_hash(), change.millis);
             let json = name.event_record(arn, table, stream, shard, position, change);
-            settings.filters.pass(&json).then(|| Self {
-                position,
-                key_hash,
-                millis,
-                // Spare capacity would escape the bound on memory.
-                json: json.into_boxed_slice().into(),
-            })
-        });
-        Ok(records.collect())
+            if settings.filters.pass(&json) {
+                let record = Self {
+                    position,
+                    key_hash,
+                    millis,
+                    // Spare capacity would escape the bound on memory.
+                    json: json.into_boxed_slice().into(),
+                };
+                room = room.saturating_sub(record.bytes());
+                records.push(record);
+            }
+        }
+        Ok((records, None))
     }
 
     /// Its size in an event, with a comma.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.json.len() + 1
     }
 }
@@ -97,9 +107,16 @@ mod tests {
             old: Some(Bytes::new()),
             new: None,
         };
-        let changes = vec![(1, removal(Cause::Write)), (2, removal(Cause::Expiry))];
-        let records = Record::of_changes(&settings, &table, &stream, 0, changes).unwrap();
-        assert_eq!((records.len(), records[0].position), (1, 2));
+        let causes = [Cause::Write, Cause::Expiry, Cause::Expiry];
+        let page = |room| {
+            let changes = (1..).zip(causes.map(removal)).collect();
+            Record::of_changes(&settings, &table, &stream, 0, (changes, room)).unwrap()
+        };
+        // A page ends with the record that fills its room. Filtered ones take none.
+        let cuts = [0, 1, usize::MAX].map(page).map(|it| (it.0.len(), it.1));
+        assert_eq!(cuts, [(0, Some(1)), (1, Some(3)), (2, None)]);
+        let (records, _) = page(1);
+        assert_eq!(records[0].position, 2);
         let event: Value = serde_json::from_slice(&event(&records)).unwrap();
         assert_eq!(event["Records"][0]["eventSourceARN"], arn);
     }

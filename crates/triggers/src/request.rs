@@ -179,6 +179,11 @@ fn create(request: Member<'_>) -> Result<Settings, Error> {
     let arn = arn.map_or(Ok(""), Member::text)?;
     let mut settings = Settings::new(arn, "", Start::Latest);
     settings.stream()?;
+    if crate::settings::plain_arn(arn) != arn {
+        return Err(Error::invalid(
+            "The partition, region and account of EventSourceArn may have only letters, digits, - and _",
+        ));
+    }
     let start = request.get("StartingPosition").required()?;
     settings.start = match start.text()? {
         "TRIM_HORIZON" => Start::TrimHorizon,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamodb::stream::StreamName;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{Destination, Error, Filters, names};
 
@@ -21,6 +21,7 @@ pub enum Start {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// The stream's ARN, as the client wrote it.
+    #[serde(deserialize_with = "read_plain_arn")]
     pub stream_arn: String,
     /// The function's name, without ARN or qualifier.
     pub function: String,
@@ -50,6 +51,21 @@ pub struct Settings {
     pub on_failure: Option<String>,
     /// The client's tags. They have no effect.
     pub tags: BTreeMap<String, String>,
+}
+
+/// Removes all but letters, digits, `-` and `_` from an ARN's partition, region and account. Events
+/// repeat the ARN, and a function may take the text after its first `/` for the table.
+pub(crate) fn plain_arn(arn: &str) -> String {
+    let mut parts: Vec<_> = arn.splitn(6, ':').map(str::to_owned).collect();
+    for part in parts.iter_mut().take(5) {
+        part.retain(|it| it.is_ascii_alphanumeric() || matches!(it, '-' | '_'));
+    }
+    parts.join(":")
+}
+
+/// A stored trigger may have an ARN that a new one can't have.
+fn read_plain_arn<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    Ok(plain_arn(&String::deserialize(from)?))
 }
 
 impl Settings {

@@ -1838,13 +1838,13 @@ catalogue! {
         mistake: "A new trigger reads a shard beside its unfinished parent.",
         violates: "a function gets the changes of a key in order",
         needs: "a trigger that is created with TRIM_HORIZON after a split",
-        caught_by: Test("router"),
+        caught_by: Ci("triggers", "trigger-skips-nothing"),
     }
     TriggerAwaitsOnlyParent "trigger-awaits-only-parent" {
         mistake: "A trigger reads a shard once its direct parent is finished, whatever the older ancestors hold.",
         violates: "a function gets the changes of a key in order",
-        needs: "a trigger that is created after several splits",
-        caught_by: Ci("triggers", "trigger-skips-nothing"),
+        needs: "a trigger that is created after several splits, and a recovery that took the parent out of the stream",
+        caught_by: Test("router"),
     }
     TriggerIgnoresBudget "trigger-ignores-budget" {
         mistake: "A trigger reads pages whatever the other triggers of its router hold.",

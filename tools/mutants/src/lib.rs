@@ -100,6 +100,20 @@ pub fn is_noticed(mutant: Mutant, test: fn()) -> bool {
     std::panic::catch_unwind(|| with(mutant, test)).is_err()
 }
 
+/// For tests with real clocks, which also fail on a machine that is too busy: asserts that the test
+/// fails with this mutant, and that its message contains `expected`.
+pub fn assert_noticed(mutant: Mutant, test: fn(), expected: &str) {
+    let panic = std::panic::catch_unwind(|| with(mutant, test)).err();
+    let message = panic.as_ref().and_then(|it| {
+        let formatted = it.downcast_ref::<String>().map(String::as_str);
+        formatted.or_else(|| it.downcast_ref::<&str>().copied())
+    });
+    assert!(
+        message.is_some_and(|it| it.contains(expected)),
+        "{mutant} should fail with {expected:?}, not with {message:?}"
+    );
+}
+
 impl fmt::Display for Mutant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())

@@ -33,9 +33,11 @@ pub const PARTIAL: &str = "partial";
 pub const FILTERED: &str = "filtered";
 /// Its trigger gives up, and reports that to [`DESTINATION`].
 pub const DROPPING: &str = "dropping";
+/// Its trigger is created after several splits.
+pub const LATE: &str = "late";
 pub const DESTINATION: &str = "destination";
 /// The functions that have a trigger.
-pub const TRIGGERED: [&str; 4] = [SLOW, PARTIAL, FILTERED, DROPPING];
+pub const TRIGGERED: [&str; 5] = [SLOW, PARTIAL, FILTERED, DROPPING, LATE];
 pub const PREFIX: &str = "a";
 /// No trigger has a larger batch size.
 pub const MAX_BATCH: u64 = 20;

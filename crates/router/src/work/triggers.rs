@@ -12,7 +12,9 @@
 //! | [`supervisor`] | follows the records, and starts a runner for each trigger of this router |
 //! | [`runner`] | holds the [claim], starts a task for each shard, and saves what they [note](run) |
 //! | [`shard`] | that task. It uses the [reader] and the [sender] |
+//! | [`budget`] | bounds the memory of all triggers together |
 
+mod budget;
 pub(crate) mod calls;
 mod catalog;
 mod claim;
@@ -37,14 +39,16 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
+use self::budget::Budget;
 use self::record::{Known, Trigger};
+use crate::core::functions::Function;
 
 /// How long a router that shuts down waits for its calls.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What all triggers in one router share. It outlives sessions.
-#[derive(Default)]
 pub(crate) struct Triggers {
+    budget: Arc<Budget>,
     /// All triggers of the cluster, by their UUIDs.
     known: watch::Sender<BTreeMap<String, Known>>,
     /// The permits for calls, by target.
@@ -56,6 +60,30 @@ pub(crate) struct Triggers {
 }
 
 impl Triggers {
+    /// The records and events of all triggers may take `memory` bytes.
+    pub(crate) fn new(memory: usize) -> Self {
+        Self {
+            budget: Budget::new(memory),
+            known: watch::Sender::default(),
+            calls: Mutex::default(),
+            changing: tokio::sync::Mutex::default(),
+            closing: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+        }
+    }
+
+    /// The permits for calls to a function's target.
+    fn calls_to(&self, function: &Function) -> Arc<Semaphore> {
+        let mut all = self.calls.lock();
+        // Each trigger has two targets at most, so the others are those of deleted ones.
+        if all.len() > 2 * catalog::MAX_TRIGGERS {
+            all.retain(|_, it| Arc::strong_count(it) > 1);
+        }
+        let permits = function.max_calls.clamp(1, Semaphore::MAX_PERMITS);
+        let calls = all.entry(function.target.clone());
+        Arc::clone(calls.or_insert_with(|| Arc::new(Semaphore::new(permits))))
+    }
+
     /// Stops this router's triggers, so that others can go on at once and repeat nothing.
     pub(crate) async fn release(&self) {
         self.closing.cancel();

@@ -24,6 +24,7 @@ use crate::support::{error, eventually};
 const TABLE: &str = "things";
 /// No test would outlast this time-out of a function.
 const LONG: Duration = Duration::from_hours(1);
+const STUCK: usize = 12;
 
 #[derive(Clone, Copy, Default, PartialEq)]
 enum Mode {
@@ -33,7 +34,7 @@ enum Mode {
     Hang,
 }
 
-/// The function `work`, and the destination `rescue`.
+/// The function `work`, the destination `rescue`, and [`STUCK`] functions that never answer.
 #[derive(Default)]
 struct Fake {
     timeout: Duration,
@@ -42,12 +43,15 @@ struct Fake {
     /// The attribute `v` of the accepted records.
     accepted: Mutex<String>,
     reports: Mutex<Vec<Value>>,
+    /// The sizes of the events that are never answered.
+    stuck: Mutex<Vec<usize>>,
 }
 
 #[async_trait]
 impl Functions for Fake {
     fn names(&self) -> Vec<String> {
-        vec!["work".to_owned(), "rescue".to_owned()]
+        let stuck = (0..STUCK).map(|it| format!("stuck-{it}"));
+        stuck.chain(["work", "rescue"].map(str::to_owned)).collect()
     }
 
     fn find(&self, name: &str) -> Option<Function> {
@@ -61,6 +65,10 @@ impl Functions for Fake {
     }
 
     async fn invoke(&self, name: &str, event: Bytes, _: bool) -> Outcome {
+        if name.starts_with("stuck") {
+            self.stuck.lock().push(event.len());
+            return std::future::pending().await;
+        }
         let event: Value = serde_json::from_slice(&event).unwrap();
         if name == "rescue" {
             self.reports.lock().push(event);
@@ -240,7 +248,9 @@ async fn a_trigger_follows_splits_to_the_end_of_its_stream() {
     stage.until_error("no more records").await;
     stage.until_accepted("abcdef").await;
     stage
-        .until("it has missed nothing", |it| it.gaps == 0 && !it.is_failing)
+        .until("it has missed nothing, and shows its end", |it| {
+            it.gaps == 0 && it.is_failing
+        })
         .await;
 }
 
@@ -298,6 +308,34 @@ async fn the_successor_of_a_lost_session_waits_for_the_time_out_and_skips_nothin
     .await;
     assert_eq!(*stage.fake.accepted.lock(), "ab");
     assert!(stage.fake.calls.lock()[0] >= lost + stage.fake.timeout);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stuck_triggers_share_one_budget_and_hold_up_no_other() {
+    let stage = Stage::start(LONG, |_| {}).await;
+    let mut options = stage.cluster.options();
+    options.request_memory = 8 << 20;
+    let owner = stage.owner_with(options).await;
+    let values = "abcdefghijklmnopqrstuvwxyz";
+    for value in values.chars() {
+        let item = json!({"p": {"S": "k"}, "v": {"S": value}, "fill": {"S": "x".repeat(30_000)}});
+        stage
+            .call("PutItem", json!({"TableName": TABLE, "Item": item}))
+            .await;
+    }
+    for name in (0..STUCK)
+        .map(|it| format!("stuck-{it}"))
+        .chain(["work".to_owned()])
+    {
+        let request = json!({"FunctionName": name, "StartingPosition": "TRIM_HORIZON"});
+        stage.create(&owner, request).await.unwrap();
+    }
+    stage.until_accepted(values).await;
+    eventually("all are stuck", async || {
+        stage.fake.stuck.lock().len() == STUCK
+    })
+    .await;
+    assert!(stage.fake.stuck.lock().iter().sum::<usize>() <= 4 << 20);
 }
 
 #[tokio::test(flavor = "multi_thread")]

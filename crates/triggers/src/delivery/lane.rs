@@ -237,6 +237,10 @@ impl Lane {
     fn release(&mut self, count: usize) {
         let released = self.queue.drain(..count);
         self.bytes -= released.map(|it| it.0.bytes()).sum::<usize>();
+        // An idle shard must not keep the room of its last burst.
+        if self.queue.len() <= self.queue.capacity() / 4 {
+            self.queue.shrink_to_fit();
+        }
         self.pause_millis = 0;
         self.batch -= count;
         if self.batch == 0 {

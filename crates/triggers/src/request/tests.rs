@@ -134,3 +134,20 @@ fn a_list_filters_and_has_pages() {
     }
     assert!(request["Marker"].is_null());
 }
+
+#[test]
+fn an_arn_names_no_other_table_before_its_own() {
+    let arn = |front: &str| format!("arn:{front}:table/shop/stream/1970-01-01T00:00:00.000");
+    let create = |front| created(&json!({"EventSourceArn": arn(front)}));
+    for forged in [
+        "aws/pay/:dynamodb:r:1",
+        "aws:dynamodb:/pay/:1",
+        "aws:dynamodb:r:table/pay",
+    ] {
+        assert!(create(forged).unwrap_err().message.contains("only letters"));
+    }
+    let mut stored = json!(create("aws-cn:dynamodb:my_region:").unwrap());
+    stored["stream_arn"] = arn("aws/pay/:dynamodb:r:1").into();
+    let read: crate::Settings = serde_json::from_value(stored).unwrap();
+    assert_eq!(read.stream_arn, arn("awspay:dynamodb:r:1"));
+}

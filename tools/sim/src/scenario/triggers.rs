@@ -22,7 +22,7 @@ pub(super) fn triggers() -> Scenario {
                 bytes: 0,
                 tables: &[COUNTER_TABLE],
                 most_shards: 8,
-                pause_millis: 4_000,
+                pause_millis: 3_000,
             }),
             ..base.workload
         },

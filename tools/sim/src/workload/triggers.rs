@@ -11,13 +11,15 @@ use tokio::time::{Instant, sleep};
 use super::Worker;
 use super::features::definitions;
 use crate::functions::{
-    DESTINATION, DROPPING, FILTERED, MAX_BATCH, PARTIAL, PREFIX, SimulatedFunctions, TRIGGERED,
-    counter_of,
+    DESTINATION, DROPPING, FILTERED, LATE, MAX_BATCH, PARTIAL, PREFIX, SimulatedFunctions,
+    TRIGGERED, counter_of,
 };
 
 pub const TABLE: &str = "counters";
 /// Covers a lost session, the wait of the next owner, and the pause after many failed calls.
 const PATIENCE: Duration = Duration::from_secs(90);
+/// The stream has this many shards after three splits.
+const LATE_SHARDS: usize = 7;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 fn mapping(function: &str, stream: &Value) -> Value {
@@ -70,7 +72,7 @@ impl Worker {
                 .await;
             table = described.unwrap_or_default()["Table"].take();
         }
-        for function in TRIGGERED {
+        for function in TRIGGERED.into_iter().filter(|&it| it != LATE) {
             let mapping = mapping(function, &table["LatestStreamArn"]);
             // No fault has begun yet.
             if let Err(error) = self.call("CreateEventSourceMapping", &mapping).await {
@@ -79,12 +81,40 @@ impl Worker {
         }
     }
 
+    /// Creates the trigger of [`LATE`], if the stream has so many shards. `None` if it may be missing.
+    async fn create_late_trigger(&self, least_shards: usize) -> Option<()> {
+        let list = json!({"FunctionName": LATE});
+        let list = self.call("ListEventSourceMappings", &list).await.ok()?;
+        if list["EventSourceMappings"][0].is_object() {
+            return Some(());
+        }
+        let table = json!({"TableName": TABLE});
+        let table = self.call("DescribeTable", &table).await.ok()?;
+        let arn = &table["Table"]["LatestStreamArn"];
+        let stream = self
+            .call("DescribeStream", &json!({"StreamArn": arn}))
+            .await
+            .ok()?;
+        stream["StreamDescription"]["Shards"]
+            .as_array()
+            .filter(|it| it.len() >= least_shards)?;
+        let mapping = mapping(LATE, arn);
+        self.call("CreateEventSourceMapping", &mapping)
+            .await
+            .ok()
+            .map(drop)
+    }
+
     /// Adds to counters until the run stops it.
     pub async fn count_up(mut self) {
+        let mut late = None;
         while !self.record.stopped() {
             sleep(Duration::from_millis(self.rng.around(200))).await;
             if self.rng.chance(0.01) {
                 self.change_trigger().await;
+            }
+            if late.is_none() && self.rng.chance(0.05) {
+                late = self.create_late_trigger(LATE_SHARDS).await;
             }
             let prefix = if self.rng.chance(0.5) { PREFIX } else { "z" };
             let update = json!({
@@ -117,6 +147,7 @@ impl Worker {
                 let what = format!("{what}: {}", list.unwrap_or_default());
                 return self.complain("trigger-catches-up", what);
             }
+            self.create_late_trigger(1).await;
             sleep(Duration::from_secs(1)).await;
         }
     }

@@ -22,7 +22,7 @@ use crate::core::admin::Admin;
 use crate::core::background::share;
 
 /// The most triggers of a cluster. Each busy one writes to ZooKeeper once a second.
-const MAX_TRIGGERS: usize = 500;
+pub(super) const MAX_TRIGGERS: usize = 500;
 /// How often a change is tried while other routers come first, or answers are lost.
 const MAX_ATTEMPTS: usize = 50;
 /// How long an answer waits for its change to take effect.

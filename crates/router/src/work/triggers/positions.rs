@@ -18,7 +18,15 @@ pub(super) struct Positions {
 impl Positions {
     /// Whether no unfinished shard has earlier records of this shard's keys.
     pub(super) fn is_ready(&self, table: &Table, shard: u32) -> bool {
-        if split::ancestors(shard).any(|it| self.after.contains_key(&it)) {
+        let generations = if mutant!(TriggerAwaitsOnlyParent) {
+            1
+        } else {
+            usize::MAX
+        };
+        if split::ancestors(shard)
+            .take(generations)
+            .any(|it| self.after.contains_key(&it))
+        {
             return mutant!(TriggerChildBeforeParent);
         }
         let root = root(shard);
@@ -119,6 +127,26 @@ mod tests {
         assert!(mutants::is_noticed(
             mutants::Mutant::TriggerChildBeforeParent,
             a_recovered_shard_follows_all_that_had_its_keys
+        ));
+    }
+
+    /// Without a recovery, each ancestor has a position until it is finished.
+    #[test]
+    fn a_shard_waits_for_older_ancestors_if_its_parent_was_lost() {
+        let mut table = split_table();
+        assert!(table.split(4097, 2000));
+        let (new, upper) = (recover(&mut table, 1, 1), children(4097)[1]);
+        let rounds = rounds(&table, &[0, 4096, upper, new]);
+        assert_eq!(rounds[0], [0]);
+        assert!(rounds[1..].concat().contains(&upper));
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn a_look_at_the_parent_alone_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::TriggerAwaitsOnlyParent,
+            a_shard_waits_for_older_ancestors_if_its_parent_was_lost
         ));
     }
 

@@ -7,15 +7,22 @@ use std::time::Duration;
 
 use ::triggers::Record;
 use futures::FutureExt as _;
-use model::Consistency;
+use model::{ChangePage, Consistency, Stream, Table};
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
+use super::budget::Held;
 use super::positions::{children, successors_of_lost};
 use super::run::Run;
 use crate::core::background::shards::soon;
 use crate::core::database::image_bytes;
 
-const PAGE_RECORDS: u32 = 1000;
+pub(super) const PAGE_RECORDS: u32 = 1000;
+/// A page ends once its records have this many bytes.
+const PAGE_BYTES: usize = 4 << 20;
+/// How often a read looks for memory that other triggers have freed.
+const MEMORY_POLL: Duration = Duration::from_millis(500);
+const NO_MEMORY: &str = "other triggers hold all memory of its router: repair their functions, or raise --request-memory";
 /// A page with this many bytes is worth a read, so the next one follows at once.
 const LARGE_BYTES: usize = 256 << 10;
 /// Up to this many records and bytes are encoded on the runtime's thread.
@@ -24,10 +31,14 @@ const SMALL: (usize, usize) = (32, 16 << 10);
 const PAUSE_MILLIS: (u64, u64) = (10, 250);
 
 #[derive(Default)]
-pub(super) struct Page {
+pub(super) struct Page<'a> {
     /// Those that pass the filters.
     pub(super) records: Vec<Record>,
+    /// Counts them.
+    held: Option<Held<'a>>,
     pub(super) read_to: u64,
+    /// How many records the next read should ask for.
+    pub(super) next_records: u32,
     /// If more records may follow: they are not older than this.
     pub(super) unread_millis: Option<u64>,
     /// The shard has ended, and these follow it.
@@ -38,13 +49,22 @@ pub(super) struct Page {
     pub(super) pause: Duration,
 }
 
-pub(super) async fn read(run: &Run, shard: u32, after: u64, hint: &Notify) -> Result<Page, String> {
-    let _permit = run.reads.acquire().await;
-    drop(run.is_full.subscribe().wait_for(|is_full| !is_full).await);
+/// Reads up to `limit` records after a position, as far as the trigger has memory for them.
+pub(super) async fn read<'a>(
+    run: &'a Run,
+    shard: u32,
+    (after, limit): (u64, u32),
+    hint: &Notify,
+    is_repeated: bool,
+) -> Result<Page<'a>, String> {
+    let _own = run.reads.admit(is_repeated).await;
+    wait_for_memory(run).await?;
+    let _shared = run.shared.budget.reads.admit(is_repeated).await;
     // This read covers all hints so far.
     hint.notified().now_or_never();
     let mut page = Page {
         read_to: after,
+        next_records: limit,
         ..Page::default()
     };
     // The position stays, because a table that ZooKeeper has lost comes back.
@@ -60,7 +80,7 @@ pub(super) async fn read(run: &Run, shard: u32, after: u64, hint: &Notify) -> Re
     }
     let source = (&open, shard);
     let ask = |after| async move {
-        let (database, range) = (&run.database, (after, PAGE_RECORDS));
+        let (database, range) = (&run.database, (after, limit));
         let found = database.read_changes(source, stream.id, range, Consistency::Strong, soon());
         match found.await {
             Ok(found) => found.ok_or_else(|| format!("the stream has no shard {shard}")),
@@ -74,42 +94,79 @@ pub(super) async fn read(run: &Run, shard: u32, after: u64, hint: &Notify) -> Re
             "records of shard {shard} left the stream before they were read"
         ));
     }
-    page.read_to = found.after.unwrap_or(after).max(after);
     let (count, bytes) = (found.changes.len(), image_bytes(&found));
-    if found.is_last {
+    let (is_last, read_to) = (found.is_last, found.after.unwrap_or(after).max(after));
+    let last_millis = found.changes.last().map(|it| it.1.millis);
+    let first_millis = found.changes.first().map(|it| it.1.millis);
+    if let Some(cut) = page.fill(run, (&open.value, &stream, shard), found).await? {
+        page.read_to = (cut - 1).max(after);
+        page.unread_millis = first_millis;
+        // A page that is mostly thrown away would waste reads.
+        page.next_records = limit.min(2 * page.records.len() as u32);
+        return Ok(page);
+    }
+    (page.read_to, page.next_records) = (read_to, PAGE_RECORDS.min(2 * limit));
+    if is_last {
         page.successors = Some(if has_split {
             children(shard)
         } else {
             Vec::new()
         });
-    } else if page.read_to > after {
-        let last = found.changes.last();
-        page.unread_millis = Some(last.map_or_else(|| run.admin().now_millis(), |it| it.1.millis));
-        if page.read_to - after < u64::from(PAGE_RECORDS) && bytes < LARGE_BYTES {
+    } else if read_to > after {
+        page.unread_millis = Some(last_millis.unwrap_or_else(|| run.admin().now_millis()));
+        if read_to - after < u64::from(limit) && bytes < LARGE_BYTES {
             page.pause = pause(count, open.value.shards.len());
         }
     }
-    let encode = || {
-        Record::of_changes(
-            &run.trigger.settings,
-            &open.value,
-            &stream,
-            shard,
-            found.changes,
-        )
-    };
-    let records = if count <= SMALL.0 && bytes <= SMALL.1 {
-        encode()
-    } else {
-        run.admin()
-            .options
-            .environment
-            .scheduler
-            .compute(encode)
-            .await
-    };
-    page.records = records.map_err(|error| error.message)?;
     Ok(page)
+}
+
+/// A trigger that holds records gets room when it has delivered them. Any other is held up by the
+/// other triggers, which is an error that operators must see.
+async fn wait_for_memory(run: &Run) -> Result<(), String> {
+    loop {
+        let freed = run.memory.freed.notified();
+        let is_full = !run.memory.has_room();
+        run.is_full
+            .send_if_modified(|it| std::mem::replace(it, is_full) != is_full);
+        if !is_full {
+            return Ok(());
+        }
+        if run.memory.held() == 0 {
+            return Err(NO_MEMORY.to_owned());
+        }
+        drop(timeout(MEMORY_POLL, freed).await);
+    }
+}
+
+impl<'a> Page<'a> {
+    /// Encodes the changes. Returns the position of the first one for which there is no memory.
+    async fn fill(
+        &mut self,
+        run: &'a Run,
+        (table, stream, shard): (&Table, &Stream, u32),
+        found: ChangePage,
+    ) -> Result<Option<u64>, String> {
+        let is_small = found.changes.len() <= SMALL.0 && image_bytes(&found) <= SMALL.1;
+        let encode = || {
+            let (held, settings) = (run.memory.take(PAGE_BYTES), &run.trigger.settings);
+            let changes = (found.changes, held.bytes());
+            (
+                Record::of_changes(settings, table, stream, shard, changes),
+                held,
+            )
+        };
+        let (encoded, mut held) = if is_small {
+            encode()
+        } else {
+            let scheduler = &run.admin().options.environment.scheduler;
+            scheduler.compute(encode).await
+        };
+        let (records, cut) = encoded.map_err(|error| error.message)?;
+        held.set(records.iter().map(Record::bytes).sum());
+        (self.records, self.held) = (records, Some(held));
+        Ok(cut)
+    }
 }
 
 /// Lets records gather, so that reads and batches are large under load. From about a thousand

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use model::{Stream, TableState};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Triggers;
+use super::budget::{Account, Reads};
 use super::claim::Lease;
 use super::positions::Positions;
 use super::record::{State, Trigger};
@@ -20,8 +21,6 @@ use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 use crate::core::session::Session;
 
-/// A trigger begins no read while its shards hold more bytes of records.
-const MAX_HELD_BYTES: usize = 32 << 20;
 /// An error is cut off after this many characters.
 const MAX_ERROR_CHARS: usize = 500;
 
@@ -33,11 +32,9 @@ pub(super) struct Run {
     /// Once it is cancelled, no read and no call begins.
     pub(super) stop: CancellationToken,
     pub(super) lease: Lease,
-    /// Each permit stands for a page that is not counted as held yet.
-    pub(super) reads: Semaphore,
-    /// Shards that don't answer need one of these first, so that they leave reads to the others.
-    pub(super) repeated_reads: Semaphore,
-    /// Whether the shards hold [`MAX_HELD_BYTES`].
+    pub(super) reads: Reads,
+    pub(super) memory: Account,
+    /// Whether a read waits for memory.
     pub(super) is_full: watch::Sender<bool>,
     pub(super) progress: Mutex<Progress>,
     /// Notified when there may be something to save.
@@ -50,14 +47,12 @@ pub(super) struct Progress {
     pub(super) positions: Positions,
     /// The shards that are being read.
     pub(super) shards: BTreeMap<u32, ShardHealth>,
-    pub(super) held_bytes: usize,
 }
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct ShardHealth {
     pub(super) behind_millis: Option<u64>,
     pub(super) is_failing: bool,
-    pub(super) held_bytes: usize,
 }
 
 impl Run {
@@ -90,11 +85,7 @@ impl Run {
     pub(super) fn note_shard(&self, shard: u32, position: u64, health: ShardHealth) {
         self.change(|progress| {
             progress.positions.after.insert(shard, position);
-            let old = progress.shards.insert(shard, health).unwrap_or_default();
-            progress.held_bytes = progress.held_bytes + health.held_bytes - old.held_bytes;
-            let is_full = progress.held_bytes >= MAX_HELD_BYTES;
-            self.is_full
-                .send_if_modified(|it| std::mem::replace(it, is_full) != is_full);
+            progress.shards.insert(shard, health);
         });
     }
 
@@ -120,10 +111,15 @@ impl Run {
         let (mut state, mut shards) = (progress.state.clone(), progress.shards.values());
         state.behind_millis = shards.clone().filter_map(|it| it.behind_millis).min();
         state.is_failing = shards.any(|it| it.is_failing);
-        if is_gone && !progress.positions.after.is_empty() {
-            let error =
-                "its table or stream was deleted, with all unread records: delete the trigger";
-            (state.is_failing, state.last_error) = (true, Some(error.to_owned()));
+        let end = if progress.positions.after.is_empty() {
+            Some("its stream is disabled, and has no more records: delete the trigger")
+        } else {
+            is_gone.then_some(
+                "its table or stream was deleted, with all unread records: delete the trigger",
+            )
+        };
+        if let Some(end) = end {
+            (state.is_failing, state.last_error) = (true, Some(end.to_owned()));
         }
         (state, progress.positions.clone())
     }

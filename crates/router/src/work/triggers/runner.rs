@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use model::Table;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::budget::{Account, Reads};
 use super::claim::{Claim, Lease};
 use super::record::{Owner, State, Trigger};
 use super::run::{Progress, Run, ShardHealth};
@@ -38,13 +39,13 @@ pub(super) async fn run(
 ) {
     let run = Arc::new(Run {
         database,
+        memory: Account::new(Arc::clone(&shared.budget)),
         shared,
         session,
         trigger,
         stop,
         lease: Lease::default(),
-        reads: Semaphore::new(READS),
-        repeated_reads: Semaphore::new(READS / 2),
+        reads: Reads::new(READS),
         is_full: watch::Sender::new(false),
         progress: Mutex::default(),
         changed: Notify::new(),
@@ -164,10 +165,6 @@ impl Shards {
         run.change(|progress| {
             progress.shards.remove(&shard);
             progress.positions.finish(shard, &successors);
-            if progress.positions.after.is_empty() {
-                let note = "its stream is disabled, and has no more records: delete the trigger";
-                progress.state.last_error = Some(note.to_owned());
-            }
         });
     }
 

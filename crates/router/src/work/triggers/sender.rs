@@ -1,11 +1,8 @@
 //! Calls a trigger's function, and reports dropped batches to its destination.
 
-use std::sync::Arc;
-
 use ::triggers::{Destination, Dropped, Outcome};
 use bytes::Bytes;
 use model::Stream;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -25,18 +22,7 @@ pub(super) async fn invoke(
             "function {name} has no address: name it in --function of all routers"
         )));
     };
-    let new = || {
-        Arc::new(Semaphore::new(
-            function.max_calls.clamp(1, Semaphore::MAX_PERMITS),
-        ))
-    };
-    let calls = Arc::clone(
-        run.shared
-            .calls
-            .lock()
-            .entry(function.target)
-            .or_insert_with(new),
-    );
+    let calls = run.shared.calls_to(&function);
     let admitted = async {
         let permit = calls.acquire().await.ok()?;
         run.lease.hold(&run.session).await;

@@ -10,7 +10,8 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::reader::{self, Page};
+use super::budget::Held;
+use super::reader::{self, PAGE_RECORDS, Page};
 use super::run::{Run, ShardHealth};
 use super::sender;
 use crate::core::background::backoff::Backoff;
@@ -19,8 +20,8 @@ use crate::core::background::backoff::Backoff;
 const READ_GRACE: Duration = Duration::from_secs(5);
 
 /// The end of a read, or of a call or report in a lane.
-enum Event {
-    Read(Result<Page, String>),
+enum Event<'a> {
+    Read(Result<Page<'a>, String>),
     Answered(usize, Outcome),
     Reported(usize, Result<(), String>),
 }
@@ -31,8 +32,11 @@ struct Shard<'a> {
     hint: &'a Notify,
     delivery: Delivery,
     /// Work that was given up for a stop returns `None`.
-    work: FuturesUnordered<BoxFuture<'a, Option<Event>>>,
+    work: FuturesUnordered<BoxFuture<'a, Option<Event<'a>>>>,
+    /// Counts the records of `delivery`.
+    held: Held<'a>,
     read_to: u64,
+    page_records: u32,
     /// Since when records may follow `read_to`.
     unread_millis: Option<u64>,
     /// `None` while a read is under way, and after the last one.
@@ -56,7 +60,9 @@ pub(super) async fn deliver(
         hint,
         delivery: Delivery::new(&run.trigger.settings, number, after),
         work: FuturesUnordered::new(),
+        held: run.memory.take(0),
         read_to: after,
+        page_records: PAGE_RECORDS,
         unread_millis: Some(since_millis),
         next_read: Some(Instant::now()),
         read_failures: None,
@@ -94,7 +100,7 @@ pub(super) async fn deliver(
     shard.successors.filter(|_| shard.delivery.is_finished())
 }
 
-impl Shard<'_> {
+impl<'a> Shard<'a> {
     fn start_calls(&mut self, now: u64) {
         let (run, settings) = (self.run, &self.run.trigger.settings);
         while let Some(action) = self.delivery.next_action(now) {
@@ -122,24 +128,20 @@ impl Shard<'_> {
             && self.delivery.wants_records()
             && let Some(at) = self.next_read.take()
         {
-            let (run, number, after, hint) = (self.run, self.number, self.read_to, self.hint);
+            let (run, number, hint) = (self.run, self.number, self.hint);
+            let range = (self.read_to, self.page_records);
             let has_failed = self.read_failures.is_some();
             self.work
                 .push(Box::pin(run.stop.run_until_cancelled(async move {
                     if at > Instant::now() {
                         sleep_until(at).await;
                     }
-                    let _permit = if has_failed {
-                        run.repeated_reads.acquire().await.ok()
-                    } else {
-                        None
-                    };
-                    Event::Read(reader::read(run, number, after, hint).await)
+                    Event::Read(reader::read(run, number, range, hint, has_failed).await)
                 })));
         }
     }
 
-    fn handle(&mut self, event: Option<Event>) {
+    fn handle(&mut self, event: Option<Event<'a>>) {
         let now = self.run.admin().now_millis();
         match event {
             None => {}
@@ -172,11 +174,13 @@ impl Shard<'_> {
         self.publish();
     }
 
-    fn take(&mut self, page: Page, now: u64) {
+    fn take(&mut self, page: Page<'_>, now: u64) {
         if let Some(gap) = &page.gap {
             self.run.note_gap(gap);
         }
         self.delivery.push(page.records, page.read_to, now);
+        self.held.set(self.delivery.bytes());
+        self.page_records = page.next_records.max(1);
         (self.read_to, self.unread_millis) = (page.read_to, page.unread_millis);
         (self.successors, self.read_failures) = (page.successors, None);
         if self.successors.is_some() {
@@ -201,11 +205,11 @@ impl Shard<'_> {
             .is_some_and(|(since, _)| since.elapsed() >= READ_GRACE)
     }
 
-    fn publish(&self) {
+    fn publish(&mut self) {
+        self.held.set(self.delivery.bytes());
         let health = ShardHealth {
             behind_millis: self.delivery.oldest_millis().or(self.unread_millis),
             is_failing: !self.failing_lanes.is_empty() || self.is_unreadable(),
-            held_bytes: self.delivery.bytes(),
         };
         let position = if mutant!(TriggerSavesAhead) {
             self.read_to
