@@ -86,6 +86,8 @@ struct Process {
     stages: Stages,
     /// The host's clock when the runtime's clock was last advanced.
     moved_millis: u64,
+    /// Whether it has missed a step since then.
+    was_paused: bool,
     exit: Exit,
 }
 
@@ -184,6 +186,7 @@ impl Host {
             runtime,
             stages,
             moved_millis: self.clock.monotonic_millis(),
+            was_paused: false,
             exit,
         });
     }
@@ -211,16 +214,20 @@ impl Host {
     /// Advances the host by one step. Returns the reason if the process has ended by itself.
     pub fn step(&mut self, now_micros: u64) -> Option<String> {
         self.clock.advance(STEP_MICROS);
-        let process = self.process.as_mut().filter(|_| !self.paused)?;
+        let process = self.process.as_mut()?;
+        let was_paused = std::mem::replace(&mut process.was_paused, self.paused);
+        if self.paused {
+            return None;
+        }
         let now_millis = self.clock.monotonic_millis();
         let behind = now_millis.saturating_sub(process.moved_millis);
         process.moved_millis = now_millis;
         let step = Duration::from_millis(behind);
-        let jumped = behind * 1000 > 8 * STEP_MICROS;
         let _span = tracing::error_span!("host", id = self.id.0).entered();
         process.runtime.block_on(async move {
-            if jumped {
-                // The process was paused: all its timers expire at once.
+            if was_paused {
+                // Its clock jumps before any task runs. Otherwise a timer that a task sets now would
+                // count from the start of the pause, and end too early.
                 tokio::time::advance(step).await;
             } else if !step.is_zero() {
                 tokio::time::sleep(step).await;
