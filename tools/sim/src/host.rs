@@ -241,3 +241,30 @@ impl Host {
         process.exit.reason()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trace::Trace;
+
+    #[test]
+    fn a_timer_that_is_set_after_a_pause_takes_its_whole_time() {
+        const TIMER: Duration = Duration::from_millis(22);
+        for paused_steps in 0..20 {
+            let mut host = Host::new(HostId(1), Limits::default(), Rng::new(1, "host"));
+            let network = SimulatedNetwork::new(1, Trace::default());
+            host.start(&network, |_, exit| async move {
+                tokio::time::sleep(TIMER).await;
+                exit.with("the timer has ended");
+            });
+            host.pause(true);
+            for _ in 0..paused_steps {
+                host.step(0);
+            }
+            host.pause(false);
+            let steps = (1..100).find(|_| host.step(0).is_some()).unwrap();
+            let taken = Duration::from_micros(steps * STEP_MICROS);
+            assert!(taken >= TIMER, "{taken:?} after {paused_steps} steps");
+        }
+    }
+}

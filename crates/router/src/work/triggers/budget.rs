@@ -14,7 +14,7 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 /// How many pages the router reads at a time.
 const READS: usize = 32;
 /// A trigger may always hold this fraction of the free bytes.
-const SMALL_PART: usize = 64;
+const SMALL_PART: usize = 128;
 
 pub(super) struct Budget {
     /// For records. Each one is in at most one event, so events take as much again.
