@@ -190,12 +190,9 @@ pub fn keys_without(right: Right) -> &'static [&'static str] {
 #[cfg(feature = "mutants")]
 #[test]
 fn tables_that_are_not_checked_are_noticed() {
-    use mutants::{Mutant, is_noticed};
+    use mutants::{Mutant, assert_noticed};
     for mutant in [Mutant::IndexUnchecked, Mutant::RestoreSourceUnchecked] {
-        assert!(
-            is_noticed(mutant, rights_hold_for_every_operation),
-            "{mutant}"
-        );
+        assert_noticed(mutant, rights_hold_for_every_operation, "is not authorized");
     }
 }
 

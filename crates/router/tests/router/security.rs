@@ -462,7 +462,7 @@ async fn limits_hold() {
         let second = send(&router, id, operation, request).await;
         assert!(
             second.to_string().contains("ThrottlingException"),
-            "{second}"
+            "served in debt: {second}"
         );
     }
     // A failed condition that returns the item costs as much.
@@ -498,19 +498,33 @@ async fn limits_hold() {
 #[cfg(feature = "mutants")]
 #[test]
 fn mistakes_with_keys_are_noticed() {
-    use mutants::{Mutant, is_noticed};
-    assert!(is_noticed(
+    use mutants::{Mutant, assert_noticed};
+    assert_noticed(
         Mutant::MissingKeysOpen,
-        rights_hold_for_every_route
-    ));
-    assert!(is_noticed(Mutant::StreamCheckedOnce, revoked_keys_stay_out));
-    assert!(is_noticed(Mutant::KeysNotReloaded, revoked_keys_stay_out));
-    assert!(is_noticed(Mutant::DebtIgnored, limits_hold));
-    assert!(is_noticed(Mutant::DecisionThrottled, limits_hold));
-    assert!(is_noticed(
+        rights_hold_for_every_route,
+        "operator:wrong",
+    );
+    assert_noticed(
+        Mutant::StreamCheckedOnce,
+        revoked_keys_stay_out,
+        "PutResponse",
+    );
+    assert_noticed(
+        Mutant::KeysNotReloaded,
+        revoked_keys_stay_out,
+        "PutResponse",
+    );
+    assert_noticed(Mutant::DebtIgnored, limits_hold, "served in debt");
+    assert_noticed(
+        Mutant::DecisionThrottled,
+        limits_hold,
+        "ThrottlingException",
+    );
+    assert_noticed(
         Mutant::TopUnchecked,
-        top_and_status_cover_all_routers_within_the_callers_rights
-    ));
+        top_and_status_cover_all_routers_within_the_callers_rights,
+        "existing:private",
+    );
 }
 
 #[tokio::test]

@@ -416,8 +416,9 @@ async fn a_deletion_seals_the_unlisted_children_of_a_split() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_deletion_that_misses_a_split_is_noticed() {
-    assert!(mutants::is_noticed(
+    mutants::assert_noticed(
         mutants::Mutant::DeletionMissesChildren,
-        a_deletion_seals_the_unlisted_children_of_a_split
-    ));
+        a_deletion_seals_the_unlisted_children_of_a_split,
+        "left: {0}",
+    );
 }

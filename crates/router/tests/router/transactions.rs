@@ -478,15 +478,19 @@ async fn who_comes_with_a_token_that_is_on_its_way_waits_for_its_end() {
 #[cfg(feature = "mutants")]
 #[test]
 fn wrong_answers_to_a_repeated_transaction_are_noticed() {
-    use mutants::{Mutant, is_noticed};
+    use mutants::{Mutant, assert_noticed};
     let late = || {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_all().build().unwrap();
         runtime.block_on(repeated_while_a_shard_is_late());
     };
-    assert!(is_noticed(Mutant::RepeatConfirmedEarly, late));
+    assert_noticed(Mutant::RepeatConfirmedEarly, late, "an `Ok` value");
     let silent = a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answered;
-    assert!(is_noticed(Mutant::CancelledUnasked, silent));
+    assert_noticed(
+        Mutant::CancelledUnasked,
+        silent,
+        "left: TransactionCancelled",
+    );
 }
 
 #[tokio::test]

@@ -606,19 +606,22 @@ async fn archives_follow_two_generations_of_splits_in_one_round() {
 #[cfg(feature = "mutants")]
 #[test]
 fn mistakes_that_cost_a_history_are_noticed() {
-    use mutants::{Mutant, is_noticed};
-    assert!(is_noticed(
+    use mutants::{Mutant, assert_noticed};
+    assert_noticed(
         Mutant::ResolvedDespiteUnread,
-        no_time_is_offered_whose_changes_could_not_be_read
-    ));
-    assert!(is_noticed(
+        no_time_is_offered_whose_changes_could_not_be_read,
+        "things.latest()",
+    );
+    assert_noticed(
         Mutant::SourceEntersWithChanges,
-        archives_follow_two_generations_of_splits_in_one_round
-    ));
-    assert!(is_noticed(
+        archives_follow_two_generations_of_splits_in_one_round,
+        "header.before",
+    );
+    assert_noticed(
         Mutant::GcOfAllClusters,
-        a_cluster_collects_only_its_own_garbage
-    ));
+        a_cluster_collects_only_its_own_garbage,
+        "left: []",
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

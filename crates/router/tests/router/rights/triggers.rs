@@ -87,11 +87,11 @@ async fn create_stream(router: &RouterService) -> Value {
 #[cfg(feature = "mutants")]
 #[test]
 fn an_update_that_is_not_checked_is_noticed() {
-    let mutant = mutants::Mutant::TriggerUpdateUnchecked;
-    assert!(mutants::is_noticed(
-        mutant,
-        rights_hold_for_every_call_of_lambda
-    ));
+    mutants::assert_noticed(
+        mutants::Mutant::TriggerUpdateUnchecked,
+        rights_hold_for_every_call_of_lambda,
+        "left: \"202\"",
+    );
 }
 
 #[tokio::test]
