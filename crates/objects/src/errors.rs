@@ -10,6 +10,8 @@ use std::iter::successors;
 use backup::Refusal;
 use object_store::client::HttpError;
 
+use crate::container::NoKeys;
+
 pub(crate) type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 type Cause = dyn Error + 'static;
 
@@ -42,6 +44,9 @@ pub(crate) fn explain(error: &Cause) -> String {
     if let Some(name) = find::<object_store::path::Error>(error) {
         return format!("{BAD_FILE}: {}", one_line(&name.to_string()));
     }
+    if let Some(why) = find::<NoKeys>(error) {
+        return format!("needs keys, and the container gives none: {why}");
+    }
     if METADATA_PATHS.iter().any(|path| text.contains(path)) {
         return "needs keys, and this machine gives none: set AWS_ACCESS_KEY_ID and \
                 AWS_SECRET_ACCESS_KEY, or give the machine a role"
@@ -72,6 +77,9 @@ pub(crate) fn explain(error: &Cause) -> String {
 
 /// Why a machine's role gave no keys.
 pub(crate) fn explain_role(error: &Cause) -> String {
+    if let Some(why) = find::<NoKeys>(error) {
+        return why.to_string();
+    }
     let text = error.to_string();
     if let Some((_, answer)) = text.split_once(BEFORE_STATUS) {
         let status = answer.get(..3).unwrap_or_default();

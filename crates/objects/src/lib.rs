@@ -4,6 +4,7 @@
 //! starting: its requests fail until it is back.
 
 mod bucket;
+mod container;
 mod directory;
 mod errors;
 mod paths;

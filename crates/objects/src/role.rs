@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use object_store::Certificate;
 use object_store::aws::AwsCredential;
 use reqwest::Url;
 
@@ -13,7 +14,8 @@ use crate::{OpenError, errors, s3};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// How the names of the variables for roles begin.
-const PREFIXES: [&str; 5] = [
+const PREFIXES: [&str; 6] = [
+    "AWS_CA_BUNDLE",
     "AWS_CONTAINER_",
     "AWS_EC2_METADATA_",
     "AWS_ENDPOINT_URL_STS",
@@ -26,7 +28,7 @@ pub async fn role_keys(
     variables: &BTreeMap<String, String>,
 ) -> Result<Arc<AwsCredential>, OpenError> {
     let bundle = variables.get("AWS_CA_BUNDLE");
-    let authorities = bundle.map_or(Ok(Vec::new()), |path| s3::read_authorities(path))?;
+    let authorities = s3::read_authorities(bundle, Certificate::from_pem_bundle)?;
     let mut variables = variables.clone();
     variables.retain(|name, _| PREFIXES.iter().any(|it| name.starts_with(it)));
     for (name, value) in &mut variables {
@@ -37,7 +39,7 @@ pub async fn role_keys(
     if let Some(endpoint) = variables.get("AWS_EC2_METADATA_SERVICE_ENDPOINT") {
         builder = builder.with_metadata_endpoint(endpoint.trim_end_matches('/'));
     }
-    s3::check_keys(&builder, &variables, "AWS_EC2_METADATA_DISABLED is set")?;
+    let builder = s3::with_keys(builder, &variables, "AWS_EC2_METADATA_DISABLED is set")?;
     let client = s3::build(builder, false)?;
     match tokio::time::timeout(TIMEOUT, client.credentials().get_credential()).await {
         Ok(keys) => keys.map_err(|error| OpenError(errors::explain_role(&error))),

@@ -10,6 +10,7 @@ use object_store::{BackoffConfig, Certificate, ClientConfigKey, ClientOptions, R
 use reqwest::Url;
 
 use crate::bucket::Bucket;
+use crate::container::Container;
 use crate::{OpenError, errors, paths};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -54,11 +55,10 @@ pub(crate) fn open(
     variables.retain(|name, value| name.starts_with("AWS_") && !value.is_empty());
     let is_plain = is_plain_http(&variables)?;
     let bundle = variables.get("AWS_CA_BUNDLE").filter(|_| !is_plain);
-    let authorities = bundle.map_or(Ok(Vec::new()), |path| read_authorities(path))?;
+    let authorities = read_authorities(bundle, Certificate::from_pem_bundle)?;
     let builder = configure(&variables, authorities)?.with_bucket_name(bucket);
     let if_missing = "S3 needs keys: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-    check_keys(&builder, &variables, if_missing)?;
-    let builder = builder.with_allow_http(is_plain);
+    let builder = with_keys(builder, &variables, if_missing)?.with_allow_http(is_plain);
     let needs_system = !is_plain && bundle.is_none();
     let client = build(builder.clone(), needs_system)?;
     let fallback = builder
@@ -68,9 +68,13 @@ pub(crate) fn open(
     Ok(Bucket::new(prefix, client, build(fallback, needs_system)?))
 }
 
-pub(crate) fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<AmazonS3, OpenError> {
+pub(crate) fn install_tls() {
     // This fails only if the process already has a provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
+pub(crate) fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<AmazonS3, OpenError> {
+    install_tls();
     let built = builder.clone().build().or_else(|error| {
         if needs_system {
             return Err(error);
@@ -85,12 +89,19 @@ pub(crate) fn build(builder: AmazonS3Builder, needs_system: bool) -> Result<Amaz
     })
 }
 
-pub(crate) fn read_authorities(path: &str) -> Result<Vec<Certificate>, OpenError> {
+/// The certificates in the file of `AWS_CA_BUNDLE`, if there is one.
+pub(crate) fn read_authorities<T, E>(
+    path: Option<&String>,
+    parse: fn(&[u8]) -> Result<Vec<T>, E>,
+) -> Result<Vec<T>, OpenError> {
+    let Some(path) = path else {
+        return Ok(Vec::new());
+    };
     let refuse = |why: &str| OpenError(format!("AWS_CA_BUNDLE names {path:?}, which {why}"));
     let file = std::fs::read(path).map_err(|it| refuse(&format!("can't be read: {it}")))?;
     // The parser skips a certificate that follows a byte order mark or another one on its line.
     let text = String::from_utf8_lossy(&file).replace("-----BEGIN", "\n-----BEGIN");
-    let found = Certificate::from_pem_bundle(text.as_bytes()).ok();
+    let found = parse(text.as_bytes()).ok();
     let found = found.filter(|it| !it.is_empty());
     found.ok_or_else(|| refuse("is no PEM file of certificates"))
 }
@@ -148,11 +159,11 @@ pub(crate) fn configure(
 }
 
 /// Without keys, `object_store` asks the cloud's metadata service, even if the user forbids it.
-pub(crate) fn check_keys(
-    builder: &AmazonS3Builder,
+pub(crate) fn with_keys(
+    builder: AmazonS3Builder,
     variables: &BTreeMap<String, String>,
     if_missing: &str,
-) -> Result<(), OpenError> {
+) -> Result<AmazonS3Builder, OpenError> {
     let has = |key| builder.get_config_value(&key).is_some();
     let is_forbidden = variables
         .get("AWS_EC2_METADATA_DISABLED")
@@ -160,15 +171,14 @@ pub(crate) fn check_keys(
     let has_role = has(Key::WebIdentityTokenFile) && has(Key::RoleArn)
         || has(Key::ContainerCredentialsRelativeUri)
         || has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile);
-    match (has(Key::AccessKeyId), has(Key::SecretAccessKey)) {
-        (true, true) => Ok(()),
+    let container = builder.get_config_value(&Key::ContainerCredentialsFullUri);
+    match (has(Key::AccessKeyId), has(Key::SecretAccessKey), container) {
+        (true, true, _) => Ok(builder),
         // The client would take the machine's role in place of the container's.
-        (false, false) if !has_role && has(Key::ContainerCredentialsFullUri) => Err(OpenError(
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI works only with \
-             AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: set that, or give keys"
-                .to_owned(),
-        )),
-        (false, false) if has_role || !is_forbidden => Ok(()),
+        (false, false, Some(address)) if !has_role => {
+            Ok(builder.with_credentials(Arc::new(Container::new(&address, variables)?)))
+        }
+        (false, false, _) if has_role || !is_forbidden => Ok(builder),
         _ => Err(OpenError(if_missing.to_owned())),
     }
 }

@@ -155,8 +155,8 @@ fn a_role_or_a_ca_that_would_be_ignored_is_refused() {
     for (name, value, said) in [
         (
             "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-            "http://127.0.0.1:0",
-            "TOKEN_FILE",
+            "ftp://127.0.0.1:0",
+            "must begin with https://",
         ),
         ("AWS_CA_BUNDLE", "missing.pem", "can't be read"),
         ("AWS_CA_BUNDLE", "Cargo.toml", "no PEM file"),

@@ -322,6 +322,12 @@ async fn a_container_and_a_web_identity_get_keys_for_their_token() {
             ),
             &role("given"),
         ),
+        (
+            format!(
+                "AWS_CONTAINER_CREDENTIALS_FULL_URI={url} AWS_CONTAINER_AUTHORIZATION_TOKEN=hush"
+            ),
+            &role("given"),
+        ),
     ] {
         let http = mock.as_aws(&format!("{common} {variables}"));
         let (refused, _) =
