@@ -6,9 +6,13 @@ use api::Reason;
 use async_trait::async_trait;
 use bytes::Bytes;
 use client::{Client, Error};
+use model::limits::MAX_MESSAGE_BYTES;
 use sync::{Fault, Server};
 
 use super::faults;
+
+/// A message also holds the operation's name.
+const MAX_REQUEST_BYTES: usize = MAX_MESSAGE_BYTES - 64;
 
 pub(super) struct Tunnel(pub(super) Client);
 
@@ -21,9 +25,23 @@ impl fmt::Display for Tunnel {
 #[async_trait]
 impl Server for Tunnel {
     async fn call(&self, operation: &'static str, request: Bytes) -> Result<Bytes, Fault> {
+        check_size(operation, request.len())?;
         let answer = self.0.dynamodb_once(operation, request).await;
         answer.map_err(|error| fault(operation, error))
     }
+}
+
+/// gRPC would fail without saying that nothing was sent, and `sync` would repeat the request for ever.
+fn check_size(operation: &str, bytes: usize) -> Result<(), Fault> {
+    if bytes <= MAX_REQUEST_BYTES {
+        return Ok(());
+    }
+    let message = format!("its JSON exceeds {} MiB", MAX_MESSAGE_BYTES >> 20);
+    Err(faults::of_exception(
+        operation,
+        "ValidationException",
+        &message,
+    ))
 }
 
 /// Undoes the router's translation of exceptions to reasons.
@@ -69,6 +87,15 @@ fn fault(operation: &str, error: Error) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_request_that_grpc_cannot_send_is_refused() {
+        assert_eq!(check_size("BatchWriteItem", 15 << 20), Ok(()));
+        let Err(Fault::Refused { exception, .. }) = check_size("BatchWriteItem", 16 << 20) else {
+            panic!("it is not refused");
+        };
+        assert_eq!(exception, "ValidationException");
+    }
 
     #[test]
     fn errors_have_the_names_of_their_exceptions() {
