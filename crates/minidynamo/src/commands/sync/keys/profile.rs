@@ -106,7 +106,7 @@ impl Profile {
             let profile = format!("--profile={name}");
             let arguments = ["configure", "export-credentials", &profile];
             return process::keys("aws", &arguments, variables).await.map_err(|why| {
-                format!("`aws {}` {why}: it needs version 2 of AWS's command line, and a valid login", arguments.join(" "))
+                format!("`aws {}` {why}: run it yourself to see why (it needs version 2 of AWS's command line, a valid login and a writable home)", arguments.join(" "))
             });
         }
         if let (Some(id), Some(secret)) = (
