@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use dynamodb::signature::Signer;
 use reqwest::header::{HeaderMap, HeaderValue, InvalidHeaderValue};
-use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, redirect, retry};
+use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url, redirect, retry};
 use serde_json::Value;
 use sync::{Fault, Server};
 
@@ -102,16 +102,11 @@ impl Http {
 
     fn signed(
         &self,
-        endpoint: &Endpoint,
+        (url, service): (&Url, &str),
         operation: &str,
         body: Bytes,
         keys: &Keys,
     ) -> Result<RequestBuilder, InvalidHeaderValue> {
-        let (url, service) = if STREAM_OPERATIONS.contains(&operation) {
-            (&endpoint.streams, "DynamoDBStreams")
-        } else {
-            (&endpoint.tables, "DynamoDB")
-        };
         let mut headers = HeaderMap::new();
         headers.insert("host", url.authority().try_into()?);
         headers.insert(
@@ -253,7 +248,12 @@ impl Server for Http {
             };
             let endpoint = &self.endpoints[attempt.position % self.endpoints.len()];
             let signed = self
-                .signed(endpoint, operation, request.clone(), &keys)
+                .signed(
+                    route(endpoint, operation)?,
+                    operation,
+                    request.clone(),
+                    &keys,
+                )
                 .map_err(|_| {
                     let origin = &self.keyring.origin;
                     Fault::Denied(format!(
@@ -272,6 +272,17 @@ impl Server for Http {
             attempt.end(&result);
             return result;
         }
+    }
+}
+
+/// The address and the name of an operation's service.
+fn route<'a>(endpoint: &'a Endpoint, operation: &str) -> Result<(&'a Url, &'static str), Fault> {
+    if !STREAM_OPERATIONS.contains(&operation) {
+        return Ok((&endpoint.tables, "DynamoDB"));
+    }
+    match &endpoint.streams {
+        Ok(url) => Ok((url, "DynamoDBStreams")),
+        Err(advice) => Err(Fault::Denied(advice.clone())),
     }
 }
 
@@ -306,13 +317,13 @@ fn client(side: &Side<'_>, endpoints: &[Endpoint]) -> Result<Client, String> {
         .http1_only()
         .pool_idle_timeout(IDLE_TIMEOUT)
         .connect_timeout(CONNECT_TIMEOUT);
-    if !side.is_public() {
+    if !address::may_use_proxy(side, endpoints) {
         builder = builder.no_proxy();
     }
     if let Some(timeout) = side.timeout {
         builder = builder.timeout(timeout);
     }
-    let mut urls = endpoints.iter().flat_map(|it| [&it.tables, &it.streams]);
+    let mut urls = endpoints.iter().flat_map(Endpoint::urls);
     let flag = side.flag;
     if urls.all(|url| url.scheme() == "http") {
         if side.ca_file.is_some() {

@@ -19,7 +19,7 @@ use sync::Fault;
 use tokio::time::Instant;
 
 use self::provider::Provider;
-pub(super) use self::provider::region;
+pub(super) use self::provider::{is_switched_on, region};
 use super::side::Side;
 
 /// For keys with a token and no known end. A role has new keys five minutes before the old ones expire.

@@ -5,7 +5,7 @@
 
 use super::Keys;
 use super::profile::Profile;
-use crate::commands::sync::address;
+use crate::commands::sync::address::Service;
 use crate::commands::sync::side::{Side, Variables};
 
 pub(super) enum Provider {
@@ -59,9 +59,7 @@ impl Provider {
 
     fn of_machine(side: &Side<'_>, region: &str) -> Result<(Self, String), String> {
         let mut variables = side.variables.clone();
-        let named = variables
-            .get("AWS_PROFILE")
-            .or(variables.get("AWS_DEFAULT_PROFILE"));
+        let named = named_profile(side.variables);
         if named.is_some() || variables.get("AWS_WEB_IDENTITY_TOKEN_FILE").is_none() {
             let name = named.unwrap_or("default");
             // A misspelt name must fail, and not lead to the role.
@@ -70,7 +68,7 @@ impl Provider {
             }
         }
         let sts = variables.0.entry("AWS_ENDPOINT_URL_STS".to_owned());
-        sts.or_insert_with(|| address::of_service("sts", region));
+        sts.or_insert_with(|| Service::Sts.address(side, region));
         Ok((
             Self::Role(variables),
             "the keys of this machine's role".to_owned(),
@@ -119,6 +117,22 @@ impl Provider {
             }
         }
     }
+}
+
+fn named_profile(variables: &Variables) -> Option<&str> {
+    let named = variables.get("AWS_PROFILE");
+    named.or(variables.get("AWS_DEFAULT_PROFILE"))
+}
+
+/// A setting of AWS's tools, from its variable or else from the profile.
+pub(in crate::commands::sync) fn is_switched_on(side: &Side<'_>, setting: &str) -> bool {
+    let name = side.profile.or(named_profile(side.variables));
+    // A file that can't be read is an error only if it must give the keys.
+    let profile = Profile::read(name.unwrap_or("default"), side.variables).unwrap_or_default();
+    let variable = format!("AWS_{}", setting.to_uppercase());
+    let value = side.variables.get(&variable);
+    let value = value.or(profile.as_ref().and_then(|it| it.get(setting)));
+    value.is_some_and(|it| it.eq_ignore_ascii_case("true"))
 }
 
 /// The region in signatures. Some servers keep separate tables for each.
