@@ -1,10 +1,11 @@
 //! Runs the tasks, passes their events to the tracker, and gathers the pages into harvests.
 
+use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -34,6 +35,7 @@ pub(crate) struct Reader {
     running: JoinSet<Result<(), Error>>,
     events: mpsc::Receiver<Event>,
     tracker: Tracker,
+    childless: watch::Sender<BTreeSet<String>>,
     started_millis: u64,
     proof: Proof,
     read_to: Option<u64>,
@@ -72,11 +74,16 @@ impl Reader {
         let mut running = JoinSet::new();
         running.spawn(Arc::clone(&tasks).list_shards());
         running.spawn(Arc::clone(&tasks).check_table());
+        let childless = watch::Sender::default();
+        if !pair.source_is_ours {
+            running.spawn(Arc::clone(&tasks).find_children(childless.subscribe()));
+        }
         Ok(Self {
             tasks,
             running,
             events,
             tracker: Tracker::new(positions, pair.source_is_ours),
+            childless,
             started_millis: side.now_millis(),
             proof: match (pair.source_is_ours, prove) {
                 (false, _) => Proof::Unsupported,
@@ -109,6 +116,7 @@ impl Reader {
                 self.proof = Proof::Given;
             }
         }
+        self.childless.send_replace(self.tracker.childless());
         (self.harvested, self.gap, self.bytes) = (Instant::now(), SILENT_GAP, 0);
         Ok(Harvest {
             must_save: mem::take(&mut self.tracker.must_save) || !self.changes.is_empty(),

@@ -1,10 +1,11 @@
-//! A reader's tasks: one for each shard, one for the list of shards, and one for the table. So an
-//! unavailable shard holds up no other.
+//! A reader's tasks: one for each shard, one for the list of shards, one for the children of ended
+//! shards, and one for the table. So an unavailable shard holds up no other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cursor::{Cursor, Page, Proof, TRIMMED};
@@ -97,6 +98,34 @@ impl Tasks {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Asks another server for the children of the shards that have ended. A large table's whole list
+    /// takes many seconds. That list still finds late children, and all if the server lacks the filter.
+    ///
+    /// It sends one request at a time, so that it takes no more turns than the list does.
+    pub(super) async fn find_children(
+        self: Arc<Self>,
+        mut childless: watch::Receiver<BTreeSet<String>>,
+    ) -> Result<(), Error> {
+        while childless.wait_for(|it| !it.is_empty()).await.is_ok() {
+            let round = childless.borrow().clone();
+            for id in round {
+                if !childless.borrow().contains(&id) {
+                    continue;
+                }
+                let children = match self.source.list(Some(&id)).await {
+                    Err(Error::Refused { .. }) => return Ok(()),
+                    answer => answer?.1,
+                };
+                if children.values().any(|it| it.parent.as_ref() != Some(&id)) {
+                    return Ok(());
+                }
+                self.report(Event::Children(children)).await;
+            }
+            sleep(SECOND / 2).await;
+        }
+        Ok(())
     }
 
     /// The pauses grow slowly after a shard has ended, because a second child may be listed late.

@@ -3,7 +3,7 @@
 //! Lists can lag, so one list proves no loss. The tracker counts the answers that agree, and not
 //! the time, so an outage adds nothing to a suspicion.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use super::cursor::{IDLE, PROBABLY_AT_END, Proof, Step};
@@ -251,6 +251,13 @@ impl Tracker {
         let shards = self.positions.shards.iter();
         let shards = shards.filter(|(_, it)| it.stage != Stage::Done);
         shards.filter_map(|(id, it)| Some((it.stage, self.started.get(id)?)))
+    }
+
+    /// The shards that were read to their end, and whose children are not known.
+    pub(super) fn childless(&self) -> BTreeSet<String> {
+        let shards = self.positions.shards.iter();
+        let ended = shards.filter(|(_, it)| it.stage == Stage::Ended);
+        ended.map(|(id, _)| id.clone()).collect()
     }
 
     /// Whether shards are missing that another list may have.

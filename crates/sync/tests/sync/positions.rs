@@ -1,6 +1,9 @@
 //! No record is missed without notice.
 
-use sync::Error;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use sync::{Error, Fault};
 
 use crate::mock::{Kind, Trouble};
 use crate::sites::Flag::CopyAgain;
@@ -182,6 +185,50 @@ fn parents_come_before_their_children() {
     });
 }
 catches!(parents_come_before_their_children: SyncChildBeforeParent);
+
+#[test]
+fn a_child_is_read_long_before_a_large_list_has_it() {
+    between(&[Kind::Aws], async |sites| {
+        // The list takes 40 s.
+        (0..600).for_each(|_| sites.source.table().stream().roll(0));
+        sleep(MINUTE).await;
+        let _run = sites.follow().await;
+        for version in 1..4 {
+            sites.source.table().stream().roll(0);
+            sites.source.table().stream().split(u32::MAX);
+            sites.source.fill(0..ITEMS, version);
+            sleep(8 * SECOND).await;
+            sites.assert_equal();
+        }
+    });
+}
+
+#[test]
+fn a_server_without_the_filter_for_children_is_asked_only_once() {
+    for refuses in [false, true] {
+        between(&[Kind::Aws], async |sites| {
+            let asked = Arc::new(AtomicU32::new(0));
+            let counter = Arc::clone(&asked);
+            sites.source.table().stream().ignores_filter = true;
+            sites.source.script(move |_, request| {
+                request.get("ShardFilter")?;
+                let is_first_page = request.get("ExclusiveStartShardId").is_none();
+                counter.fetch_add(is_first_page.into(), Ordering::Relaxed);
+                refuses.then_some(Trouble::Fails(Fault::Refused {
+                    exception: "ValidationException".into(),
+                    message: "an unknown parameter".into(),
+                }))
+            });
+            let run = sites.follow().await;
+            for version in 1..4 {
+                sites.source.table().stream().roll(0);
+                sites.source.fill(0..ITEMS, version);
+                run.until(|| sites.equal()).await;
+            }
+            assert_eq!(asked.load(Ordering::Relaxed), 1);
+        });
+    }
+}
 
 #[test]
 fn an_unavailable_shard_holds_up_no_other() {

@@ -23,6 +23,8 @@ pub struct Stream {
     pub prepared_until: u64,
     /// The empty pages that AWS returns before each page with records.
     pub empty_pages: u64,
+    /// Whether it lists all shards when it is asked for children, as servers without that filter do.
+    pub ignores_filter: bool,
     kind: Kind,
     enabled_at: u64,
     shards: Vec<Shard>,
@@ -108,6 +110,7 @@ impl Stream {
             disabled: false,
             prepared_until: 0,
             empty_pages: 0,
+            ignores_filter: false,
             kind,
             enabled_at: now() + delay,
             shards: Vec::new(),
@@ -247,7 +250,8 @@ impl State {
         let stream = self.stream(text(&request["StreamArn"]))?;
         let after = request["ExclusiveStartShardId"].as_str();
         let mut shards: Vec<_> = stream.shards.iter().collect();
-        if let Some(parent) = request["ShardFilter"]["ShardId"].as_str() {
+        let parent = request["ShardFilter"]["ShardId"].as_str();
+        if let Some(parent) = parent.filter(|_| !stream.ignores_filter) {
             shards.retain(|shard| shard.parent.is_some_and(|it| shard_id(it) == parent));
         }
         if self.kind == Kind::Aws {
