@@ -80,7 +80,7 @@ zookeeper:
   # Any image works that has ZooKeeper's jars, java, sh, grep, timeout and openssl.
   image:
     repository: docker.io/library/zookeeper
-    tag: "3.8.5"
+    tag: "3.8.6"
     pullPolicy: IfNotPresent
   # The jars and the settings for their log. Relative paths begin at the image's working directory.
   classPath: /conf:lib/*
