@@ -11,10 +11,11 @@
 //! |---|---|---|
 //! | [`StateMachine::search_ticket`] | names the writes that the search must show | `changes` |
 //! | [`Searcher::prepare`] | builds the codes, or reads the changed entries again | `prepare` |
-//! | [`Searching::step`] | finds the nearest entries | `rank` |
+//! | [`Searching::step`] | finds the nearest entries | `rank`, `bounds` |
 //!
 //! The last two read from disk. They work in short steps, so that the caller can share its threads.
 
+mod bounds;
 mod changes;
 mod memory;
 mod prepare;

@@ -11,6 +11,7 @@ use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::candidates::Candidates;
+pub use self::candidates::{Candidate, Margin};
 use self::segment::{SEGMENT, Segment};
 use self::space::Space;
 use crate::kernels::{BLOCK, dot};
@@ -116,15 +117,23 @@ impl Codes {
 
     /// All keys whose labels match, each with a lower bound of its cost, lowest first. This call
     /// scans the codes, and each step then takes microseconds.
-    ///
-    /// With more than 1,024 vectors, about one bound in 400 is slightly too high.
     pub fn candidates<'a>(
         &'a self,
         query: &Query,
         filter: Option<&Filter>,
-    ) -> impl Iterator<Item = (f64, &'a [u8])> + use<'a> {
+        margin: Margin,
+    ) -> impl Iterator<Item = Candidate<'a>> + use<'a> {
         self.drift.at_first_search.get_or_init(|| self.drift.count);
-        Candidates::new(self, query, filter)
+        Candidates::new(self, query, filter, margin)
+    }
+
+    /// The margin with which a search begins. Few vectors can afford the safe one.
+    pub fn margin(&self) -> Margin {
+        if self.len() > SEGMENT {
+            Margin::Usual
+        } else {
+            Margin::Safe
+        }
     }
 
     /// The number of vectors.

@@ -15,6 +15,6 @@ pub mod label;
 mod query;
 
 pub use best::Best;
-pub use codes::Codes;
+pub use codes::{Candidate, Codes, Margin};
 pub use filter::Filter;
 pub use query::{Distance, Query, pack, unpack};

@@ -1,6 +1,7 @@
 //! Finds the nearest entries. Codes only propose candidates: each entry decides by itself whether
 //! it matches, and what it costs.
 
+use std::collections::BTreeSet;
 use std::ops::Bound::Unbounded;
 use std::sync::Arc;
 
@@ -8,8 +9,9 @@ use items::EncodedItem;
 use model::{Hit, Partition, Response, Search};
 use storage::keys::{KeyRange, Ordered};
 use storage::state::Scan;
-use vectors::{Best, Codes, Query};
+use vectors::{Best, Codes, Margin, Query};
 
+use super::bounds::BoundCheck;
 use super::{Searcher, vector_of};
 use crate::error::ReadError;
 
@@ -34,6 +36,14 @@ struct Ranking {
     best: Best<EncodedItem>,
     read_bytes: u64,
     scanned: u64,
+}
+
+/// How a list of candidates has ended.
+#[derive(PartialEq, Eq)]
+enum Listed {
+    Done,
+    NeedsSafeMargin,
+    TooMany,
 }
 
 impl Searching {
@@ -78,7 +88,9 @@ impl Searching {
             }
         }
         let has_more = match &mut self.rest {
-            Some(rest) => searcher.read_step(rest, |_, entry| self.ranking.offer(&entry))?,
+            Some(rest) => searcher.read_step(rest, |_, entry| {
+                self.ranking.offer(&entry);
+            })?,
             None => false,
         };
         searcher.check_generation()?;
@@ -87,52 +99,79 @@ impl Searching {
 
     /// Returns false if there are too many.
     fn read_candidates(&mut self, codes: &Codes) -> Result<bool, ReadError> {
+        self.ranking.scanned = codes.len() as u64;
+        let mut read = BTreeSet::new();
+        let mut listed = self.read_list(codes, codes.margin(), &mut read)?;
+        if listed == Listed::NeedsSafeMargin && !mutant!(SearchTrustsFailedBounds) {
+            listed = self.read_list(codes, Margin::Safe, &mut read)?;
+        }
+        Ok(listed != Listed::TooMany)
+    }
+
+    /// Reads the candidates that can be among the best, unless their keys are in `read`.
+    fn read_list<'a>(
+        &mut self,
+        codes: &'a Codes,
+        margin: Margin,
+        read: &mut BTreeSet<&'a [u8]>,
+    ) -> Result<Listed, ReadError> {
         let Searcher { store, entries, .. } = &*self.searcher;
         let ranking = &mut self.ranking;
-        ranking.scanned = codes.len() as u64;
-        let candidates = codes.candidates(&ranking.query, ranking.search.filter.as_ref());
-        let mut at = entries.start.clone();
-        for (number, (bound, key)) in candidates.enumerate() {
-            if !ranking.best.wants(bound) {
+        let candidates = codes.candidates(&ranking.query, ranking.search.filter.as_ref(), margin);
+        let (mut at, mut check) = (entries.start.clone(), BoundCheck::new(margin));
+        for candidate in candidates {
+            if !ranking.best.wants(candidate.bound) && !check.take_probe() {
                 break;
             }
-            if number == MOST_CANDIDATES {
-                return Ok(false);
+            if !read.insert(candidate.key) {
+                continue;
+            }
+            if read.len() > MOST_CANDIDATES {
+                return Ok(Listed::TooMany);
             }
             at.truncate(entries.start.len());
-            at.extend_from_slice(key);
+            at.extend_from_slice(candidate.key);
             // Two partitions may have the same label.
             if !self.range.contains(&at) {
                 continue;
             }
-            let stored = if number < CACHED_CANDIDATES {
+            let stored = if read.len() <= CACHED_CANDIDATES {
                 store.get_and_cache(&at)?
             } else {
                 store.get(&at)?
             };
-            ranking.offer(&self.searcher.decode(stored.as_ref())?);
+            if let Some((cost, is_kept)) = ranking.offer(&self.searcher.decode(stored.as_ref())?) {
+                check.note(&candidate, cost, is_kept);
+            }
             stint::give_way();
         }
-        Ok(true)
+        Ok(if check.needs_safe_margin() {
+            Listed::NeedsSafeMargin
+        } else {
+            Listed::Done
+        })
     }
 }
 
 impl Ranking {
-    fn offer(&mut self, entry: &EncodedItem) {
+    /// Returns the cost of an entry that matches, and whether it is among the best so far.
+    fn offer(&mut self, entry: &EncodedItem) -> Option<(f64, bool)> {
         self.read_bytes += entry.size() as u64;
-        let filter = self.search.filter.as_ref();
-        if filter.is_none_or(|it| it.matches(&self.search.labels(entry)))
-            && let Some(packed) = vector_of(&self.search, entry)
-            && let Some(cost) = self.query.cost(packed)
-            && self.best.wants(cost)
-        {
-            let search = &self.search;
+        let search = &self.search;
+        let filter = search.filter.as_ref();
+        if filter.is_some_and(|it| !it.matches(&search.labels(entry))) {
+            return None;
+        }
+        let cost = self.query.cost(vector_of(search, entry)?)?;
+        let is_kept = self.best.wants(cost);
+        if is_kept {
             let item = match &search.projection {
                 Some(projection) => projection.apply(entry),
                 None => EncodedItem::of_values(entry.iter().filter(|it| it.0 != search.attribute)),
             };
             self.best.offer(cost, item);
         }
+        Some((cost, is_kept))
     }
 
     fn answer(&mut self) -> Response {

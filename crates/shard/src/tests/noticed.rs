@@ -50,6 +50,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
             super::searches::a_snapshot_ends_the_codes,
         ),
         (
+            Mutant::SearchTrustsFailedBounds,
+            super::searches::a_search_finds_the_nearest_although_the_bounds_of_a_group_fail,
+        ),
+        (
             Mutant::StaleCode,
             super::searches::searches_agree_with_a_search_by_hand_with_any_room,
         ),

@@ -1,7 +1,7 @@
 //! Vector searches, compared with a search by hand.
 
 use model::{Distance, Search};
-use vectors::{Codes, Filter, label};
+use vectors::{Codes, Filter, Query, label, pack};
 
 use super::*;
 use crate::testing::{put_vector, search};
@@ -108,6 +108,42 @@ impl Indexed {
             "{found:?}, not {expected:?}"
         );
         read_bytes
+    }
+
+    /// Numbers between `-most` and `most`.
+    fn noise(&mut self, dimensions: usize, most: f32) -> Vec<f32> {
+        let number = |_| (f32::from(self.below(20_001)) / 10_000.0 - 1.0) * most;
+        (0..dimensions).map(number).collect()
+    }
+
+    /// Puts the vectors, and searches for each query. Returns how many of the nearest ten the
+    /// searches miss, and how many entries each one reads.
+    fn misses_and_reads(
+        &mut self,
+        vectors: &[Vec<f32>],
+        queries: &[Vec<f32>],
+    ) -> (usize, Vec<u64>) {
+        let puts = (0..).zip(vectors);
+        let puts = puts.map(|(id, it): (u16, _)| put_vector(id.into(), id, Some((it, 0))));
+        self.replica.step(puts.collect());
+        while !self.prepare_step(&search(&queries[0])) {}
+        let all = Search {
+            limit: vectors.len() as _,
+            ..search(&queries[0])
+        };
+        let entry_bytes = self.rank(&all).unwrap().1 / vectors.len() as u64;
+        let packed: Vec<_> = vectors.iter().map(|it| pack(it)).collect();
+        let (mut misses, mut reads) = (0, Vec::new());
+        for query in queries {
+            let exact = Query::new(Distance::Euclidean, &pack(query)).unwrap();
+            let mut costs: Vec<_> = packed.iter().map(|it| exact.cost(it).unwrap()).collect();
+            let tenth = *costs.select_nth_unstable_by(9, f64::total_cmp).1 as f32;
+            let (scores, bytes) = self.rank(&search(query)).unwrap();
+            assert!(scores.len() == 10 && scores[9] >= tenth, "a hit is doubled");
+            misses += scores.iter().filter(|it| **it > tenth).count();
+            reads.push(bytes / entry_bytes);
+        }
+        (misses, reads)
     }
 
     fn check_group(&mut self, group: u8) -> u64 {
@@ -256,4 +292,30 @@ fn a_search_among_many_equal_vectors_goes_on_in_steps_and_doubles_no_hit() {
     assert!(searching.step().unwrap().is_none());
     let (scores, _) = index.rank(&search).unwrap();
     assert!(scores[0] < 1.0 && scores[1] > 1.0);
+}
+
+#[test]
+pub(super) fn a_search_finds_the_nearest_although_the_bounds_of_a_group_fail() {
+    let mut index = Indexed::new(1, u64::MAX);
+    // A flag makes two tight groups.
+    let flagged = |id: u16| [index.noise(15, 0.003), vec![(id / 4 % 2).into()]].concat();
+    let vectors: Vec<_> = (0..1100).map(flagged).collect();
+    let queries: Vec<_> = (0..300).map(|_| index.noise(16, 1.7)).collect();
+    let (misses, _) = index.misses_and_reads(&vectors, &queries);
+    assert!(misses <= 3, "{misses} of 3,000");
+}
+
+#[test]
+fn usual_vectors_need_no_safe_margin() {
+    let mut index = Indexed::new(1, u64::MAX);
+    let centres: Vec<_> = (0..20).map(|_| index.noise(96, 1.0)).collect();
+    let clustered = |at: usize| {
+        let pairs = centres[at % 20].iter().zip(index.noise(96, 1.0));
+        pairs.map(|(centre, noise)| centre + noise).collect()
+    };
+    let all: Vec<Vec<f32>> = (0..2300).map(clustered).collect();
+    let (misses, reads) = index.misses_and_reads(&all[..2000], &all[2000..]);
+    let (most, sum) = (reads.iter().max().unwrap(), reads.iter().sum::<u64>());
+    eprintln!("TMP {misses} {most} {sum}");
+    assert!(misses <= 3 && *most < 45, "{misses} misses, {most} reads");
 }

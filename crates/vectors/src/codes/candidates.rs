@@ -12,18 +12,45 @@ use fearless_simd::{Level, dispatch};
 
 use super::Codes;
 use super::segment::{FINE_ZERO, SEGMENT};
-use super::signs::{self, RoughBlock, SignEstimator, weighted};
+use super::signs::{self, RoughBlock, SIGNS_DEVIATION, SignEstimator, weighted};
 use super::space::Ranking;
 use crate::kernels::{self, BLOCK};
 use crate::{Filter, Query};
 
-/// Bounds lie this many standard deviations below the estimates. One in 740 is then too high, which
-/// matters only for a vector that is barely among the best.
-const MARGIN: f32 = 3.0;
-/// Up to [`SEGMENT`] vectors can afford bounds that always hold.
-const SAFE_MARGIN: f32 = 8.0;
+/// The margin of [`Candidate::narrow_bound`], in standard deviations.
+const NARROW_MARGIN: f32 = 2.0;
 /// So many fine codes are fetched at once.
 const TOGETHER: usize = 16;
+
+/// How far bounds lie below the estimated costs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Margin {
+    /// About one bound in 400 is too high. Vectors with nearly one direction share their error, so
+    /// their bounds fail together.
+    Usual,
+    /// The bounds hold in practice, and leave more candidates.
+    Safe,
+}
+
+impl Margin {
+    fn deviations(self) -> f32 {
+        match self {
+            Self::Usual => 3.0,
+            Self::Safe => 8.0,
+        }
+    }
+}
+
+/// A vector that a search may have to read.
+#[derive(Debug, Clone, Copy)]
+pub struct Candidate<'a> {
+    /// The key under which it was put.
+    pub key: &'a [u8],
+    /// The lowest cost that it can have.
+    pub bound: f64,
+    /// A higher bound. If errors are independent, at most one cost in 20 is below it.
+    pub narrow_bound: f64,
+}
 
 pub(super) struct Candidates<'a> {
     codes: &'a Codes,
@@ -44,18 +71,20 @@ struct Waiting {
 enum What {
     /// A position in [`Candidates::rough`].
     Block(u8, u32),
-    Slot(u32),
+    /// With its rough bound.
+    Slot(u32, f32),
 }
 
 impl<'a> Candidates<'a> {
-    pub(super) fn new(codes: &'a Codes, query: &Query, filter: Option<&Filter>) -> Self {
+    pub(super) fn new(
+        codes: &'a Codes,
+        query: &Query,
+        filter: Option<&Filter>,
+        margin: Margin,
+    ) -> Self {
         let ranking = codes.space.ranking(&query.vector);
         let ranking = ranking.filter(|_| query.distance == codes.space.distance);
-        let margin = if codes.len() > SEGMENT {
-            MARGIN
-        } else {
-            SAFE_MARGIN
-        };
+        let margin = margin.deviations();
         let estimator = ranking.as_ref().map(|it| SignEstimator::new(it, margin));
         let (mut rough, mut waiting, mut lone) = (Vec::new(), Vec::new(), Vec::new());
         for (scanned, part) in signs::scan(codes, estimator.as_ref(), filter)
@@ -98,7 +127,8 @@ impl<'a> Candidates<'a> {
             }
         }
         for &(slot, rough) in slots {
-            let (bound, what) = (self.fine_bound(slot).max(rough), What::Slot(slot as u32));
+            let bound = self.fine_bound(slot, self.margin).max(rough);
+            let what = What::Slot(slot as u32, rough);
             self.heap.push(Waiting { bound, what });
         }
     }
@@ -116,7 +146,23 @@ impl<'a> Candidates<'a> {
         Some(*first + lane)
     }
 
-    fn fine_bound(&self, slot: usize) -> f32 {
+    fn candidate(&self, slot: u32, bound: f32, rough: f32) -> Candidate<'a> {
+        let (key, slot) = (super::key_of(&self.codes.segments, slot), slot as usize);
+        let costs = self.ranking.as_ref().map(|ranking| {
+            let block = &self.codes.segments[slot / SEGMENT].blocks[slot % SEGMENT / BLOCK];
+            let deviation = block.scales[slot % BLOCK] * ranking.length as f32 * SIGNS_DEVIATION;
+            let rough = rough + (self.margin - NARROW_MARGIN) * deviation;
+            [bound, self.fine_bound(slot, NARROW_MARGIN).max(rough)].map(|it| ranking.cost(it))
+        });
+        let [bound, narrow_bound] = costs.unwrap_or([f64::NEG_INFINITY; 2]);
+        Candidate {
+            key,
+            bound,
+            narrow_bound,
+        }
+    }
+
+    fn fine_bound(&self, slot: usize, margin: f32) -> f32 {
         let Some(ranking) = &self.ranking else {
             return f32::NEG_INFINITY;
         };
@@ -128,7 +174,7 @@ impl<'a> Candidates<'a> {
         });
         let cosine = (product - FINE_ZERO * self.direction_sum) * own.scale;
         // Only the part of the query that is perpendicular to the vector causes an error.
-        let widest = self.margin * own.deviation;
+        let widest = margin * own.deviation;
         let parallel = (cosine.abs() - widest).clamp(0.0, 0.999);
         let most = cosine + widest * (1.0 - parallel * parallel).sqrt();
         let base = segment.blocks[at / BLOCK].bases[at % BLOCK];
@@ -137,7 +183,7 @@ impl<'a> Candidates<'a> {
 }
 
 impl<'a> Iterator for Candidates<'a> {
-    type Item = (f64, &'a [u8]);
+    type Item = Candidate<'a>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
@@ -155,13 +201,11 @@ impl<'a> Iterator for Candidates<'a> {
             self.refine(&slots[..count]);
             if let &Waiting {
                 bound,
-                what: What::Slot(slot),
+                what: What::Slot(slot, rough),
             } = self.heap.peek()?
             {
                 self.heap.pop();
-                let ranking = self.ranking.as_ref();
-                let cost = ranking.map_or(f64::NEG_INFINITY, |it| it.cost(bound));
-                return Some((cost, super::key_of(&self.codes.segments, slot)));
+                return Some(self.candidate(slot, bound, rough));
             }
         }
     }
@@ -170,7 +214,7 @@ impl<'a> Iterator for Candidates<'a> {
 impl Ord for Waiting {
     /// The lowest bound is the greatest. Among equal ones a slot is, so that ties end a search early.
     fn cmp(&self, other: &Self) -> Ordering {
-        let is_slot = |it: &Self| matches!(it.what, What::Slot(_));
+        let is_slot = |it: &Self| matches!(it.what, What::Slot(..));
         other
             .bound
             .total_cmp(&self.bound)

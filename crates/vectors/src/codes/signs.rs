@@ -15,7 +15,7 @@ use crate::kernels::{self, BLOCK, TABLE_MAX, Table};
 
 /// The standard deviation of the error in the product of signs and a direction: √(1 − 2/π), and a
 /// little for the rounding of the tables.
-const SIGNS_DEVIATION: f32 = 0.61;
+pub(super) const SIGNS_DEVIATION: f32 = 0.61;
 /// With so few matches in a block, their fine codes are quicker to read than its signs.
 const FEW: u32 = 2;
 /// Covers the rounding of a base.

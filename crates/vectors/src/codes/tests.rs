@@ -76,7 +76,7 @@ fn number(key: &[u8]) -> usize {
 fn search(codes: &Codes, vectors: &[Vec<u8>], query: &Query) -> (usize, usize) {
     let mut costs: Vec<_> = vectors.iter().map(|it| query.cost(it).unwrap()).collect();
     let (mut best, mut read) = (Best::new(10), 0);
-    for (bound, key) in codes.candidates(query, None) {
+    for Candidate { bound, key, .. } in codes.candidates(query, None, codes.margin()) {
         if !best.wants(bound) {
             break;
         }
@@ -120,7 +120,10 @@ fn a_search_of_few_vectors_is_exact_whatever_their_numbers() {
         for _ in 0..10 {
             let query = Query::new(distance, &random.extreme(dimensions)).unwrap();
             assert_eq!(search(&codes, &vectors, &query).0, 10, "seed {seed}");
-            let bounds: Vec<_> = codes.candidates(&query, None).map(|it| it.0).collect();
+            let bounds: Vec<_> = codes
+                .candidates(&query, None, codes.margin())
+                .map(|it| it.bound)
+                .collect();
             assert!(bounds.len() == 70 && bounds.is_sorted(), "seed {seed}");
         }
     }
@@ -156,8 +159,8 @@ fn the_candidates_are_the_keys_whose_last_labels_match() {
         let query = Query::new(Distance::Cosine, &random.clustered(4)).unwrap();
         let filter = random.filter(3);
         let mut found: Vec<_> = codes
-            .candidates(&query, Some(&filter))
-            .map(|it| number(it.1))
+            .candidates(&query, Some(&filter), codes.margin())
+            .map(|it| number(it.key))
             .collect();
         found.sort_unstable();
         let matching = model.iter().filter(|it| filter.matches(it.1));
@@ -172,7 +175,7 @@ fn codes_wear_by_deletes_and_by_writes_far_from_their_centre() {
     let query = Query::new(Distance::Euclidean, &vectors[0]).unwrap();
     for sample in [0, Codes::SAMPLE] {
         let mut codes = filled(Distance::Euclidean, &vectors[..1500], sample);
-        assert_eq!(codes.candidates(&query, None).count(), 1500);
+        assert_eq!(codes.candidates(&query, None, codes.margin()).count(), 1500);
         assert!(!codes.is_worn(), "new codes are never worn");
         for (number, vector) in vectors.iter().enumerate() {
             codes.put(&number.to_le_bytes(), vector, &[]);
@@ -190,8 +193,8 @@ fn a_scan_in_several_parts_lists_each_vector_once() {
     let codes = filled(Distance::Euclidean, &vectors, Codes::SAMPLE);
     let query = Query::new(Distance::Euclidean, &vectors[0]).unwrap();
     let mut found: Vec<_> = codes
-        .candidates(&query, None)
-        .map(|it| number(it.1))
+        .candidates(&query, None, codes.margin())
+        .map(|it| number(it.key))
         .collect();
     found.sort_unstable();
     assert!(found.into_iter().eq(0..vectors.len()));
