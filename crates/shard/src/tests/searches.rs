@@ -315,7 +315,6 @@ fn usual_vectors_need_no_safe_margin() {
     };
     let all: Vec<Vec<f32>> = (0..2300).map(clustered).collect();
     let (misses, reads) = index.misses_and_reads(&all[..2000], &all[2000..]);
-    let (most, sum) = (reads.iter().max().unwrap(), reads.iter().sum::<u64>());
-    eprintln!("TMP {misses} {most} {sum}");
-    assert!(misses <= 3 && *most < 45, "{misses} misses, {most} reads");
+    let most = reads.into_iter().max().unwrap();
+    assert!(misses <= 3 && most < 45, "{misses} misses, {most} reads");
 }
