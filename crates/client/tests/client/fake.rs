@@ -59,6 +59,7 @@ pub(crate) struct Script {
     pub(crate) timeouts: Mutex<Vec<Duration>>,
     knows_streams: AtomicBool,
     opens_no_streams: AtomicBool,
+    connections: AtomicUsize,
     pub(crate) counts: Counts,
 }
 
@@ -72,6 +73,11 @@ pub(crate) struct Counts {
 }
 
 impl Script {
+    /// The number of accepted connections.
+    pub(crate) fn connections(&self) -> usize {
+        self.connections.load(Ordering::SeqCst)
+    }
+
     /// The number of requested streams.
     pub(crate) fn streams(&self) -> usize {
         self.counts.asked_for.load(Ordering::SeqCst)
@@ -167,11 +173,15 @@ impl FakeRouter {
         script.knows_streams.store(streams, Ordering::SeqCst);
         script.will(acts);
         let service = Service(Arc::clone(&script));
+        let counted = Arc::clone(&script);
+        let incoming = futures::StreamExt::inspect(TcpListenerStream::new(listener), move |_| {
+            counted.connections.fetch_add(1, Ordering::SeqCst);
+        });
         runtime.spawn(async move {
             tonic::transport::Server::builder()
                 .add_service(KeyValueServer::new(service.clone()))
                 .add_service(TablesServer::new(service))
-                .serve_with_incoming(TcpListenerStream::new(listener))
+                .serve_with_incoming(incoming)
                 .await
                 .unwrap();
         });

@@ -298,6 +298,7 @@ async fn many_requests_at_once_share_a_few_connections() {
     for result in futures::future::join_all(puts).await {
         result.unwrap();
     }
+    assert_eq!(router.script.connections(), options.connections);
 }
 
 #[tokio::test]
