@@ -21,10 +21,10 @@ const WITHIN: Duration = Duration::from_secs(60);
 const KEYS: usize = 8;
 
 #[derive(Default)]
-struct Function {
+pub(crate) struct Function {
     is_failing: bool,
     /// For each key, the rounds in the order of their first delivery.
-    rounds: BTreeMap<String, Vec<usize>>,
+    pub(crate) rounds: BTreeMap<String, Vec<usize>>,
 }
 
 impl Function {
@@ -44,7 +44,7 @@ impl Function {
     }
 }
 
-async fn serve(listener: TcpListener, function: Arc<Mutex<Function>>) {
+pub(crate) async fn serve(listener: TcpListener, function: Arc<Mutex<Function>>) {
     let respond = service_fn(move |request: Request<Incoming>| {
         let function = Arc::clone(&function);
         async move {

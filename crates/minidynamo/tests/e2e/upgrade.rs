@@ -9,7 +9,9 @@
 //!
 //! `upgrade/dev-263a3af.tar.xz` has three nodes, and a table with indexes, a stream and expiry.
 //! `upgrade/dev-1df121f6.tar.xz` has the same, and a backup and a history of that table.
+//! `upgrade/dev-0331e01e.tar.xz` also has the table that [`grown`] describes.
 
+mod grown;
 mod orders;
 
 use std::path::Path;
@@ -18,14 +20,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use self::grown::Grown;
 use self::orders::Orders;
 use crate::replacing::{TABLE, all_work, load};
 use crate::splits::split;
 use crate::support::{
-    BINARY, Cli, Cluster, ClusterOptions, Directory, Machine, Process, Sample, create_until_there,
-    node_id_in,
+    BINARY, Cli, Cluster, ClusterOptions, Directory, Machine, Output, Process, Sample,
+    create_until_there, eventually, node_id_in,
 };
 
+const WITHIN: Duration = Duration::from_secs(60);
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/data.tar.gz");
 /// Items with attributes, in the order of their keys.
 const ORDERS: [&str; 3] = [
@@ -76,7 +80,8 @@ async fn a_data_directory_of_the_version_before_is_opened() {
 async fn indexes_a_stream_and_expiry_of_the_version_before_go_on() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
-    open_and_write(&Sample::of("263a3af", &directory), &directory).await;
+    let sample = Sample::of("263a3af", &directory);
+    open_and_write(&sample, crate::support::dev(&directory)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,7 +89,23 @@ async fn backups_of_the_version_before_are_restored_and_its_histories_go_on() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("1df121f6", &directory);
-    let dev = open_and_write(&sample, &directory).await;
+    let dev = open_and_write(&sample, crate::support::dev(&directory)).await;
+    assert_restores(&sample, &dev).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn splits_vectors_a_trigger_and_a_sync_of_the_version_before_go_on() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let sample = Sample::of("0331e01e", &directory);
+    let grown = Grown::of(&sample).await;
+    let dev = open_and_write(&sample, grown.dev(&directory)).await;
+    grown.check(&dev, &directory).await;
+    assert_restores(&sample, &dev).await;
+}
+
+/// Restores a sample's backup, and the latest time of its history.
+async fn assert_restores(sample: &Sample, dev: &Process) {
     let (cli, orders) = (Cli::new(dev.address()), Orders::at(dev.address()));
     let items = async |table: &str| {
         let scan = json!({ "TableName": table, "ConsistentRead": true });
@@ -114,9 +135,8 @@ async fn backups_of_the_version_before_are_restored_and_its_histories_go_on() {
 }
 
 /// Checks a sample's data, and that its indexes, stream and expiry follow new writes.
-async fn open_and_write(sample: &Sample, directory: &Directory) -> Process {
-    let mut dev = crate::support::dev(directory)
-        .with_variable("MINIDYNAMO_DATA_DIR", sample.data.to_str().unwrap());
+async fn open_and_write(sample: &Sample, mut dev: Process) -> Process {
+    dev.set_variable("MINIDYNAMO_DATA_DIR", sample.data.to_str().unwrap());
     dev.start().await;
     sample.assert_plain_values(dev.address()).await;
     let orders = Orders::at(dev.address());
@@ -165,8 +185,8 @@ async fn write_the_data_directory() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release, which scripts/upgrade builds"]
 async fn a_cluster_is_upgraded_process_by_process_under_load() {
-    const WITHIN: Duration = Duration::from_secs(60);
     let old = std::env::var("MINIDYNAMO_LAST_RELEASE").unwrap();
+    let old_can_split = Output::of(&old, &["split-shard", "--help"]).await.code == 0;
     for routers_first in [false, true] {
         let mut cluster = ClusterOptions::new(4, 2).prepare().await;
         for process in cluster.nodes.iter_mut().chain(&mut cluster.routers) {
@@ -201,7 +221,10 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
             cli.ok(&["transact-put", "mixed", "a", "1", TABLE, "b", "2"])
                 .await;
             cli.ok(&["delete-table", "mixed"]).await;
-            if step < 5 && (routers_first || place == 4) {
+            if old_can_split {
+                // Replicas of both versions take part in the split.
+                split_one(&cluster, step + 1).await;
+            } else if step < 5 && (routers_first || place == 4) {
                 assert_no_split(&cluster).await;
             }
             if place == 1 {
@@ -230,7 +253,18 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
     }
 }
 
-/// The first router must have this version, and another process the last one.
+/// Splits a shard of the table under load.
+async fn split_one(cluster: &Cluster, shard: usize) {
+    let before = all_work(cluster, "").await.shards.len();
+    split(&cluster.cli(), &[TABLE, &shard.to_string()]).await;
+    eventually("the children are listed", WITHIN, || async {
+        let now = all_work(cluster, "").await.shards.len();
+        (now == before + 1).then_some(()).ok_or(now)
+    })
+    .await;
+}
+
+/// The first router must have this version, and another process one that can't split.
 async fn assert_no_split(cluster: &Cluster) {
     let cli = Cli::new(cluster.routers[0].address());
     let refused = cli.run(&["split-shard", TABLE, "0"]).await;
@@ -241,8 +275,7 @@ async fn assert_no_split(cluster: &Cluster) {
 /// Splits the tables that the last release has created. `added` is the number of orders.
 async fn split_old_tables(cluster: &Cluster, added: usize) {
     let (cli, orders) = (cluster.cli(), Orders::at(cluster.routers[0].address()));
-    split(&cli, &[TABLE, "0"]).await;
-    assert_eq!(all_work(cluster, "").await.shards.len(), 9);
+    split_one(cluster, 0).await;
     // A shard with a single order has no hash that halves it.
     for (shard, at) in [
         ("0", "2aaaaaaaaaaaaaaa"),
