@@ -205,8 +205,12 @@ def set_up(reader, servers):
     assert f"{SERVERS[2]}:7500" in servers[0].run("minidynamo status --check")
 
     reader.follow("Start the load balancer")
-    reader.follow("Connect your program")
+    assert "first-order" in reader.follow("Connect your program")
     reader.follow("Turn on backups")
+    shop = client(key_in("shop.env"))
+    [backup] = shop.list_backups(TableName=TABLE)["BackupSummaries"]
+    assert "AccessDenied" in refusal(shop.delete_backup, BackupArn=backup["BackupArn"])
+    assert "AccessDenied" in refusal(shop.delete_table, TableName=TABLE)
     verified = reader.type(f"minidynamo backup verify --backup-store file://{SITE}/backups first")
     assert f"sound: backup first of table {TABLE}" in verified, verified
     assert TABLE in reader.type(f"""NODE_PATH={PROGRAMS}/node_modules NODE_EXTRA_CA_CERTS={CERTS}/ca.pem node -e '
