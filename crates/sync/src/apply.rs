@@ -61,7 +61,7 @@ pub(crate) async fn run(
     loop {
         let has_worked = rounds.work().await?;
         rounds.advance().await?;
-        if job.shared.options.until_caught_up && rounds.is_caught_up()? {
+        if job.shared.options.until_caught_up && rounds.is_caught_up().await? {
             return Ok(());
         }
         if !has_worked {
@@ -87,6 +87,29 @@ pub(crate) async fn without_source(
         job.report();
     }
     Ok(())
+}
+
+/// Like [`without_source`], but then also applies the later records that need no source. Returns how
+/// many need it. They don't count as applied, so a run with the source can still go through them.
+pub(crate) async fn all_without_source(
+    job: &Job,
+    store: &mut Store,
+    records: &Mutex<Journal>,
+) -> Result<usize, Error> {
+    without_source(job, store, records).await?;
+    let (mut start, end) = (store.state.applied, job.status.lock().stored.end);
+    let (mut rounds, mut skipped) = (Rounds::new(job, store, records), 0);
+    while start < end {
+        let bytes = ROUND_BYTES.min(end - start);
+        let _share = job.shared.rounds.take(bytes as usize).await;
+        let (mut some, next) = rounds.with_records(|journal| journal.read(start..start + bytes))?;
+        skipped += some
+            .extract_if(.., |it| matches!(it, Record::Copy(_)))
+            .count();
+        rounds.round(Writes::Records(start..next), some).await?;
+        start = next;
+    }
+    Ok(skipped)
 }
 
 impl<'a> Rounds<'a> {
@@ -245,7 +268,7 @@ impl<'a> Rounds<'a> {
         false
     }
 
-    fn is_caught_up(&mut self) -> Result<bool, Error> {
+    async fn is_caught_up(&mut self) -> Result<bool, Error> {
         let (is_confirmed, reached) = {
             let status = self.job.status.lock();
             (status.is_confirmed, status.reached)
@@ -258,11 +281,14 @@ impl<'a> Rounds<'a> {
         if !reached.covers_the_start() || self.retry_refused_at == 0 {
             return Ok(false);
         }
+        let indexes = self.job.writer.advice_on_indexes().await;
+        let advice = indexes
+            .as_deref()
+            .unwrap_or("change or delete them in the source");
         Err(Error::Refused {
             exception: "ValidationException".to_owned(),
             message: format!(
-                "{}: {} refuses {} of the items, such as {key}; change or delete them in the \
-                 source, and run again",
+                "{}: {} refuses {} of the items, such as {key}; {advice}, and run again",
                 state.table,
                 self.job.shared.target,
                 state.refused.len()

@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 use crate::directory::Folder;
 use crate::shared::{Job, Shared};
 use crate::state::{Stage, Store};
-use crate::{Error, Progress, apply, follow, intake, tables};
+use crate::tables::{self, Pair};
+use crate::{Error, Progress, apply, follow, intake};
 
 /// If the table opens in this time, its own task applies the records.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -29,12 +30,11 @@ pub(crate) async fn run(
     let context = &shared.context;
     let mut store = Store::load(folder, &context.clock)?;
     let (name, known) = (store.state.table.clone(), store.state.identities.clone());
-    let is_wanted = context.tables.is_empty() || context.tables.contains(&name);
-    if !is_wanted {
+    if !context.includes(&name) {
         return Ok(());
     }
     let mut progress = Progress::default();
-    if shared.options.copy_again || store.state.stage < Stage::Completing {
+    if shared.options.copies_again(&name) || store.state.stage < Stage::Completing {
         context.watcher.progress(&name, &progress);
         return Ok(());
     }
@@ -75,4 +75,25 @@ pub(crate) async fn run(
     };
     follow::note_gaps(&job, ended.as_ref().err()).await;
     ended.and(store.close(&job.writer, is_answered, &records))
+}
+
+/// Applies all that the records say without the source, because a promotion follows.
+pub(crate) async fn finish(shared: &Arc<Shared>, pair: &Pair, folder: Folder) -> Result<(), Error> {
+    let mut store = Store::load(folder, &shared.context.clock)?;
+    let (records, _) = intake::load(&store)?;
+    let job = Job::new(shared, pair, &store.state);
+    job.status.lock().stored.end = records.end();
+    job.say("applies its stored records");
+    let records = Mutex::new(records);
+    let skipped = apply::all_without_source(&job, &mut store, &records).await;
+    let is_answered = job.writer.close().await;
+    follow::note_gaps(&job, skipped.as_ref().err()).await;
+    if let Ok(count @ 1..) = skipped {
+        shared.context.watcher.warn(&format!(
+            "{}: the stream has no new images, so only the source has the items of {count} of the \
+             stored records",
+            pair.name
+        ));
+    }
+    skipped.and(store.close(&job.writer, is_answered, &records))
 }

@@ -18,7 +18,7 @@ use crate::lease::{LAST_TAG_TIMEOUT, Lease};
 use crate::shared::Shared;
 use crate::state::{State, Store};
 use crate::tables::{self, Identities, Pair};
-use crate::{Error, Options, Progress, backlog};
+use crate::{Error, Options, Progress, backlog, park};
 
 /// How many tables are checked or created at once.
 const PARALLEL_OPENS: usize = 8;
@@ -39,7 +39,16 @@ pub(crate) async fn start(
     let mut backlogs = Vec::new();
     for folder in catalog.known.values() {
         let backlog = backlog::run(shared, &id, folder.clone(), &are_open);
-        backlogs.push(async { backlog.await.inspect_err(|_| give_up.cancel()) });
+        backlogs.push(async {
+            match backlog.await {
+                // The table's own task meets this error again.
+                Err(error) if park::spares_others(shared, &error) => {
+                    shared.context.watcher.warn(&error.to_string());
+                    Ok(())
+                }
+                ended => ended.inspect_err(|_| give_up.cancel()),
+            }
+        });
     }
     let backlogs = join_all(backlogs).shared();
     let opening = async {
@@ -58,7 +67,10 @@ pub(crate) async fn start(
     applied.into_iter().collect::<Result<(), _>>()?;
     let opened = opened.transpose()?;
     if opened.is_some() && shared.context.tables.is_empty() {
-        give_up.run_until_cancelled(catalog.note_deleted()).await;
+        let known = catalog.known.keys().cloned().collect();
+        give_up
+            .run_until_cancelled(catalog.note_deleted(known))
+            .await;
     }
     Ok(opened.filter(|_| !shared.stop.is_cancelled()))
 }
@@ -121,7 +133,7 @@ impl Catalog {
         }
     }
 
-    /// Returns the tables that don't run, and shows new ones as starting until they are deleted.
+    /// Returns the tables that neither run nor are parked, and shows new ones as starting until they are deleted.
     async fn list(&mut self) -> Result<Vec<String>, Error> {
         let (shared, watcher) = (&self.shared, &self.shared.context.watcher);
         let mut names = tables::names(&shared.source).await?;
@@ -131,6 +143,7 @@ impl Catalog {
         }
         self.listed = listed;
         names.retain(|name| !shared.running.lock().contains_key(name));
+        names.retain(|name| !shared.parked.lock().contains_key(name));
         for name in names.iter().filter(|it| !self.known.contains_key(*it)) {
             watcher.progress(name, &Progress::default());
         }
@@ -146,14 +159,14 @@ impl Catalog {
         old.retain(|name| self.known.contains_key(name));
         // It may be another server. Nothing else would show that, or a promotion of the target.
         if takes_all && old.is_empty() && !self.known.is_empty() {
-            return Err(Error::Unfit(format!(
-                "{} has none of the tables that {} follows; check --from, or give --state a \
-                 new directory",
-                shared.source,
-                shared.options.state.display()
-            )));
+            return Err(self.none_left());
         }
         let mut options = shared.options.clone();
+        if let Some(name) = options.repair.iter().find(|it| !new.contains(*it)) {
+            return Err(Error::NoTable(format!(
+                "--repair names `{name}`, which is none of the tables to copy: check the name"
+            )));
+        }
         if new.is_empty() && options.until_caught_up {
             return Err(Error::NoTable(format!(
                 "{} has no tables: check --from",
@@ -174,6 +187,9 @@ impl Catalog {
         }
         // A standby leaves new tables to `discover`, where they hold up no other.
         if !takes_all || self.known.is_empty() || options.until_caught_up || options.adopt {
+            if takes_all && !new.is_empty() {
+                self.check_not_promoted().await?;
+            }
             opened.extend(self.open(new, &options).await?);
         }
         if takes_all && options.adopt && !opened.is_empty() {
@@ -182,9 +198,28 @@ impl Catalog {
         Ok(opened)
     }
 
-    /// Marks the copies of the known tables that the source has deleted.
-    async fn note_deleted(&self) {
-        for name in self.known.keys().filter(|it| !self.listed.contains(*it)) {
+    fn none_left(&self) -> Error {
+        Error::Unfit(format!(
+            "{} has none of the tables that {} follows; check --from, or give --state a new \
+             directory",
+            self.shared.source,
+            self.shared.options.state.display()
+        ))
+    }
+
+    /// After a promotion, the old primary must not create or take a table in the new one.
+    async fn check_not_promoted(&self) -> Result<(), Error> {
+        if self.shared.hold_any_lease().await? || self.known.is_empty() {
+            Ok(())
+        } else {
+            Err(self.none_left())
+        }
+    }
+
+    /// Marks the copies of those of these tables that the source has deleted.
+    async fn note_deleted(&self, names: Vec<String>) {
+        for name in names.iter().filter(|it| !self.listed.contains(*it)) {
+            self.shared.parked.lock().remove(name);
             let marking = async { self.lease(name).await?.set_deleted().await.ok() };
             let _ = timeout(LAST_TAG_TIMEOUT, marking).await;
             warn_deleted(&self.shared, name);
@@ -196,6 +231,14 @@ impl Catalog {
         let known = State::read(self.known.get(name)?).ok()?.identities;
         let pair = tables::open_target(&self.shared.target, name, self.directory.id(), &known);
         Some(pair.await.ok()??.lease)
+    }
+
+    /// Shows a table that can't be opened as failed, if it has a copy.
+    async fn mark_failed(&self, name: &str) -> Result<(), Error> {
+        match self.known.get(name) {
+            Some(folder) => park::mark(&self.shared, folder, self.lease(name).await.as_ref()).await,
+            None => Ok(()),
+        }
     }
 
     /// Forgets a known table that is new again, so that the next call opens it. It loads no
@@ -217,7 +260,7 @@ impl Catalog {
             });
         }
         let mut openings = stream::iter(openings).buffer_unordered(PARALLEL_OPENS);
-        let (mut opened, mut unmatched, mut recreated) = (Vec::new(), Vec::new(), None);
+        let (mut opened, mut unmatched, mut failed) = (Vec::new(), Vec::new(), Vec::new());
         while let Some((name, pair, known)) = openings.next().await {
             match (pair, known) {
                 (Ok(pair), Some((folder, _))) => opened.push((pair, folder)),
@@ -231,19 +274,26 @@ impl Catalog {
                 {
                     unmatched.push((name, folder, error));
                 }
-                (Err(error @ Error::Missed(_)), _) if takes_new_tables(shared) => {
-                    recreated = Some(error);
-                }
                 (Err(error), _) if has_left(shared, &name, &error).await => {
                     shared.context.watcher.forget(&name);
                     self.listed.remove(&name);
                 }
+                (Err(error), Some(_)) if park::spares_others(shared, &error) => {
+                    failed.push((name, error));
+                }
                 (Err(error), _) => return Err(error),
             }
         }
-        // Only another table shows that the source is the same server. Then `discover` warns.
-        if let Some(error) = recreated.filter(|_| opened.is_empty()) {
-            return Err(error);
+        // Only another table shows that the source is the same server.
+        if let Some((_, error)) = failed.first().filter(|_| opened.is_empty()) {
+            return Err(error.clone());
+        }
+        // Otherwise `discover` tries them again, and warns.
+        if !takes_new_tables(shared) {
+            for (name, error) in failed {
+                park::park(shared, &name, error);
+                self.mark_failed(&name).await?;
+            }
         }
         let leases = opened
             .iter()
@@ -269,22 +319,25 @@ impl Catalog {
         let options = Options {
             adopt: false,
             copy_again: false,
+            repair: Vec::new(),
             ..shared.options.clone()
         };
         let mut warned = BTreeMap::new();
         loop {
-            for name in self.list().await? {
-                shared.context.watcher.progress(&name, &Progress::default());
+            let names = self.list().await?;
+            let parked = shared.parked.lock().keys().cloned().collect();
+            self.note_deleted(parked).await;
+            warned.retain(|name, _| names.contains(name));
+            for name in names {
+                if !warned.contains_key(&name) {
+                    shared.context.watcher.progress(&name, &Progress::default());
+                }
                 if let Ok(Some(from)) = Description::now(&shared.source, &name).await
                     && from.table["TableStatus"] == "CREATING"
                 {
                     continue;
                 }
-                // After a promotion, the old primary must not create a table in the new one.
-                let lease = shared.running.lock().values().next().cloned();
-                if let Some(lease) = lease {
-                    lease.hold().await?;
-                }
+                self.check_not_promoted().await?;
                 match self.open(vec![name.clone()], &options).await {
                     Ok(opened) => {
                         for table in opened {
@@ -294,16 +347,10 @@ impl Catalog {
                     Err(error @ Error::Failed(_)) => return Err(error),
                     Err(error) if warned.get(&name) == Some(&error) => {}
                     Err(error) => {
-                        // Its old copy must not pass for the table that now has this name.
-                        if matches!(error, Error::Missed(_))
-                            && let Some(lease) = self.lease(&name).await
-                        {
-                            let _ = lease.set_whole(false).await;
-                        }
-                        shared
-                            .context
-                            .watcher
-                            .warn(&format!("{name} is not copied: {error}"));
+                        self.mark_failed(&name).await?;
+                        let text =
+                            format!("{name} is not copied: {}", park::explain(&name, &error));
+                        shared.context.watcher.warn(&text);
                         warned.insert(name, error);
                     }
                 }

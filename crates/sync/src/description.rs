@@ -1,5 +1,7 @@
 //! What a side says about a table.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -135,9 +137,24 @@ impl Description {
         elements(&self.table[kind]).filter(|it| it["IndexStatus"] != "DELETING")
     }
 
-    pub(crate) fn index_names(&self) -> Vec<&str> {
-        let all = INDEXES.into_iter().flat_map(|kind| self.indexes(kind));
-        all.filter_map(|it| it["IndexName"].as_str()).collect()
+    /// For each index, what decides whether it accepts an item.
+    pub(crate) fn index_rules(&self) -> BTreeMap<&str, Value> {
+        let mut all = BTreeMap::new();
+        for index in INDEXES.into_iter().flat_map(|kind| self.indexes(kind)) {
+            let keys = elements(&index["KeySchema"]).chain(elements(&index["SearchSchema"]));
+            let typed = keys.map(|key| {
+                let mut attributes = elements(&self.table["AttributeDefinitions"]);
+                let found = attributes.find(|it| it["AttributeName"] == key["AttributeName"]);
+                json!([key, found])
+            });
+            let rules = json!([
+                typed.collect::<Value>(),
+                index["VectorAttribute"],
+                index["Dimensions"]
+            ]);
+            all.extend(index["IndexName"].as_str().map(|name| (name, rules)));
+        }
+        all
     }
 
     /// The request that creates a table with the same keys and indexes. It is on demand, because

@@ -55,7 +55,7 @@ struct Header {
     has_adopted_all: bool,
 }
 
-/// A locked directory.
+/// A directory. Only the holder of its lock may change it.
 pub(crate) struct Directory {
     root: Folder,
     header: Header,
@@ -78,13 +78,9 @@ impl Directory {
                 path.display()
             )));
         }
-        let root = Folder {
-            path: path.to_owned(),
-            offload,
-            lock: Arc::new(lock(path).await?),
-        };
-        let names = root.list()?;
-        if !names.iter().any(|name| name == ID) {
+        let root = Folder::root(path, offload)?;
+        root.lock().await?;
+        if !root.list()?.iter().any(|name| name == ID) {
             let header = Header {
                 format: FORMAT,
                 id: format!("{:032x}", rand::random::<u128>()),
@@ -92,16 +88,37 @@ impl Directory {
             };
             root.save(ID, &header)?;
         }
+        Self::read(root)
+    }
+
+    /// Opens an existing directory without its lock, so a run may be using it.
+    pub(crate) fn inspect(path: &Path, offload: Offload) -> Result<Self, Error> {
+        match offload.in_place(|| path.join(ID).try_exists()) {
+            Ok(true) => Self::read(Folder::root(path, offload)?),
+            Ok(false) => Err(Error::Unfit(format!(
+                "{} has no state of a sync: check --state",
+                path.display()
+            ))),
+            Err(error) => Err(explain(path, &error)),
+        }
+    }
+
+    /// Returns whether it has got the lock.
+    pub(crate) fn try_lock(&self) -> Result<bool, Error> {
+        self.root.try_lock()
+    }
+
+    fn read(root: Folder) -> Result<Self, Error> {
         let Format { format } = root.load(ID)?;
         if format != FORMAT {
             return Err(Error::Unfit(format!(
                 "{} has format {format}, and this version reads format {FORMAT}; use a newer version",
-                path.display()
+                root.path.display()
             )));
         }
         Ok(Self {
             header: root.load(ID)?,
-            numbers: numbered(&names, TABLE),
+            numbers: numbered(&root.list()?, TABLE),
             root,
         })
     }
@@ -158,6 +175,36 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
+    fn root(path: &Path, offload: Offload) -> Result<Self, Error> {
+        let lock = private().open(path.join(LOCK));
+        Ok(Self {
+            path: path.to_owned(),
+            offload,
+            lock: Arc::new(lock.map_err(|error| explain(path, &error))?),
+        })
+    }
+
+    fn try_lock(&self) -> Result<bool, Error> {
+        match self.lock.try_lock() {
+            Ok(()) => Ok(true),
+            Err(TryLockError::WouldBlock) => Ok(false),
+            Err(TryLockError::Error(error)) => Err(explain(&self.path, &error)),
+        }
+    }
+
+    async fn lock(&self) -> Result<(), Error> {
+        for _ in 0..LOCK_ATTEMPTS {
+            if self.try_lock()? {
+                return Ok(());
+            }
+            tokio::time::sleep(LOCK_PAUSE).await;
+        }
+        Err(Error::Failed(format!(
+            "{} is in use by another sync; stop that one, or give --state another directory",
+            self.path.display()
+        )))
+    }
+
     /// Reads a file that must exist.
     pub(crate) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
         self.access(name, |path| Ok(frame::read(&mut File::open(path)?)?.0))
@@ -203,22 +250,6 @@ impl Folder {
             _ => explain(&path, &error),
         })
     }
-}
-
-async fn lock(path: &Path) -> Result<File, Error> {
-    let file = private().open(path.join(LOCK));
-    let file = file.map_err(|error| explain(path, &error))?;
-    for _ in 0..LOCK_ATTEMPTS {
-        match file.try_lock() {
-            Ok(()) => return Ok(file),
-            Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_PAUSE).await,
-            Err(TryLockError::Error(error)) => return Err(explain(path, &error)),
-        }
-    }
-    Err(Error::Failed(format!(
-        "{} is in use by another sync; stop that one, or give --state another directory",
-        path.display()
-    )))
 }
 
 /// Records contain items, so only the owner may read the files.

@@ -30,7 +30,8 @@ pub(crate) async fn table(
 ) -> Result<Ended, Error> {
     let state = &store.state;
     let is_same_table = state.identities == pair.identities;
-    if shared.options.copy_again && !(is_same_table && state.stage == Stage::Starting) {
+    if shared.options.copies_again(&pair.name) && !(is_same_table && state.stage == Stage::Starting)
+    {
         if is_same_table && state.must_prune && state.stage < Stage::Completing {
             let name = &pair.name;
             shared

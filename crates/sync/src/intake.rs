@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -50,6 +51,11 @@ struct Saved<P> {
 
 pub(crate) fn save(folder: &Folder, end: u64, positions: &Positions) -> Result<(), Error> {
     folder.save(POSITIONS, &Saved { end, positions })
+}
+
+/// The offset after the last stored record. Unlike [`load`], this changes no file.
+pub(crate) fn end(folder: &Folder) -> Result<u64, Error> {
+    Ok(folder.load::<Saved<IgnoredAny>>(POSITIONS)?.end)
 }
 
 /// The records that wait, and the positions after them.

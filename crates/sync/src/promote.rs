@@ -1,8 +1,13 @@
 //! Makes a target the primary.
 //!
-//! A promotion takes the owner's tag away, waits until its lease is over, and turns on the stream
-//! and the expiry. Only then it removes the other tags, so a repeat knows what is left to do.
+//! A promotion applies the stored records, takes the owner's tag away, waits until its lease is over,
+//! and turns on the stream and the expiry. Only then it removes the other tags, so a repeat knows what
+//! is left to do.
 
+mod records;
+
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,30 +24,98 @@ const PARALLEL_TABLES: usize = 8;
 /// How long to wait until all shards have the stream. One that is down must not hold up a failover.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Ends every `sync` into the tables, and returns their names. `force` accepts a partial copy.
+/// Ends every `sync` into the tables, and returns their names.
+///
+/// It first applies the records that wait in the directory `state`. `force` accepts a partial copy,
+/// and records that can't be applied.
 pub async fn promote(
     target: Arc<dyn Server>,
     context: &Context,
+    state: Option<&Path>,
     force: bool,
 ) -> Result<Vec<String>, Error> {
     let target = Side::target(target, context, false);
+    let id = match state.filter(|_| !mutant!(SyncPromotesBeforeRecords)) {
+        Some(path) => match Box::pin(records::apply(&target, path)).await {
+            Ok(id) => Some(id),
+            Err(error) => accept_loss(context, error, force).map(|()| None)?,
+        },
+        None => None,
+    };
     // A refusal of one table leaves all as they are.
-    let mut all = Vec::new();
-    for names in tables::names(&target).await?.chunks(PARALLEL_TABLES) {
-        let found = try_join_all(
-            names
-                .iter()
-                .map(|name| Follower::find(&target, name, force)),
-        );
-        all.extend(found.await?.into_iter().flatten());
-    }
+    let mut all = find_all(&target, &tables::names(&target).await?, force).await?;
     if all.is_empty() {
         return Err(Error::Unfit(format!(
             "no sync has written a table in {target}: check --to or --router"
         )));
     }
-    let names = all.iter().map(|it| it.table.name.clone()).collect();
+    let owners: BTreeSet<_> = all.iter().filter_map(Follower::owner).collect();
+    if let Some((path, id)) = state.zip(id.as_ref())
+        && !owners.is_empty()
+        && !owners.contains(id)
+    {
+        let text = format!(
+            "{} belongs to another sync than the tables in {target}: check --state",
+            path.display()
+        );
+        accept_loss(context, Error::Unfit(text), force)?;
+    } else if !force && owners.iter().any(|it| Some(it) != id.as_ref()) {
+        context.watcher.warn(
+            "records that a sync has stored, and not yet applied, are lost unless --state names its \
+             directory",
+        );
+    }
+    let mut names: Vec<_> = all.iter().map(|it| it.table.name.clone()).collect();
     all.retain(|it| it.tags.get(OWNER).is_some() || !it.tags.notes().is_empty());
+    revoke_all(context, &all).await?;
+    // Until its leases were over, a sync of all tables could take another one.
+    if context.tables.is_empty() && !owners.is_empty() {
+        let mut others = tables::names(&target).await?;
+        others.retain(|name| !names.contains(name));
+        let mut late = find_all(&target, &others, true).await?;
+        late.retain(|it| it.owner().is_some_and(|owner| owners.contains(&owner)));
+        for name in late.iter().map(|it| &it.table.name) {
+            let text = format!("{name}: sync has only just taken this table, so it may lack items");
+            context.watcher.warn(&text);
+            names.push(name.clone());
+        }
+        revoke_all(context, &late).await?;
+        all.extend(late);
+    }
+    let (mut results, deadline) = (Vec::new(), Instant::now() + UPDATE_TIMEOUT);
+    for some in all.chunks(PARALLEL_TABLES) {
+        results.extend(join_all(some.iter().map(|it| it.finish(deadline))).await);
+    }
+    results.into_iter().collect::<Result<(), _>>()?;
+    Ok(names)
+}
+
+/// Stored records may stay behind because of this error. Only `force` lets the promotion go on.
+fn accept_loss(context: &Context, error: Error, force: bool) -> Result<(), Error> {
+    match error {
+        Error::Unreachable(_) | Error::Denied(_) => Err(error),
+        _ if force => {
+            let text = format!("stored records may be lost: {error}");
+            context.watcher.warn(&text);
+            Ok(())
+        }
+        _ => Err(Error::Unfit(format!(
+            "nothing was promoted: {error}; to give up the stored records, leave out --state"
+        ))),
+    }
+}
+
+async fn find_all(target: &Side, names: &[String], force: bool) -> Result<Vec<Follower>, Error> {
+    let mut all = Vec::new();
+    for some in names.chunks(PARALLEL_TABLES) {
+        let found = try_join_all(some.iter().map(|name| Follower::find(target, name, force)));
+        all.extend(found.await?.into_iter().flatten());
+    }
+    Ok(all)
+}
+
+/// Returns once no `sync` writes these tables.
+async fn revoke_all(context: &Context, all: &[Follower]) -> Result<(), Error> {
     for some in all.chunks(PARALLEL_TABLES) {
         try_join_all(some.iter().map(Follower::revoke)).await?;
     }
@@ -53,12 +126,7 @@ pub async fn promote(
         ));
         sleep(notice).await;
     }
-    let (mut results, deadline) = (Vec::new(), Instant::now() + UPDATE_TIMEOUT);
-    for some in all.chunks(PARALLEL_TABLES) {
-        results.extend(join_all(some.iter().map(|it| it.finish(deadline))).await);
-    }
-    results.into_iter().collect::<Result<(), _>>()?;
-    Ok(names)
+    Ok(())
 }
 
 /// A table that a `sync` writes or has written.
@@ -96,7 +164,7 @@ impl Follower {
         }
         if is_partial(&tags) {
             return Err(Error::Unfit(format!(
-                "the copy of table `{name}` is not whole (it is unfinished, items were refused, or sync has missed records): let sync finish or repair it, or accept missing items with --force"
+                "the copy of table `{name}` is not whole (it is unfinished, items were refused, or sync has missed records or failed): let sync finish or repair it, or accept missing items with --force"
             )));
         }
         if tags.is_source_deleted() {
@@ -120,6 +188,10 @@ impl Follower {
             table,
             tags,
         }))
+    }
+
+    fn owner(&self) -> Option<String> {
+        self.tags.owner().map(str::to_owned)
     }
 
     async fn revoke(&self) -> Result<(), Error> {

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
+use crate::apply::ALL_ROUND_BYTES;
 use crate::intake::Reach;
 use crate::lease::Lease;
 use crate::limits::Memory;
@@ -17,7 +18,7 @@ use crate::side::Side;
 use crate::state::{Stage, State};
 use crate::stream::Limits;
 use crate::tables::Pair;
-use crate::write::Writer;
+use crate::write::{ALL_REQUEST_BYTES, Writer};
 use crate::{Context, Error, Options, Phase, Progress};
 
 /// The pause between two looks at a [`Status`] that is expected to change.
@@ -35,6 +36,60 @@ pub(crate) struct Shared {
     pub(crate) requests: Arc<Memory>,
     /// The tables that have a task, by name.
     pub(crate) running: Mutex<BTreeMap<String, Lease>>,
+    /// The tables that had one, until they were deleted or parked.
+    pub(crate) retired: Mutex<BTreeMap<String, Lease>>,
+    /// The errors of the parked tables.
+    pub(crate) parked: Mutex<BTreeMap<String, Error>>,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        source: Side,
+        target: Side,
+        options: Options,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: target.context().clone(),
+            source,
+            target,
+            options,
+            stop,
+            streams: Limits::default(),
+            rounds: Memory::new(ALL_ROUND_BYTES),
+            requests: Arc::new(Memory::new(ALL_REQUEST_BYTES)),
+            running: Mutex::default(),
+            retired: Mutex::default(),
+            parked: Mutex::default(),
+        })
+    }
+
+    /// Notes that the table's task ends. Its copy stays in the target.
+    pub(crate) fn retire(&self, name: &str) {
+        let lease = self.running.lock().remove_entry(name);
+        self.retired.lock().extend(lease);
+    }
+
+    /// Fails if the target was promoted. Returns whether a lease has shown that it was not.
+    pub(crate) async fn hold_any_lease(&self) -> Result<bool, Error> {
+        let running = self.running.lock().values().next().cloned();
+        if let Some(lease) = running {
+            return lease.hold().await.map(|()| true);
+        }
+        if mutant!(SyncTakesTableWithoutLease) {
+            return Ok(true);
+        }
+        // The operator may have deleted or promoted single copies, so one lease is enough.
+        let retired: Vec<_> = self.retired.lock().values().cloned().collect();
+        let mut result = Ok(false);
+        for lease in retired {
+            result = lease.hold().await.map(|()| true);
+            if !matches!(result, Err(Error::Replaced(_))) {
+                break;
+            }
+        }
+        result
+    }
 }
 
 /// What the tasks of one table share.

@@ -12,7 +12,7 @@ use crate::lease::{self, Lease};
 use crate::read::Items;
 use crate::side::{Backoff, Side};
 use crate::tags::{OWNER, PROMOTED, Tags, WHOLE};
-use crate::{Error, Options};
+use crate::{Error, Options, indexes, triggers};
 
 /// How often to look for a new table. AWS may not describe it at first.
 const CREATION_LOOKS: u32 = 20;
@@ -89,7 +89,7 @@ pub(crate) async fn open(
         _ => None,
     };
     let from = Description::get(source, name).await?;
-    if known.is_some_and(|it| it.source != from.identity()) && !options.copy_again {
+    if known.is_some_and(|it| it.source != from.identity()) && !options.copies_again(name) {
         return Err(Error::Missed(format!(
             "table `{name}` in {source} is not the one that was copied: check --from, or replace the target's items with --copy-again"
         )));
@@ -131,12 +131,7 @@ pub(crate) async fn open(
     // If both directions start at once, this second look at the source stops at least one.
     refresh(source, &pair).await?;
     stop_expiry(target, &pair).await?;
-    let present = to.index_names();
-    for index in from.index_names().iter().filter(|it| !present.contains(it)) {
-        let text =
-            format!("{name}: the target lacks the index `{index}`: add it before you switch");
-        target.context().watcher.warn(&text);
-    }
+    indexes::warn(target, &from, &to);
     Ok(pair)
 }
 
@@ -289,6 +284,9 @@ async fn take(
                 "{table} has items: check the direction, or replace them with --adopt"
             )),
         });
+    }
+    if adopt && tags.owner() != Some(id) {
+        triggers::check(target, table).await?;
     }
     // A tag remembers this, because a kill may come before the directory has noted it.
     let had_owner = tags.owner().is_some_and(|it| it != id) || tags.get(WHOLE) == Some(TAKING);

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::digest::{Digest, hash};
 use self::suspect::{Finding, Suspect};
-use crate::description::Description;
+use crate::description::{self, Description};
 use crate::keys::{Key, Schema};
 use crate::limits::{Held, Memory};
 use crate::read::Items;
@@ -45,7 +45,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(1300);
 pub struct Verdict {
     /// The items of the source.
     pub items: u64,
-    /// The keys whose items are missing, extra or changed in the target.
+    /// The keys whose items are missing, extra or changed in the target, and the tables that it lacks.
     pub differences: u64,
 }
 
@@ -57,16 +57,29 @@ pub async fn verify(
 ) -> Result<Verdict, Error> {
     let source = Side::source(source, context, false);
     let target = Side::target(target, context, false);
-    let mut checked = Vec::new();
+    let (mut checked, mut lacking) = (Vec::new(), Vec::new());
     for name in tables::names(&source).await? {
         let from = Description::get(&source, &name).await?;
-        from.check_target(&Description::get(&target, &name).await?)?;
-        checked.push(from);
+        if let Some(to) = Description::find(&target, &name).await? {
+            from.check_target(&to)?;
+            checked.push(from);
+        } else {
+            lacking.push(name);
+        }
+    }
+    // A named table, or a target without any of the tables, shows a mistake in the command.
+    if let Some(name) = lacking.first()
+        && (checked.is_empty() || !context.tables.is_empty())
+    {
+        return Err(description::missing(&target, name));
     }
     if checked.is_empty() {
         return Err(Error::NoTable(format!(
             "{source} has no tables: check --from"
         )));
+    }
+    for name in &lacking {
+        context.watcher.lacks(name);
     }
     let all = checked
         .iter()
@@ -74,7 +87,7 @@ pub async fn verify(
     let verdicts = try_join_all(all).await?;
     Ok(Verdict {
         items: verdicts.iter().map(|it| it.items).sum(),
-        differences: verdicts.iter().map(|it| it.differences).sum(),
+        differences: verdicts.iter().map(|it| it.differences).sum::<u64>() + lacking.len() as u64,
     })
 }
 

@@ -14,6 +14,8 @@ pub trait Watcher: Send + Sync {
     fn forget(&self, _table: &str) {}
     /// A comparison has found a key, given in DynamoDB's JSON, whose items differ.
     fn differs(&self, table: &str, key: &str, difference: Difference);
+    /// A comparison of all tables has found one that the target lacks.
+    fn lacks(&self, table: &str);
 }
 
 /// What is being done to a table.
@@ -30,6 +32,8 @@ pub enum Phase {
     Following,
     /// Compares all items.
     Comparing,
+    /// Nothing, because of an error that leaves the other tables running.
+    Failed,
 }
 
 /// The state of one table.

@@ -13,6 +13,7 @@ use serde_json::value::RawValue;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 
+use crate::indexes::Surplus;
 use crate::keys::Key;
 use crate::limits::Memory;
 use crate::shared::{Shared, joined};
@@ -62,6 +63,7 @@ pub(crate) struct Writer {
     /// Each request holds it for reading.
     is_open: RwLock<bool>,
     outcomes: Mutex<Outcomes>,
+    surplus: Surplus,
 }
 
 impl Writer {
@@ -76,6 +78,7 @@ impl Writer {
                 refused,
                 ..Outcomes::default()
             }),
+            surplus: Surplus::new(&shared.source, &shared.target, &pair.name),
         })
     }
 
@@ -129,7 +132,8 @@ impl Writer {
                 }
                 Some(Fault::Refused { exception, message }) if blames_an_item(&exception) => {
                     if let [(key, _)] = part.as_slice() {
-                        self.refuse(key, exception, &message)?;
+                        let advice = self.advice_on_indexes().await;
+                        self.refuse(key, exception, &message, advice.as_deref())?;
                         continue;
                     }
                     // The answer does not say which item it is.
@@ -211,13 +215,26 @@ impl Writer {
         Ok(answer.outcome_unknown.unwrap_or(self.pair.target_is_ours))
     }
 
-    fn refuse(&self, key: &Key, exception: String, reason: &str) -> Result<(), Error> {
+    /// `indexes` says what to do about the indexes that only the target has.
+    fn refuse(
+        &self,
+        key: &Key,
+        exception: String,
+        reason: &str,
+        indexes: Option<&str>,
+    ) -> Result<(), Error> {
         let (table, target) = (&self.pair.name, &self.target);
         let mut outcomes = self.outcomes();
         if outcomes.refused.len() >= MAX_REFUSED && !outcomes.refused.contains(key) {
+            let advice = match indexes {
+                Some(advice) => format!("{advice}, and start sync again"),
+                None => {
+                    "correct the target's table or the source's items, and run with --copy-again"
+                        .to_owned()
+                }
+            };
             let message = format!(
-                "{table}: {target} refuses over {MAX_REFUSED} items, such as {key}: {reason}; \
-                 correct the target's table or the source's items, and run with --copy-again"
+                "{table}: {target} refuses over {MAX_REFUSED} items, such as {key}: {reason}; {advice}"
             );
             return Err(Error::Refused { exception, message });
         }
@@ -225,11 +242,17 @@ impl Writer {
         let is_news = outcomes.named.insert(key.clone());
         drop(outcomes);
         if is_news {
+            let advice = indexes.unwrap_or("change or delete it in the source");
             target.context().watcher.warn(&format!(
-                "{table}: {target} refuses the item {key}: {reason}; change or delete it in the source"
+                "{table}: {target} refuses the item {key}: {reason}; {advice}"
             ));
         }
         Ok(())
+    }
+
+    /// What to do about the indexes that only the target has, if there are any.
+    pub(crate) async fn advice_on_indexes(&self) -> Option<String> {
+        self.surplus.advice().await
     }
 
     fn explain(&self, error: Error) -> Error {

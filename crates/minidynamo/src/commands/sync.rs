@@ -41,7 +41,7 @@ Examples:
   minidynamo sync orders --from aws:eu-west-1 --state moving
   minidynamo sync orders --from aws:eu-west-1 --state moving --until-caught-up
   minidynamo sync orders --from aws:eu-west-1 --verify
-  minidynamo sync orders --promote
+  minidynamo sync orders --state moving --promote
   minidynamo sync --all --from https://a1:8000,https://a2:8000 --from-ca-file a.pem --state standby
 
 Exit codes: 0 done, 1 differences or another error, 2 the tables or DIR don't fit the command,
@@ -73,16 +73,23 @@ pub struct Args {
     /// Copy everything again, and delete the items that the source lacks
     #[arg(long)]
     copy_again: bool,
+    /// Like --copy-again, but only for this table, while the others follow. May be repeated
+    #[arg(long, value_name = "TABLE")]
+    repair: Vec<String>,
     /// End once the target has every write from before the start
     #[arg(long, group = "goal")]
     until_caught_up: bool,
     /// Only compare all items, and name the keys that differ
     #[arg(long, group = "goal")]
     verify: bool,
-    /// Make the target the primary, so that no earlier sync writes to it. Needs no source
+    /// Let --verify end with this exit code if it finds differences [default: 1, like an error]
+    #[arg(long, value_name = "N", requires = "verify", conflicts_with_all = ["promote", "until_caught_up"],
+        value_parser = number::within::<u8>(0..=255))]
+    differences_exit_code: Option<u8>,
+    /// Apply the records in --state, make the target the primary, and shut out its sync. Needs no source
     #[arg(long, group = "goal")]
     promote: bool,
-    /// Promote even a target whose copy is incomplete
+    /// Promote even a target whose copy is incomplete, or whose stored records can't be applied
     #[arg(long, requires = "promote", conflicts_with_all = ["verify", "until_caught_up"])]
     force: bool,
     /// Take at most this many read units a second from the source [default: no limit]
@@ -162,7 +169,7 @@ async fn execute(args: &Args, client: &ClientArgs, report: &Arc<Report>) -> Resu
         watcher: Arc::<Report>::clone(report),
     };
     if args.promote {
-        let promotion = sync::promote(target, &context, args.force);
+        let promotion = sync::promote(target, &context, args.state.as_deref(), args.force);
         let tables = unless_stopped(&stop, "the promotion was complete", promotion).await?;
         let lines: Vec<_> = tables.iter().map(|it| format!("promoted {it}")).collect();
         return report.result(&lines, &json!({"event": "promoted", "tables": tables}));
@@ -185,12 +192,7 @@ async fn execute(args: &Args, client: &ClientArgs, report: &Arc<Report>) -> Resu
         );
         let event = json!({"event": "verified", "items": items, "differences": differences});
         report.result(&[line], &event)?;
-        return match differences {
-            0 => Ok(()),
-            _ => Err(Failure::new(
-                "the target differs from the source: let `sync` catch up, and correct any items that it names as refused; if differences stay, run it with --copy-again",
-            )),
-        };
+        return judge(differences, args.differences_exit_code);
     }
     if let Some(listen) = args.admin_listen {
         let address = roles::sync::serve(listen, report.tables()).await?;
@@ -201,11 +203,24 @@ async fn execute(args: &Args, client: &ClientArgs, report: &Arc<Report>) -> Resu
         state: args.state.clone().unwrap_or_default(),
         adopt: args.adopt,
         copy_again: args.copy_again,
+        repair: args.repair.clone(),
         until_caught_up: args.until_caught_up,
     };
     let ended = sync::run(source, target, &context, &options, stop).await;
     let event = last_event(ended, args.until_caught_up)?;
     report.result(&[event.replace('_', " ")], &json!({"event": event}))
+}
+
+fn judge(differences: u64, exit: Option<u8>) -> Result<(), Failure> {
+    match exit.unwrap_or(1) {
+        exit @ 1.. if differences > 0 => Err(Failure {
+            exit,
+            ..Failure::new(
+                "the target differs from the source: let `sync` catch up, and correct any items that it names as refused; if differences stay, run it with --copy-again",
+            )
+        }),
+        _ => Ok(()),
+    }
 }
 
 /// Scripts switch the writers after the exit code 0, so a stop must not pass for having caught up.
@@ -263,6 +278,11 @@ mod tests {
             ("t --from a --state d --copy-again --promote --force", true),
             ("t --from a --verify", true),
             ("t --promote", true),
+            ("t --from a --verify --differences-exit-code 0", true),
+            ("--all --from a --state d --repair t --repair u", true),
+            ("t --from a --verify --differences-exit-code 256", false),
+            ("t --from a --state d --differences-exit-code 0", false),
+            ("t --promote --differences-exit-code 0", false),
             ("--promote", false),
             ("t --all --promote", false),
             ("t --from a", false),
@@ -281,6 +301,16 @@ mod tests {
     fn a_stop_does_not_pass_for_having_caught_up() {
         assert_eq!(last_event(Ok(Ended::Stopped), false), Ok("stopped"));
         assert_eq!(last_event(Ok(Ended::Stopped), true).unwrap_err().exit, 1);
+    }
+
+    #[test]
+    fn only_differences_get_the_chosen_exit_code() {
+        let exit = |differences, code| judge(differences, code).err().map(|it| it.exit);
+        assert_eq!([exit(0, None), exit(0, Some(9))], [None, None]);
+        assert_eq!(
+            [None, Some(0), Some(9)].map(|it| exit(2, it)),
+            [Some(1), None, Some(9)]
+        );
     }
 
     #[test]

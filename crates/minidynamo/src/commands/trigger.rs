@@ -1,4 +1,4 @@
-//! `trigger create`, `list` and `delete`
+//! `trigger create`, `list`, `enable`, `disable` and `delete`
 //!
 //! They send Lambda's calls to a router. Their JSON has Lambda's members.
 
@@ -19,6 +19,7 @@ const EXAMPLES: &str = r#"Examples:
   minidynamo trigger create orders ship
   minidynamo trigger create orders mail --filter '{"eventName":["INSERT"]}'
   minidynamo trigger list
+  minidynamo trigger disable UUID
 
 The table needs a stream, and the routers need --function NAME=URL."#;
 
@@ -38,6 +39,16 @@ enum Command {
         /// Only those of the table with this name
         #[arg(long, value_name = "NAME")]
         table: Option<String>,
+    },
+    /// Let a disabled trigger continue where it stopped
+    Enable {
+        /// As `trigger list` shows it
+        uuid: String,
+    },
+    /// Stop calling the function. The trigger keeps its position in the stream
+    Disable {
+        /// As `trigger list` shows it
+        uuid: String,
     },
     /// Delete a trigger, and its position in the stream
     Delete {
@@ -132,6 +143,8 @@ pub fn run(args: &Args, client: &ClientArgs) -> Result<(), Failure> {
     Context::run(client, async |context| match &args.command {
         Command::Create(args) => create(args, &context).await,
         Command::List { table } => list(table.as_deref(), &context).await,
+        Command::Enable { uuid } => set_enabled(uuid, true, &context).await,
+        Command::Disable { uuid } => set_enabled(uuid, false, &context).await,
         Command::Delete { uuid, yes } => delete(uuid, *yes, &context).await,
     })
 }
@@ -191,6 +204,15 @@ async fn list(table: Option<&str>, context: &Context) -> Result<(), Failure> {
         return Ok(());
     };
     output::print(format!("{rows}\n{}", output::triggers::errors(&all)).trim_end())
+}
+
+async fn set_enabled(uuid: &str, is_enabled: bool, context: &Context) -> Result<(), Failure> {
+    let request = json!({"UUID": uuid, "Enabled": is_enabled});
+    let updated = call(context, "UpdateEventSourceMapping", &request).await?;
+    if context.json() {
+        output::print(&updated.to_string())?;
+    }
+    Ok(())
 }
 
 async fn delete(uuid: &str, is_confirmed: bool, context: &Context) -> Result<(), Failure> {

@@ -126,6 +126,11 @@ fn add_sync(text: &mut Exposition, tables: &Tables) {
                 follows(progress).into(),
             ),
             (
+                "minidynamo_sync_failed",
+                "1 if an error has stopped this table, while the others go on.",
+                (progress.phase == ::sync::Phase::Failed).into(),
+            ),
+            (
                 "minidynamo_sync_scanned_items",
                 "Items that the last scan has passed.",
                 progress.scanned,

@@ -58,7 +58,9 @@ pub(super) fn follows(progress: &Progress) -> bool {
 
 fn health(tables: &BTreeMap<String, Progress>) -> Health {
     let refused: u64 = tables.values().map(|it| it.refused).sum();
-    let (ready, reason) = match tables.iter().find(|(_, progress)| !follows(progress)) {
+    let failed = tables.iter().find(|(_, it)| it.phase == Phase::Failed);
+    let (ready, reason) = match failed.or(tables.iter().find(|(_, it)| !follows(it))) {
+        Some((table, _)) if failed.is_some() => (false, format!("{table} has failed: see the log")),
         Some((table, _)) => (false, format!("{table} does not follow yet")),
         None if tables.is_empty() => (false, "starting".to_owned()),
         None if refused > 0 => (
@@ -73,6 +75,17 @@ fn health(tables: &BTreeMap<String, Progress>) -> Health {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn health_names_a_failed_table_before_one_that_starts() {
+        let failed = Progress {
+            phase: Phase::Failed,
+            ..Progress::default()
+        };
+        let tables = [("a".into(), Progress::default()), ("b".into(), failed)];
+        let Health { ready, reason } = health(&tables.into());
+        assert!(!ready && reason.starts_with("b has failed"), "{reason}");
+    }
 
     #[tokio::test]
     async fn it_is_ready_once_it_knows_its_lag_and_has_the_documented_metrics() {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::splits::split;
-use crate::support::{ClusterOptions, Http, Process, eventually, metrics_of};
+use crate::support::{Cli, ClusterOptions, Http, Process, eventually, metrics_of};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const KEYS: usize = 8;
@@ -109,6 +109,23 @@ async fn assert_delivered(function: &Mutex<Function>, expected: &[usize]) {
     .await;
 }
 
+/// Writes a round while the trigger is disabled.
+async fn pause_for_round(cli: &Cli, uuid: &str, http: &Http, round: usize) {
+    assert_eq!(cli.ok(&["trigger", "disable", uuid]).await, "");
+    eventually("the list shows it", WITHIN, || async {
+        let text = cli.ok(&["trigger", "list"]).await;
+        text.contains("disabled").then_some(()).ok_or(text)
+    })
+    .await;
+    write_round(http, round).await;
+    let text = cli.ok(&["trigger", "enable", uuid, "--output=json"]).await;
+    let enabled: Value = text.parse().unwrap();
+    assert_eq!(enabled["State"], "Enabled");
+    cli.run(&["trigger", "enable", "other"])
+        .await
+        .assert_failed(2, "ResourceNotFound");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trigger_outlasts_a_failing_function_a_split_and_its_router() {
     let mut cluster = ClusterOptions::new(3, 0)
@@ -139,7 +156,7 @@ async fn a_trigger_outlasts_a_failing_function_a_split_and_its_router() {
     let (status, updated) =
         rest(&cluster.routers[1], Method::PUT, uuid, r#"{"BatchSize":3}"#).await;
     assert_eq!((status, &updated["BatchSize"]), (202, &json!(3)));
-    write_round(&http, 1).await;
+    pause_for_round(&cli, uuid, &http, 1).await;
     assert_delivered(&function, &[1]).await;
 
     function.lock().is_failing = true;

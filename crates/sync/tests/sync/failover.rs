@@ -2,9 +2,10 @@
 
 use sync::Error;
 
-use crate::mock::{Kind, Trouble};
+use crate::mock::{Kind, Trouble, definition};
 use crate::sites::Flag::{Adopt, CopyAgain};
 use crate::sites::{ITEMS, Sites, TABLE, between, everywhere, item};
+use crate::standby::{OTHER, add, with_all};
 use crate::time::{MINUTE, SECOND, sleep};
 
 #[test]
@@ -146,6 +147,79 @@ fn only_force_promotes_a_copy_that_lacks_its_records() {
     });
 }
 catches!(only_force_promotes_a_copy_that_lacks_its_records: SyncWholeBeforeRecords);
+
+#[test]
+fn a_run_that_has_lost_all_tables_takes_a_new_one_only_before_a_promotion() {
+    for is_promoted in [false, true] {
+        with_all(async |sites| {
+            let run = sites.follow().await;
+            sites.source.state().tables.clear();
+            run.until(|| sites.lines_with("was deleted") > 0).await;
+            if is_promoted {
+                sites.promote(false).await.unwrap();
+            }
+            sites.target.state().add(&definition(OTHER));
+            add(&sites, OTHER, 1);
+            sleep(MINUTE).await;
+            assert_eq!(
+                sites.target.state().tables[OTHER].items.is_empty(),
+                is_promoted
+            );
+            if is_promoted {
+                run.fails(Error::Replaced, TABLE).await;
+            }
+        });
+    }
+}
+catches!(a_run_that_has_lost_all_tables_takes_a_new_one_only_before_a_promotion: SyncTakesTableWithoutLease);
+
+#[test]
+fn a_promotion_includes_a_table_that_was_taken_meanwhile() {
+    with_all(async |sites| {
+        let run = sites.follow().await;
+        let mut is_first = true;
+        sites.target.script(move |operation, request| {
+            let is_revocation =
+                operation == "TagResource" && request.to_string().contains("promoted");
+            (is_revocation && std::mem::take(&mut is_first)).then_some(Trouble::Hangs)
+        });
+        add(&sites, OTHER, 0);
+        // The run looks for new tables every 30 s, and the revocation is repeated after 30 s.
+        sleep(15 * SECOND).await;
+        assert_eq!(sites.promote(false).await.unwrap(), [TABLE, OTHER]);
+        assert_eq!(sites.lines_with("only just taken"), 1);
+        assert!(
+            !sites.target.state().tables[OTHER]
+                .tags()
+                .contains_key("minidynamo:sync")
+        );
+        run.fails(Error::Replaced, "promoted").await;
+    });
+}
+
+#[test]
+fn adoption_refuses_an_enabled_trigger_and_warns_about_a_possible_one() {
+    for (kind, triggers, warnings) in [
+        (Kind::Ours, &[][..], Some(0)),
+        (Kind::Ours, &["Disabled"], Some(1)),
+        (Kind::Ours, &["Disabled", "Enabled"], None),
+        (Kind::Older, &[], Some(1)),
+        (Kind::Aws, &[], Some(1)),
+    ] {
+        between(&[kind], async |sites| {
+            sites.target.state().add(&definition(TABLE)).triggers = triggers.to_vec();
+            sites.target.table().enable_stream("NEW_IMAGE", 0);
+            if let Some(warnings) = warnings {
+                sites.catch_up(&[Adopt]).await;
+                assert_eq!(sites.lines_with("a second time"), warnings);
+            } else {
+                sites.target.state().read_only = true;
+                let run = sites.start(&[Adopt]);
+                run.fails(Error::Unfit, "trigger delete uuid-1").await;
+            }
+        });
+    }
+}
 
 #[test]
 fn changes_cannot_circle() {

@@ -302,6 +302,7 @@ const OPERATIONS: &[(&str, Handler, &str)] = &[
     ("ListTagsOfResource", State::list_tags, "ResourceArn NextToken"),
     ("TagResource", State::change_tags, "ResourceArn Tags"),
     ("UntagResource", State::change_tags, "ResourceArn TagKeys"),
+    ("ListEventSourceMappings", State::list_triggers, "EventSourceArn Marker"),
 ];
 
 pub fn throttled() -> Fault {

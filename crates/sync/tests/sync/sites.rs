@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use environment::Offload;
@@ -119,12 +120,17 @@ impl Watcher for Screen {
             .lock()
             .push((serde_json::from_str(key).unwrap(), difference));
     }
+
+    fn lacks(&self, table: &str) {
+        self.say(&format!("the target lacks the table {table}"));
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flag {
     Adopt,
     CopyAgain,
+    Repair(&'static str),
     UntilCaughtUp,
 }
 
@@ -173,13 +179,22 @@ impl Sites {
         }
     }
 
+    pub fn state(&self) -> PathBuf {
+        self.directory.path().join("state")
+    }
+
     pub fn start(&self, flags: &[Flag]) -> Run {
         eprintln!("{:>9} start {flags:?}", now());
         *self.screen.progress.lock() = Progress::default();
+        let repair = flags.iter().filter_map(|flag| match flag {
+            Flag::Repair(table) => Some((*table).to_owned()),
+            _ => None,
+        });
         let options = Options {
-            state: self.directory.path().join("state"),
+            state: self.state(),
             adopt: flags.contains(&Flag::Adopt),
             copy_again: flags.contains(&Flag::CopyAgain),
+            repair: repair.collect(),
             until_caught_up: flags.contains(&Flag::UntilCaughtUp),
         };
         let (source, target) = (self.source.server(), self.target.server());
@@ -220,7 +235,18 @@ impl Sites {
     }
 
     pub async fn promote(&self, force: bool) -> Result<Vec<String>, Error> {
-        finish(sync::promote(self.target.server(), &self.context(), force)).await
+        finish(sync::promote(
+            self.target.server(),
+            &self.context(),
+            None,
+            force,
+        ))
+        .await
+    }
+
+    pub async fn promote_with_state(&self, force: bool) -> Result<Vec<String>, Error> {
+        let (target, state) = (self.target.server(), self.state());
+        finish(sync::promote(target, &self.context(), Some(&state), force)).await
     }
 
     pub fn progress(&self) -> Progress {

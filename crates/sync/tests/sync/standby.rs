@@ -7,23 +7,23 @@ use crate::sites::Flag::{CopyAgain, UntilCaughtUp};
 use crate::sites::{ITEMS, Run, Sites, TABLE, between, everywhere, item};
 use crate::time::{MINUTE, SECOND, sleep};
 
-const OTHER: &str = "other";
+pub const OTHER: &str = "other";
 
-fn with_all(test: impl AsyncFn(Sites)) {
+pub fn with_all(test: impl AsyncFn(Sites)) {
     between(&[Kind::Ours], async |mut sites| {
         sites.tables.clear();
         test(sites).await;
     });
 }
 
-fn add(sites: &Sites, name: &str, version: u64) {
+pub fn add(sites: &Sites, name: &str, version: u64) {
     let mut source = sites.source.state();
     let table = source.add(&definition(name));
     table.enable_stream("NEW_IMAGE", 0);
     table.write(&item(0, version), Some(&item(0, version)));
 }
 
-async fn assert_not_whole(sites: &Sites) {
+pub async fn assert_not_whole(sites: &Sites) {
     let line = sites.promote(false).await.unwrap_err().to_string();
     assert!(
         line.contains("missed records") && line.contains("--force"),
@@ -93,16 +93,6 @@ fn the_records_of_a_deleted_table_reach_its_copy() {
             assert_eq!(sites.target.items(), items);
         });
     }
-}
-
-#[test]
-fn stored_records_do_not_reach_a_promoted_table() {
-    everywhere(async |sites| {
-        leave_backlog(&sites).await;
-        sites.promote(false).await.unwrap();
-        sites.start(&[]).fails(Error::Replaced, TABLE).await;
-        assert_eq!(sites.target.get(0), Some(item(0, 0)));
-    });
 }
 
 #[test]
@@ -194,7 +184,7 @@ fn a_table_that_the_source_created_again_holds_up_no_restart() {
         let run = sites.start(&[]);
         run.until(|| sites.target.get(0).is_none() && sites.lines_with("other is not copied") == 1)
             .await;
-        assert_eq!(sites.screen.phases.lock()[OTHER], Phase::Starting);
+        assert_eq!(sites.screen.phases.lock()[OTHER], Phase::Failed);
         assert_not_whole(&sites).await;
         sites.target.state().tables.remove(OTHER);
         run.until(|| sites.equal()).await;

@@ -2,9 +2,11 @@
 
 use serde_json::json;
 use sync::Difference::{Changed, Extra, Missing};
+use sync::Error;
 
 use crate::mock::{Kind, key};
-use crate::sites::{ITEMS, between, everywhere, item};
+use crate::sites::{ITEMS, TABLE, between, everywhere, item};
+use crate::standby::{OTHER, add, with_all};
 use crate::time::{SECOND, sleep};
 
 #[test]
@@ -24,6 +26,21 @@ fn it_names_each_difference_and_writes_nothing() {
             named,
             [(key(1), Missing), (key(2), Changed), (key(ITEMS), Extra)]
         );
+    });
+}
+
+#[test]
+fn among_all_tables_a_missing_one_is_a_difference() {
+    with_all(async |mut sites| {
+        assert!(matches!(sites.verify().await, Err(Error::NoTable(_))));
+        sites.catch_up(&[]).await;
+        add(&sites, OTHER, 0);
+        sites.source.delete(0);
+        assert_eq!(sites.verify().await.unwrap().differences, 2);
+        assert_eq!(sites.lines_with("lacks the table other"), 1);
+        assert_eq!(*sites.screen.differences.lock(), [(key(0), Extra)]);
+        sites.tables = vec![TABLE.into(), OTHER.into()];
+        assert!(matches!(sites.verify().await, Err(Error::NoTable(_))));
     });
 }
 

@@ -36,7 +36,7 @@ impl Printed {
         let state = (progress.phase, progress.refused > 0);
         let interval = match progress.phase {
             Phase::Starting => return false,
-            Phase::Following => FOLLOW_INTERVAL,
+            Phase::Following | Phase::Failed => FOLLOW_INTERVAL,
             _ => SCAN_INTERVAL,
         };
         let last = self.0.get(table);
@@ -169,6 +169,14 @@ impl Watcher for Report {
         // The exit code reports differences even if the output fails.
         let _ = self.result(&[format!("{table} {key}: {text}")], &event);
     }
+
+    fn lacks(&self, table: &str) {
+        let event = json!({"event": "missing_table", "table": table});
+        let _ = self.result(
+            &[format!("{table}: the table is missing in the target")],
+            &event,
+        );
+    }
 }
 
 /// Also for pipes, because they end in logs.
@@ -183,6 +191,7 @@ fn name_of(phase: Phase) -> &'static str {
         Phase::Pruning => "pruning",
         Phase::Following => "following",
         Phase::Comparing => "comparing",
+        Phase::Failed => "failed",
     }
 }
 
@@ -194,7 +203,7 @@ fn has_estimate(progress: &Progress) -> bool {
 fn line(name: &str, progress: &Progress) -> String {
     let mut parts = vec![name_of(progress.phase).to_owned()];
     match progress.phase {
-        Phase::Starting => {}
+        Phase::Starting | Phase::Failed => {}
         Phase::Following => {
             parts.push(progress.lag.map_or("lag unknown".to_owned(), |lag| {
                 format!("lag {:.1}s", lag.as_secs_f64())
@@ -219,15 +228,17 @@ fn line(name: &str, progress: &Progress) -> String {
     format!("{name}: {}", parts.join(", "))
 }
 
-/// All tables as one. It follows only if all do, and has the largest lag.
+/// All tables as one. It follows only if all do that have not failed, and has the largest lag.
 fn summary(tables: &BTreeMap<String, Progress>) -> Option<(String, Progress)> {
-    use Phase::{Comparing, Copying, Following, Pruning, Starting};
+    use Phase::{Comparing, Copying, Failed, Following, Pruning, Starting};
+    let failed = tables.values().filter(|it| it.phase == Failed).count();
     let name = match tables.len() {
         0 | 1 => tables.keys().next()?.clone(),
+        number if failed > 0 => format!("{number} tables ({failed} failed)"),
         number => format!("{number} tables"),
     };
     let sum = |of: fn(&Progress) -> u64| tables.values().map(of).fold(0, u64::saturating_add);
-    let mut phases = [Copying, Pruning, Comparing, Starting, Following].into_iter();
+    let mut phases = [Copying, Pruning, Comparing, Starting, Following, Failed].into_iter();
     let progress = Progress {
         phase: phases.find(|phase| tables.values().any(|it| it.phase == *phase))?,
         scanned: sum(|it| it.scanned),
@@ -236,6 +247,7 @@ fn summary(tables: &BTreeMap<String, Progress>) -> Option<(String, Progress)> {
         waiting_bytes: sum(|it| it.waiting_bytes),
         lag: tables
             .values()
+            .filter(|it| it.phase != Failed)
             .try_fold(Duration::ZERO, |most, it| Some(most.max(it.lag?))),
         doubtful: sum(|it| it.doubtful),
         refused: sum(|it| it.refused),
@@ -299,6 +311,13 @@ mod tests {
                 6,
                 Some(1),
                 "2 tables: following, lag 9.0s, 0 changes applied",
+            ),
+            (
+                "b",
+                Phase::Failed,
+                1,
+                None,
+                "2 tables (1 failed): following, lag 1.0s, 0 changes applied",
             ),
         ] {
             let lag = lag.map(Duration::from_secs);

@@ -24,6 +24,8 @@ pub struct Table {
     /// The last one is the latest.
     pub streams: Vec<Stream>,
     pub expiry: Option<String>,
+    /// The states of the triggers on its latest stream.
+    pub triggers: Vec<&'static str>,
     pub active_at: u64,
     kind: Kind,
     arn: String,
@@ -159,6 +161,7 @@ impl State {
             items: BTreeMap::new(),
             streams: Vec::new(),
             expiry: None,
+            triggers: Vec::new(),
             active_at: 0,
             kind: self.kind,
             arn: format!("arn:aws:dynamodb:{region}:000000000000:table/{name}"),
@@ -249,6 +252,25 @@ impl State {
         }
         table.expiry = (wanted["Enabled"] == true).then(|| text(&wanted["AttributeName"]).into());
         Ok(json!({"TimeToLiveSpecification": wanted}))
+    }
+
+    /// A page has one trigger.
+    pub(super) fn list_triggers(&mut self, request: &Value) -> Answer {
+        self.require(self.kind != Kind::Aws, "this is a call of Lambda")?;
+        if self.kind == Kind::Older {
+            return Err(refusal("UnknownOperationException", "no such call"));
+        }
+        let is_asked =
+            |table: &&Table| table.description()["LatestStreamArn"] == request["EventSourceArn"];
+        let triggers = &self.tables.values().find(is_asked).unwrap().triggers;
+        let at = text(&request["Marker"]).parse().unwrap_or(0_usize);
+        let page = triggers
+            .get(at)
+            .map(|state| json!({"UUID": format!("uuid-{at}"), "State": state}));
+        let next = (at + 1 < triggers.len()).then(|| (at + 1).to_string());
+        Ok(without_nulls(
+            json!({"EventSourceMappings": page.as_slice(), "NextMarker": next}),
+        ))
     }
 
     pub(super) fn list_tags(&mut self, request: &Value) -> Answer {

@@ -1,0 +1,135 @@
+//! A promotion loses no record that the directory has.
+
+use sync::Error;
+
+use crate::mock::{Kind, Trouble};
+use crate::sites::{ITEMS, Run, Sites, TABLE, between, everywhere, item};
+use crate::time::{MINUTE, SECOND, paused, sleep};
+
+/// The source dies while the target is down, and only the directory has the last writes.
+async fn store_records(sites: &Sites) -> Run {
+    let run = sites.follow().await;
+    sites.target.fail();
+    sleep(5 * SECOND).await;
+    sites.source.fill(0..ITEMS, 1);
+    sleep(5 * SECOND).await;
+    sites.source.delete(0);
+    sleep(MINUTE).await;
+    sites.source.fail();
+    run
+}
+
+fn is_promoted(sites: &Sites) -> bool {
+    !sites.target.table().tags().contains_key("minidynamo:sync")
+}
+
+#[test]
+fn a_promotion_applies_them_first_and_only_once() {
+    everywhere(async |sites| {
+        store_records(&sites).await.kill().await;
+        sites.target.heal();
+        assert_eq!(sites.promote_with_state(false).await.unwrap(), [TABLE]);
+        sites.assert_equal();
+        sites.target.put(&item(1, 2));
+        sites.promote_with_state(false).await.unwrap();
+        assert_eq!(sites.target.get(1), Some(item(1, 2)));
+        assert_eq!(sites.lines_with("stored, and not yet applied"), 0);
+    });
+}
+catches!(a_promotion_applies_them_first_and_only_once: SyncPromotesBeforeRecords);
+
+#[test]
+fn a_promotion_waits_for_a_running_sync_or_takes_over_from_it() {
+    for is_killed in [false, true] {
+        between(&[Kind::Ours], async |sites| {
+            let run = store_records(&sites).await;
+            sites.target.heal();
+            sites.target.always("BatchWriteItem", Trouble::outage());
+            let operator = async {
+                sleep(10 * SECOND).await;
+                assert!(!is_promoted(&sites));
+                sites.target.heal();
+                if is_killed {
+                    run.kill().await;
+                } else {
+                    run.fails(Error::Replaced, TABLE).await;
+                }
+            };
+            let (promoted, ()) = tokio::join!(sites.promote_with_state(false), operator);
+            promoted.unwrap();
+            sites.assert_equal();
+        });
+    }
+}
+
+#[test]
+fn a_running_sync_without_records_holds_up_no_promotion() {
+    between(&[Kind::Ours], async |sites| {
+        let run = sites.follow().await;
+        sites.promote_with_state(false).await.unwrap();
+        assert_eq!(sites.lines_with("warning"), 0);
+        run.fails(Error::Replaced, TABLE).await;
+    });
+}
+
+#[test]
+fn only_force_gives_up_records_that_the_target_does_not_take() {
+    between(&[Kind::Ours], async |sites| {
+        store_records(&sites).await.kill().await;
+        sites.target.heal();
+        sites.target.always("BatchWriteItem", Trouble::outage());
+        let line = sites
+            .promote_with_state(false)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(line.contains("no record") && !is_promoted(&sites), "{line}");
+        sites.promote_with_state(true).await.unwrap();
+        assert!(is_promoted(&sites) && sites.lines_with("may be lost") == 1);
+    });
+}
+
+#[test]
+fn a_promotion_refuses_a_wrong_directory() {
+    between(&[Kind::Ours], async |sites| {
+        sites.catch_up(&[]).await;
+        let mut other = Sites::new(Kind::Ours, Kind::Ours, "NEW_IMAGE", 1);
+        other.catch_up(&[]).await;
+        other.target = sites.target.clone();
+        let absent = Sites::of(&sites.source, &sites.target);
+        for (wrong, advice) in [(&other, "another sync"), (&absent, "no state")] {
+            let error = wrong.promote_with_state(false).await.unwrap_err();
+            assert!(
+                matches!(&error, Error::Unfit(it) if it.contains(advice)),
+                "{error}"
+            );
+        }
+        assert!(!is_promoted(&sites) && !absent.state().exists());
+    });
+}
+
+#[test]
+fn records_do_not_reach_a_table_that_was_promoted_without_them() {
+    everywhere(async |sites| {
+        store_records(&sites).await.kill().await;
+        sites.target.heal();
+        sites.promote(false).await.unwrap();
+        assert_eq!(sites.lines_with("stored, and not yet applied"), 1);
+        sites.start(&[]).fails(Error::Replaced, TABLE).await;
+        sites.promote_with_state(false).await.unwrap();
+        assert_eq!(sites.lines_with("stay unapplied"), 1);
+        assert_eq!(sites.target.get(0), Some(item(0, 0)));
+    });
+}
+
+#[test]
+fn records_without_items_hold_up_neither_deletes_nor_the_promotion() {
+    paused(async {
+        let sites = Sites::new(Kind::Ours, Kind::Ours, "KEYS_ONLY", 0);
+        store_records(&sites).await.kill().await;
+        sites.target.heal();
+        sites.promote_with_state(false).await.unwrap();
+        assert_eq!(sites.target.get(0), None);
+        assert_eq!(sites.lines_with(&format!("the items of {ITEMS} of")), 1);
+    });
+}
