@@ -3,6 +3,7 @@
 A shell runs each command of a page. A comment is a step for the reader, and the test does it in their place.
 """
 
+import json
 import os
 import re
 import signal
@@ -10,7 +11,8 @@ import subprocess
 import urllib.request
 from pathlib import Path
 
-from sites import HOST, PORTS, ROOT, Dev, Process, Site, Skipped, Writers, item, new_address, say
+from function import Function
+from sites import HOST, PORTS, ROOT, Dev, Process, Site, Skipped, Writers, item, new_address, run, say
 
 DYNOXIDE = ROOT / "target/dynoxide/node_modules/@dynoxide/linux-x64/dynoxide"
 VIEW = "NEW_AND_OLD_IMAGES"
@@ -41,6 +43,10 @@ class Recipe:
         if line.endswith("&"):
             self.job, self.job_line, self.job_offset = int(ended[2]), line.removesuffix("&"), before
 
+    def fill_in(self, placeholder: str, value: str) -> None:
+        assert any(placeholder in it for it in self.lines), placeholder
+        self.lines = [it.replace(placeholder, value) for it in self.lines]
+
     def up_to(self, step):
         """Runs the commands before the next comment, which must begin with these words."""
         while not (line := self.lines.pop(0)).startswith("#"):
@@ -61,13 +67,13 @@ class Recipe:
         self.until(lambda: all(it in self.shell.output()[self.job_offset :] for it in lines), lines)
         self.assert_no_secret([Path(f"/proc/{self.job}/cmdline")])
 
-    def wait_for_metrics(self, table):
-        def value(name):
-            with urllib.request.urlopen(f"http://{self.admin}/metrics", timeout=30) as answer:
-                found = re.search(rf'minidynamo_sync_{name}{{table="{table}"}} (\S+)', answer.read().decode())
-            return float(found[1] if found else "nan")
+    def metric(self, name: str) -> float:
+        with urllib.request.urlopen(f"http://{self.admin}/metrics", timeout=30) as answer:
+            found = re.search(rf'minidynamo_sync_{name}{{table="orders"}} (\S+)', answer.read().decode())
+        return float(found[1] if found else "nan")
 
-        self.until(lambda: value("applied_changes_total") > 0 and value("lag_seconds") < 10, "the metrics")
+    def wait_for_metrics(self):
+        self.until(lambda: self.metric("applied_changes_total") > 0 and self.metric("lag_seconds") < 10, "the metrics")
 
     def assert_no_secret(self, files):
         for file in files:
@@ -89,21 +95,41 @@ def assert_primary(site, table, view):
     assert site.expiry(table) == "expires"
 
 
-def move_in_and_back(aws):
-    tables, here = ["orders"], Dev("here", secure=True)
+def trigger(site: Dev, *arguments: str) -> dict:
+    flags = ["--router", site.router, "--output", "json", *(["--ca-file", site.ca] if site.ca else [])]
+    return json.loads(run(*flags, "trigger", *arguments, env={"MINIDYNAMO_KEY": f"sync:{site.secret}"}).stdout)
+
+
+def only_trigger(site: Dev) -> str:
+    (found,) = trigger(site, "list")["EventSourceMappings"]
+    return found["UUID"]
+
+
+def move_in_and_back(aws, ship):
+    tables, here = ["orders"], Dev("here", secure=True, more_flags=ship.flags("here"))
     secrets = {"AWS_SECRET_ACCESS_KEY": "dummy-secret-for-aws", "AWS_SESSION_TOKEN": "dummy-token-for-aws"}
     os.environ.update(secrets, MINIDYNAMO_AWS_ENDPOINT=aws.url)
     replacements = {"https://db.example.com:8000": here.url, "ca.pem": here.ca, "SECRET": here.secret}
-    replacements["aws dynamodb"] = f"/usr/bin/aws --endpoint-url {aws.url} dynamodb"
+    has_lambda, cli = isinstance(aws, Dev), f"/usr/bin/aws --endpoint-url {aws.url}"
+    replacements |= {"aws dynamodb": f"{cli} dynamodb", "aws lambda": f"{cli} lambda" if has_lambda else "true"}
     recipe = Recipe("coming-from-aws.md", "Move by an export", replacements, [here.secret, *secrets.values()])
     aws.create("orders", view=None)
     writers = Writers(aws, tables)
-
     recipe.up_to_following(tables)
-    recipe.wait_for_metrics("orders")
+    if has_lambda:
+        # The table had no stream so far. The trigger begins at a moment without writes.
+        writers.stop()
+        recipe.fill_in("UUID_AT_AWS", trigger(aws, "create", "orders", "ship")["UUID"])
+        writers = Writers(aws, tables)
+
+    recipe.wait_for_metrics()
     assert here.expiry("orders") is None
     recipe.up_to("Stop the writers")
     expected = writers.stop()
+    recipe.up_to("Wait until the function")
+    if has_lambda:
+        ship.expect(writers.changes)
+        ship.assert_got_each_once()
     recipe.up_to("Start the writers with the cluster's")
     here.assert_has(tables, expected)
     aws.assert_has(tables, expected)
@@ -114,14 +140,24 @@ def move_in_and_back(aws):
     recipe.up_to_following(tables)
     recipe.up_to("Stop the writers")
     expected = writers.stop()
+    recipe.up_to("Wait until `minidynamo trigger list`")
+    ship.expect([("orders", "old-0", None), *writers.changes])
+    ship.assert_got_each_once()
+    recipe.fill_in("UUID_AT_CLUSTER", only_trigger(here))
     recipe.up_to("Start the writers with AWS's")
     aws.assert_has(tables, expected)
     assert_primary(aws, "orders", VIEW)
+    if has_lambda:
+        writers = Writers(aws, tables)
+        writers.stop()
+        ship.expect(writers.changes)
+        ship.assert_got_each_once()
     recipe.finish()
 
 
 def coming_from_aws():
-    move_in_and_back(Dev("aws"))
+    ship = Function()
+    move_in_and_back(Dev("aws", more_flags=ship.flags("aws")), ship)
 
 
 def another_server():
@@ -130,12 +166,13 @@ def another_server():
         raise Skipped("this test needs Dynoxide, which scripts/soak installs on Linux for x86-64")
     port = next(PORTS)
     Process("dynoxide", DYNOXIDE, "--host", HOST, "--port", port).wait_for_port(port)
-    move_in_and_back(Site([f"http://{HOST}:{port}"]))
+    move_in_and_back(Site([f"http://{HOST}:{port}"]), Function())
 
 
 def second_site():
     tables = {"orders": VIEW, "people": "KEYS_ONLY"}
-    a, b = Dev("a", secure=True), Dev("b", secure=True)
+    ship = Function()
+    a, b = (Dev(name, secure=True, more_flags=ship.flags(name)) for name in "ab")
     replacements = {"https://a.example.com:8000": a.url, "a.pem": a.ca, "SECRET_OF_A": a.secret}
     replacements |= {"https://b.example.com:8000": b.url, "b.pem": b.ca, "SECRET_OF_B": b.secret}
     recipe = Recipe("second-site.md", "What the standby lacks", replacements, [a.secret, b.secret])
@@ -143,41 +180,69 @@ def second_site():
     Path(".aws/credentials").write_text(recipe.blocks("ini"))
     for table, view in tables.items():
         a.create(table, view)
+    recipe.fill_in("UUID_AT_A", trigger(a, "create", "orders", "ship")["UUID"])
     writers = Writers(a, list(tables))
     recipe.up_to_following(tables)
-    recipe.wait_for_metrics("orders")
+    recipe.wait_for_metrics()
+
+    def stop(writers: Writers) -> dict:
+        expected = writers.stop()
+        ship.expect(writers.changes)
+        return expected
+
+    def write(site: Dev, name: str, value: str | None) -> None:
+        if value is None:
+            site.delete("orders", name)
+        else:
+            site.put("orders", name, value)
+        ship.expect([("orders", name, value)])
 
     recipe.up_to("Stop the writers that still reach A")
-    # `sync` freezes with its site, and has not seen the last writes.
+    expected = stop(writers)
+    recipe.until(lambda: b.items(tables) == expected and recipe.metric("waiting_bytes") == 0, "the standby")
+    # B is away when `sync` stores a write. Then `sync` freezes, and does not see the last writes.
+    b.process.kill()
+    write(a, "stored", "only in the directory")
+    recipe.until(lambda: recipe.metric("waiting_bytes") > 0, "the stored record")
     os.kill(recipe.job, signal.SIGSTOP)
-    writers.stop()
-    a.put("orders", "lost", "only at A")
-    a.put("orders", "old-1", "stale")
-    a.delete("orders", "old-2")
+    for name, value in [("lost", "only at A"), ("old-1", "stale"), ("old-2", None)]:
+        write(a, name, value)
+    a.create("young", VIEW, count=0)
     a.process.kill()
+    os.kill(recipe.job, signal.SIGCONT)
+    recipe.run(recipe.lines.pop(0))
+    b.process.start()
+    b.process.wait_for("ready:")
     recipe.up_to("Start the writers with B's")
+    b.assert_has(tables, expected | {("orders", "stored"): item("stored", "only in the directory")})
     for table, view in tables.items():
         assert_primary(b, table, view)
-    b.put("orders", "old-1", "new")
-    b.put("orders", "created", "only at B")
+    write(b, "old-1", "new")
+    write(b, "created", "only at B")
     writers = Writers(b, list(tables))
 
     recipe.up_to("Start A")
     a.process.start()
     a.process.wait_for("ready:")
     assert a.get("orders", "old-1") == item("old-1", "stale")
-    os.kill(recipe.job, signal.SIGCONT)
-    recipe.run("wait $!", code=4)
     for flag in ("", "--copy-again", "--adopt"):
         recipe.run(recipe.job_line + flag, code=4)
-    b.assert_has(tables, writers.stop())
+    recipe.run("at_a sync orders $FROM_B --state too-early --adopt", code=2)
+    assert f"trigger delete {only_trigger(a)}" in recipe.shell.output()
+    b.assert_has(tables, stop(writers))
+    recipe.up_to("Wait a minute")
+    ship.assert_got_each_once()
 
     recipe.up_to("Export")
-    assert re.search(r'"lost".*missing in the target', Path("differences.txt").read_text())
+    differences = Path("differences.txt").read_text()
+    assert re.search(r'"lost".*missing in the target', differences) and "young: the table is missing" in differences
     writers = Writers(b, list(tables))
     recipe.up_to_following(tables)
     recipe.up_to("Stop the writers")
-    expected = writers.stop()
+    expected = stop(writers)
+    recipe.up_to("Wait until `at_b trigger list`")
+    ship.assert_got_each_once()
+    recipe.fill_in("UUID_AT_B", only_trigger(b))
     recipe.up_to("Start the writers with A's")
     assert ("orders", "lost") not in expected and ("orders", "old-2") in expected
     a.assert_has(tables, expected)
@@ -186,7 +251,9 @@ def second_site():
 
     writers = Writers(a, list(tables))
     recipe.up_to_following(tables)
-    expected = writers.stop()
+    expected = stop(writers)
     recipe.until(lambda: b.items(tables) == expected, "the new standby")
+    ship.assert_got_each_once()
+    assert not trigger(b, "list")["EventSourceMappings"]
     recipe.run("kill $!; wait $!")
     recipe.finish()

@@ -31,6 +31,8 @@ EVERY_TYPE = {
     "list": {"L": [{"NULL": True}, {"BOOL": False}, {"M": {"empty": {"S": ""}}}]},
     "sets": {"L": [{"SS": ["a"]}, {"NS": ["1.5"]}, {"BS": [b"\xff"]}]},
 }
+# A table, an item's name, and its new value. None: it was deleted.
+Change = tuple[str, str, str | None]
 
 
 class Skipped(Exception):
@@ -204,10 +206,10 @@ class Site:
 class Dev(Site):
     """A cluster in one process. A secure one has its own CA, and the key `sync` with the right `admin`."""
 
-    def __init__(self, name, secure=False):
+    def __init__(self, name, secure=False, more_flags=()):
         address, router, scheme = new_address(), new_address(), "https" if secure else "http"
         flags = ["--dynamodb-listen", address, "--listen", router, "--admin-listen", new_address()]
-        flags += ["--data-dir", f"{name}-data", "--nodes", 1, "--default-shards", 2]
+        flags += ["--data-dir", f"{name}-data", "--nodes", 1, "--default-shards", 2, *more_flags]
         access = {}
         if secure:
             certs = ["--certs", f"{name}-certs/cluster"]
@@ -228,6 +230,8 @@ class Writers:
         self.site, self.tables = site, tables
         # What the site must have, if no write had an unknown outcome.
         self.expected = site.items(tables)
+        # What its streams must have.
+        self.changes: list[Change] = []
         self.confirmed, self.failure, self.stopped = 0, None, threading.Event()
         self.threads = [threading.Thread(target=self.work, args=[number], daemon=True) for number in range(count)]
         for thread in self.threads:
@@ -248,7 +252,7 @@ class Writers:
     def write(self, name, second, third):
         table, other = random.choices(self.tables, k=2)
         value, kind = random.getrandbits(64), random.choice(["put", "update", "delete", "transaction"])
-        self.expected[table, name] = item(name, value)
+        self.note(table, name, None if kind == "delete" else str(value))
         if kind == "put":
             self.site.put(table, name, value)
         elif kind == "update":
@@ -257,7 +261,6 @@ class Writers:
             self.site.call("update_item", TableName=table, Key=key(name), **update)
         elif kind == "delete":
             self.site.delete(table, name)
-            del self.expected[table, name]
         else:
             writes = [
                 {"Put": {"TableName": table, "Item": item(name, value)}},
@@ -265,8 +268,15 @@ class Writers:
                 {"Delete": {"TableName": other, "Key": key(third)}},
             ]
             self.site.call("transact_write_items", TransactItems=writes)
-            self.expected[other, second] = item(second, value)
-            self.expected.pop((other, third), None)
+            self.note(other, second, str(value))
+            self.note(other, third, None)
+
+    def note(self, table: str, name: str, value: str | None) -> None:
+        if value is not None:
+            self.expected[table, name] = item(name, value)
+        elif self.expected.pop((table, name), None) is None:
+            return
+        self.changes.append((table, name, value))
 
     def advance(self, writes=30):
         goal = self.confirmed + writes
