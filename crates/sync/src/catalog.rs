@@ -67,9 +67,9 @@ pub(crate) async fn start(
     applied.into_iter().collect::<Result<(), _>>()?;
     let opened = opened.transpose()?;
     if opened.is_some() && shared.context.tables.is_empty() {
-        let known = catalog.known.keys().cloned().collect();
+        let known: Vec<_> = catalog.known.keys().cloned().collect();
         give_up
-            .run_until_cancelled(catalog.note_deleted(known))
+            .run_until_cancelled(catalog.note_deleted(&known))
             .await;
     }
     Ok(opened.filter(|_| !shared.stop.is_cancelled()))
@@ -217,7 +217,7 @@ impl Catalog {
     }
 
     /// Marks the copies of those of these tables that the source has deleted.
-    async fn note_deleted(&self, names: Vec<String>) {
+    async fn note_deleted(&self, names: &[String]) {
         for name in names.iter().filter(|it| !self.listed.contains(*it)) {
             self.shared.parked.lock().remove(name);
             let marking = async { self.lease(name).await?.set_deleted().await.ok() };
@@ -325,8 +325,8 @@ impl Catalog {
         let mut warned = BTreeMap::new();
         loop {
             let names = self.list().await?;
-            let parked = shared.parked.lock().keys().cloned().collect();
-            self.note_deleted(parked).await;
+            let parked: Vec<_> = shared.parked.lock().keys().cloned().collect();
+            self.note_deleted(&parked).await;
             warned.retain(|name, _| names.contains(name));
             for name in names {
                 if !warned.contains_key(&name) {

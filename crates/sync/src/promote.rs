@@ -35,35 +35,33 @@ pub async fn promote(
     force: bool,
 ) -> Result<Vec<String>, Error> {
     let target = Side::target(target, context, false);
-    let id = match state.filter(|_| !mutant!(SyncPromotesBeforeRecords)) {
-        Some(path) => match Box::pin(records::apply(&target, path)).await {
-            Ok(id) => Some(id),
-            Err(error) => accept_loss(context, error, force).map(|()| None)?,
-        },
-        None => None,
-    };
     // A refusal of one table leaves all as they are.
-    let mut all = find_all(&target, &tables::names(&target).await?, force).await?;
+    let listed = tables::names(&target).await?;
+    let mut all = find_all(&target, &listed, force).await?;
     if all.is_empty() {
         return Err(Error::Unfit(format!(
             "no sync has written a table in {target}: check --to or --router"
         )));
     }
     let owners: BTreeSet<_> = all.iter().filter_map(Follower::owner).collect();
-    if let Some((path, id)) = state.zip(id.as_ref())
-        && !owners.is_empty()
-        && !owners.contains(id)
-    {
-        let text = format!(
-            "{} belongs to another sync than the tables in {target}: check --state",
-            path.display()
-        );
-        accept_loss(context, Error::Unfit(text), force)?;
-    } else if !force && owners.iter().any(|it| Some(it) != id.as_ref()) {
+    if let Some(path) = state.filter(|_| !mutant!(SyncPromotesBeforeRecords)) {
+        let applied = Box::pin(records::apply(&target, path, &owners)).await;
+        // A repeated promotion has nothing left to lose.
+        if let Some(error) = applied.err().filter(|_| !owners.is_empty()) {
+            accept_loss(context, error, force)?;
+        }
+        // The target may have refused some of them.
+        all = find_all(&target, &listed, force).await?;
+    } else if !owners.is_empty() {
         context.watcher.warn(
-            "records that a sync has stored, and not yet applied, are lost unless --state names its \
-             directory",
+            "without --state, any records that sync has stored, and not yet applied, are lost",
         );
+    }
+    for Follower { table, .. } in all.iter().filter(|it| it.tags.is_source_deleted()) {
+        context.watcher.warn(&format!(
+            "{}: the source has deleted this table, and its copy may lack items",
+            table.name
+        ));
     }
     let mut names: Vec<_> = all.iter().map(|it| it.table.name.clone()).collect();
     all.retain(|it| it.tags.get(OWNER).is_some() || !it.tags.notes().is_empty());
@@ -166,11 +164,6 @@ impl Follower {
             return Err(Error::Unfit(format!(
                 "the copy of table `{name}` is not whole (it is unfinished, items were refused, or sync has missed records or failed): let sync finish or repair it, or accept missing items with --force"
             )));
-        }
-        if tags.is_source_deleted() {
-            let text =
-                format!("{name}: the source has deleted this table, and its copy may lack items");
-            target.context().watcher.warn(&text);
         }
         let is_followed = tags
             .get(OWNER)

@@ -3,6 +3,7 @@
 //! A `sync` that still runs has the directory's lock, and applies the records itself. Files are
 //! replaced atomically, so the promotion can watch that without the lock.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -32,9 +33,27 @@ struct Waiting {
     end: u64,
 }
 
-/// Returns the directory's id, once the target has the records that were stored before the call.
-pub(super) async fn apply(target: &Side, path: &Path) -> Result<String, Error> {
+/// Returns once the target has the records that were stored before the call. `owners` are the ids of
+/// the directories that write the promotion's tables.
+pub(super) async fn apply(
+    target: &Side,
+    path: &Path,
+    owners: &BTreeSet<String>,
+) -> Result<(), Error> {
     let directory = Directory::inspect(path, target.context().offload)?;
+    if !owners.is_empty() && !owners.contains(directory.id()) {
+        return Err(Error::Unfit(format!(
+            "{} belongs to another sync than the tables in {target}: check --state",
+            path.display()
+        )));
+    }
+    if owners.len() > 1 {
+        target.context().watcher.warn(&format!(
+            "another sync than that of {} writes some of the tables, and any records that it has \
+             stored are lost",
+            path.display()
+        ));
+    }
     // With the lock, nobody adds a record after the next step.
     let is_locked = directory.try_lock()?;
     let waiting = waiting(target, &directory).await?;
@@ -42,11 +61,11 @@ pub(super) async fn apply(target: &Side, path: &Path) -> Result<String, Error> {
         if is_locked || !is_applied_by_another(target, &directory, &waiting).await? {
             apply_all(target, &waiting).await?;
         }
-        Ok::<_, Error>(directory.id().to_owned())
+        Ok(())
     };
     tokio::select! {
         biased;
-        id = work => id,
+        applied = work => applied,
         stalled = stall(&waiting) => {
             stalled?;
             Err(Error::Failed(format!(

@@ -49,6 +49,8 @@ fn a_table_that_fails_is_not_whole_until_a_restart_follows_it() {
         sites.source.delete(0);
         assert_only_one_fails(&sites, &run).await;
         assert_eq!(sites.lines_with("orders has failed"), 1);
+        let refusal = sites.promote_with_state(false).await.unwrap_err();
+        assert!(refusal.to_string().contains("not whole"), "{refusal}");
         run.stop().await;
         sites.target.heal();
         sites.catch_up(&[]).await;

@@ -90,6 +90,21 @@ fn only_force_gives_up_records_that_the_target_does_not_take() {
 }
 
 #[test]
+fn a_record_that_the_target_refuses_stops_the_promotion() {
+    between(&[Kind::Ours], async |sites| {
+        store_records(&sites).await.kill().await;
+        sites.target.heal();
+        sites.target.state().max_item_bytes = 0;
+        let line = sites
+            .promote_with_state(false)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(line.contains("not whole") && !is_promoted(&sites), "{line}");
+    });
+}
+
+#[test]
 fn a_promotion_refuses_a_wrong_directory() {
     between(&[Kind::Ours], async |sites| {
         sites.catch_up(&[]).await;

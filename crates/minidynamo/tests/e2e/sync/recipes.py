@@ -67,13 +67,13 @@ class Recipe:
         self.until(lambda: all(it in self.shell.output()[self.job_offset :] for it in lines), lines)
         self.assert_no_secret([Path(f"/proc/{self.job}/cmdline")])
 
-    def metric(self, name: str) -> float:
-        with urllib.request.urlopen(f"http://{self.admin}/metrics", timeout=30) as answer:
-            found = re.search(rf'minidynamo_sync_{name}{{table="orders"}} (\S+)', answer.read().decode())
-        return float(found[1] if found else "nan")
+    def wait_for_metrics(self, table):
+        def value(name):
+            with urllib.request.urlopen(f"http://{self.admin}/metrics", timeout=30) as answer:
+                found = re.search(rf'minidynamo_sync_{name}{{table="{table}"}} (\S+)', answer.read().decode())
+            return float(found[1] if found else "nan")
 
-    def wait_for_metrics(self):
-        self.until(lambda: self.metric("applied_changes_total") > 0 and self.metric("lag_seconds") < 10, "the metrics")
+        self.until(lambda: value("applied_changes_total") > 0 and value("lag_seconds") < 10, "the metrics")
 
     def assert_no_secret(self, files):
         for file in files:
@@ -122,7 +122,7 @@ def move_in_and_back(aws, ship):
         recipe.fill_in("UUID_AT_AWS", trigger(aws, "create", "orders", "ship")["UUID"])
         writers = Writers(aws, tables)
 
-    recipe.wait_for_metrics()
+    recipe.wait_for_metrics("orders")
     assert here.expiry("orders") is None
     recipe.up_to("Stop the writers")
     expected = writers.stop()
@@ -183,7 +183,7 @@ def second_site():
     recipe.fill_in("UUID_AT_A", trigger(a, "create", "orders", "ship")["UUID"])
     writers = Writers(a, list(tables))
     recipe.up_to_following(tables)
-    recipe.wait_for_metrics()
+    recipe.wait_for_metrics("orders")
 
     def stop(writers: Writers) -> dict:
         expected = writers.stop()
@@ -199,11 +199,12 @@ def second_site():
 
     recipe.up_to("Stop the writers that still reach A")
     expected = stop(writers)
-    recipe.until(lambda: b.items(tables) == expected and recipe.metric("waiting_bytes") == 0, "the standby")
+    recipe.until(lambda: b.items(tables) == expected, "the standby")
     # B is away when `sync` stores a write. Then `sync` freezes, and does not see the last writes.
     b.process.kill()
     write(a, "stored", "only in the directory")
-    recipe.until(lambda: recipe.metric("waiting_bytes") > 0, "the stored record")
+    search = ["grep", "-rqs", "only in the directory", "a-to-b"]
+    recipe.until(lambda: subprocess.run(search).returncode == 0, "the stored record")
     os.kill(recipe.job, signal.SIGSTOP)
     for name, value in [("lost", "only at A"), ("old-1", "stale"), ("old-2", None)]:
         write(a, name, value)
