@@ -2,6 +2,35 @@
 //!
 //! This crate does no I/O. The router's HTTP server passes it the bytes of a request and executes
 //! what it returns.
+//!
+//! # The parts
+//!
+//! Each family of operations has a module that parses its requests and writes its responses:
+//!
+//! | module | operations |
+//! |---|---|
+//! | `read`, `write` | those on one item, also as parts of batches and transactions |
+//! | `page` | `Query` and `Scan` |
+//! | `batch`, `transaction` | those on several items |
+//! | `partiql` | statements |
+//! | `search` | `SearchVectors` |
+//! | `table`, `expiry`, `tags` | those on tables and their settings, and restores |
+//! | `stream` | those that read streams |
+//! | `backup`, `job` | backups and point-in-time recovery; exports and imports |
+//! | `constant`, `off` | those with fixed responses, such as for features that this server lacks |
+//!
+//! They share these modules:
+//!
+//! | modules | for |
+//! |---|---|
+//! | `operation` | finding the operation that a request names |
+//! | `signature`, `access` | signatures, access keys and their rights |
+//! | `json`, `attribute`, `item_file` | the JSON of requests, of values, and of items in files |
+//! | `member`, `constraints`, `echo`, `error` | checking a request's members, with DynamoDB's messages |
+//! | `expression`, `legacy` | compiling expressions, and the parameters that they have replaced |
+//! | `key`, `index` | comparing a request with its table's keys and indexes |
+//! | `capacity`, `cost` | capacity units, and how a response reports them |
+//! | `table_name`, `region`, `time` | names, ARNs and times |
 
 #![warn(missing_docs)]
 
