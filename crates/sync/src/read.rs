@@ -9,10 +9,10 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::Error;
 use crate::keys::{Key, Schema};
 use crate::limits::{Held, Memory};
 use crate::side::{Backoff, Side};
+use crate::{Error, Fault};
 
 /// The room for an answer of unknown size. A megabyte of tiny attributes is several as JSON.
 const ANSWER_BYTES: usize = 4 << 20;
@@ -23,6 +23,7 @@ const UNIT_BYTES: usize = 4096;
 const PAGE_BYTES: usize = 1 << 20;
 /// Fewer than the protocol allows, because large items can follow small ones.
 const MAX_KEYS: usize = 25;
+const MAX_LOST_ANSWERS: u32 = 3;
 
 /// The items of one table on one side. Clones share its part of the memory.
 #[derive(Clone)]
@@ -146,7 +147,12 @@ impl Items {
         if estimate < PAGE_BYTES / UNIT_BYTES {
             request["Limit"] = (estimate * UNIT_BYTES / self.item_bytes()).max(1).into();
         }
-        let (answer, mut memory) = self.send("Scan", request, pages, estimate).await?;
+        let (answer, mut memory) = loop {
+            match self.send("Scan", request.clone(), pages, estimate).await? {
+                Some(answered) => break answered,
+                None => request["Limit"] = 1.into(),
+            }
+        };
         let scanned: Scanned = side.parse("Scan", &answer)?;
         self.settle(
             estimate,
@@ -191,7 +197,11 @@ impl Items {
         let (first, estimate) = (keys.len() - count, count * each);
         let asked: Value = keys[first..].iter().map(tree).collect();
         let request = json!({"RequestItems": {table: {"Keys": asked, "ConsistentRead": true}}});
-        let (answer, mut memory) = self.send("BatchGetItem", request, gets, estimate).await?;
+        let sent = self.send("BatchGetItem", request, gets, estimate).await?;
+        let Some((answer, mut memory)) = sent else {
+            self.0.largest.store(PAGE_BYTES, Relaxed);
+            return Ok(Found::default());
+        };
         let batch: Batch = side.parse("BatchGetItem", &answer)?;
         self.settle(
             estimate,
@@ -234,18 +244,26 @@ impl Items {
     }
 
     /// Holds no memory between its attempts, so that other tables continue.
+    ///
+    /// `None`: the answer for several items is lost again and again. It may be too large for the
+    /// connection, so the caller must ask for one item.
     async fn send(
         &self,
         operation: &'static str,
         mut request: Value,
         memory: &Memory,
         units: usize,
-    ) -> Result<(Bytes, Held), Error> {
+    ) -> Result<Option<(Bytes, Held)>, Error> {
         let Shared { side, table, .. } = &*self.0;
         let rate = side.limits().read_units.as_ref();
         if rate.is_some() {
             request["ReturnConsumedCapacity"] = "TOTAL".into();
         }
+        let is_single = request["Limit"] == 1
+            || request["RequestItems"][table]["Keys"]
+                .as_array()
+                .is_some_and(|it| it.len() == 1);
+        let mut lost = 0;
         let (request, mut backoff) = (Bytes::from(request.to_string()), Backoff::default());
         loop {
             let held = memory.take(ANSWER_BYTES).await;
@@ -253,10 +271,14 @@ impl Items {
                 rate.take(units as f64).await;
             }
             let fault = match side.attempt(operation, request.clone()).await {
-                Ok(answer) => return Ok((answer, held)),
+                Ok(answer) => return Ok(Some((answer, held))),
                 Err(fault) => fault,
             };
             drop(held);
+            lost += u32::from(matches!(fault, Fault::Unknown(_)));
+            if lost == MAX_LOST_ANSWERS && !is_single {
+                return Ok(None);
+            }
             match side.recover(operation, fault, &mut backoff).await {
                 Err(error) if error.is("ResourceNotFoundException") => {
                     return Err(crate::description::missing(side, table));

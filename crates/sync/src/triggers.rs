@@ -53,7 +53,7 @@ pub(crate) async fn check(target: &Side, table: &Description) -> Result<(), Erro
     Ok(())
 }
 
-/// Lambda's calls are no part of DynamoDB's protocol. Only our routers' gRPC port takes them alike.
+/// Lambda's calls are no part of DynamoDB's protocol. Only our routers take this one alike.
 async fn list(target: &Side, table: &Description, stream: &str) -> Option<Vec<Trigger>> {
     if !table.is_ours() {
         return None;

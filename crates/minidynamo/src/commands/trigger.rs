@@ -81,7 +81,7 @@ struct Create {
     /// Drop a batch after so many retries [default: never]
     #[arg(long, value_name = "N", value_parser = number::within::<u32>(0..=10_000))]
     retries: Option<u32>,
-    /// Drop records of this age, at least 1m [default: never]
+    /// Drop records of this age, at least 1m [default: those that still fail after 24 hours]
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     max_age: Option<u64>,
     /// Split a failed batch in two

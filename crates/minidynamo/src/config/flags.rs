@@ -79,7 +79,7 @@ macro_rules! settings {
         backlog_memory: crate::size::Size
     }};
     (@shared request_memory $state:tt) => { settings! { @add $state
-        /// Memory limit for requests and responses. Requests beyond it are refused [default: 256MiB]
+        /// Memory limit for requests and responses. Requests beyond it are refused. Triggers may take as much again [default: 256MiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_REQUEST_MEMORY")]
         request_memory: crate::size::Size
     }};

@@ -94,3 +94,19 @@ fn it_finds_a_busy_item_that_the_target_does_not_follow() {
         assert_eq!(sites.verify().await.unwrap().differences, 1);
     });
 }
+
+#[test]
+fn it_reads_items_one_by_one_if_larger_answers_never_arrive() {
+    between(&[Kind::Ours], async |sites| {
+        sites.catch_up(&[]).await;
+        sites.target.put(&item(0, 1));
+        sites.target.script(|operation, request| {
+            let tables = request["RequestItems"].as_object().into_iter().flatten();
+            let mut keys = tables.filter_map(|(_, it)| it["Keys"].as_array());
+            let is_large =
+                (operation == "Scan" && request["Limit"] != 1) || keys.any(|it| it.len() > 1);
+            is_large.then_some(crate::mock::Trouble::LosesAnswer)
+        });
+        assert_eq!(sites.verify().await.unwrap().differences, 1);
+    });
+}

@@ -228,7 +228,7 @@ def second_site():
     assert a.get("orders", "old-1") == item("old-1", "stale")
     for flag in ("", "--copy-again", "--adopt"):
         recipe.run(recipe.job_line + flag, code=4)
-    recipe.run("at_a sync orders $FROM_B --state too-early --adopt", code=2)
+    recipe.run("minidynamo sync --all $FROM_B $TO_A --state too-early --adopt", code=2)
     assert f"trigger delete {only_trigger(a)}" in recipe.shell.output()
     b.assert_has(tables, stop(writers))
     recipe.up_to("Wait a minute")

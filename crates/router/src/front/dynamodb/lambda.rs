@@ -55,6 +55,13 @@ pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
         && !headers.contains_key("x-amz-target")
 }
 
+/// Whether a request asks for the list of triggers as if that were one of DynamoDB's operations.
+/// `sync` does, because it speaks only that protocol.
+pub(super) fn is_list_operation(headers: &HeaderMap) -> bool {
+    let target = headers.get("x-amz-target");
+    target.is_some_and(|it| it == "DynamoDB_20120810.ListEventSourceMappings")
+}
+
 /// The call that a request names, and the parameters in its path and query.
 pub(super) fn route(head: &Parts) -> Option<(Action, Map<String, Value>)> {
     let decode = |text: &str| Value::from(percent_decode_str(text).decode_utf8_lossy());
@@ -63,6 +70,8 @@ pub(super) fn route(head: &Parts) -> Option<(Action, Map<String, Value>)> {
     let path: Vec<_> = head.uri.path().trim_matches('/').splitn(4, '/').collect();
     let mut parameters = Map::new();
     let action = match (head.method.as_str(), &path[..]) {
+        ("POST", _) if is_list_operation(&head.headers) => Action::Mapping(List),
+        _ if is_list_operation(&head.headers) => return None,
         ("POST", ["2015-03-31", "event-source-mappings"]) => Action::Mapping(Create),
         ("GET", ["2015-03-31", "event-source-mappings"]) => {
             let known = query.filter(|(name, _)| LIST_PARAMETERS.contains(name));

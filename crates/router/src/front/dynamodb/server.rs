@@ -130,7 +130,8 @@ async fn respond(
     peer: &Arc<Connection>,
     request: Request<Body>,
 ) -> HttpResponse {
-    let is_lambda = lambda::is_addressed(request.uri(), request.headers());
+    let is_lambda = lambda::is_addressed(request.uri(), request.headers())
+        || lambda::is_list_operation(request.headers());
     let check = if is_lambda {
         Sources::check_rest
     } else {

@@ -135,7 +135,14 @@ async fn rights_hold_for_every_call_of_lambda() {
             listed["EventSourceMappings"].as_array().unwrap().len(),
             count
         );
+        let as_sync = send(router, key, "ListEventSourceMappings", &none).await;
+        assert_eq!(
+            as_sync["EventSourceMappings"].as_array().unwrap().len(),
+            count
+        );
     }
+    let refused = send(router, "writer", "ListEventSourceMappings", &none).await;
+    assert!(refused.to_string().contains("lacks the right"), "{refused}");
 
     // A signature holds only for its service, method, path and query.
     let signed = |service, line: &str| signed_request("admin", service, line, HEADER, "");
