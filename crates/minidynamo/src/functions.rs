@@ -46,6 +46,8 @@ pub(crate) struct Target {
     url: Url,
     client: Client,
     timeout: Duration,
+    /// Its part of [`LARGE_ANSWERS`], so that answers that stall hold up no other address.
+    large_answers: Semaphore,
     pub(crate) max_calls: Option<usize>,
     pub(crate) header_file: Option<PathBuf>,
     pub(crate) tables: Vec<String>,
@@ -88,6 +90,7 @@ impl Target {
             url,
             client,
             timeout,
+            large_answers: Semaphore::new(2),
             max_calls: None,
             header_file: None,
             tables: Vec::new(),
@@ -163,7 +166,7 @@ impl Functions for HttpFunctions {
                 .map(str::to_owned);
             request = request.header(name, value);
         }
-        match async { Answer::read(request.send().await?).await }.await {
+        match async { Answer::read(request.send().await?, target).await }.await {
             Ok(answer) if answer.body.len() <= LARGE_ANSWER_BYTES => {
                 answer.outcome(partial_failures, secret)
             }
@@ -191,16 +194,17 @@ struct Answer {
 
 impl Answer {
     /// Stops reading once the body is too long.
-    async fn read(mut response: Response) -> reqwest::Result<Self> {
+    async fn read(mut response: Response, target: &Target) -> reqwest::Result<Self> {
         let error = response.headers().get("x-amz-function-error");
         let error = error.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
         let (status, mut body) = (response.status().as_u16(), Vec::new());
-        let mut permit = None;
+        let (mut own, mut permit) = (None, None);
         while body.len() <= MAX_ANSWER_BYTES
             && let Some(chunk) = response.chunk().await?
         {
             body.extend_from_slice(&chunk);
-            if body.len() > LARGE_ANSWER_BYTES && permit.is_none() {
+            if body.len() > LARGE_ANSWER_BYTES && own.is_none() {
+                own = target.large_answers.acquire().await.ok();
                 permit = LARGE_ANSWERS.acquire().await.ok();
             }
         }

@@ -65,30 +65,13 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
             .and_then(|it| it.access_keys.clone());
         options.access.keyring = fixed.map(|keys| Arc::new(Keyring::of(keys, 0)));
     }
-    let listen = options.listen;
     check_advertised(&options)?;
+    let (network, listen) = (&options.environment.network, options.listen);
     let cant_listen = |source| StartError::Listen {
         address: listen,
         source,
     };
-    let network = &options.environment.network;
-    let mut incoming = network
-        .listen_for_http2(listen)
-        .await
-        .map_err(cant_listen)?;
-    let address = incoming.local_addr().map_err(cant_listen)?;
-    let mut bound = vec![address];
-    if let Some(also) = options.also_listen {
-        match network.listen_for_http2(also).await {
-            Ok(second) => {
-                bound.extend(second.local_addr());
-                incoming = incoming.and(second);
-            }
-            Err(error) => {
-                warn!("can't listen on {also} too ({error}): commands need --router {address}");
-            }
-        }
-    }
+    let (incoming, address, bound) = listen_for_grpc(&options).await.map_err(cant_listen)?;
     let advertised = options
         .advertise
         .clone()
@@ -165,6 +148,26 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
         stop_server,
         stop_session,
     })
+}
+
+/// Also returns the first address, and all of them.
+async fn listen_for_grpc(options: &Options) -> io::Result<(Incoming, SocketAddr, Vec<SocketAddr>)> {
+    let network = &options.environment.network;
+    let mut incoming = network.listen_for_http2(options.listen).await?;
+    let address = incoming.local_addr()?;
+    let mut bound = vec![address];
+    if let Some(also) = options.also_listen {
+        match network.listen_for_http2(also).await {
+            Ok(second) => {
+                bound.extend(second.local_addr());
+                incoming = incoming.and(second);
+            }
+            Err(error) => {
+                warn!("can't listen on {also} too ({error}): commands need --router {address}");
+            }
+        }
+    }
+    Ok((incoming, address, bound))
 }
 
 /// The registration adds what changes while the router runs.

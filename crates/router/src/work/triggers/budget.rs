@@ -93,7 +93,14 @@ impl Account {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.budget.room(*self.budget.used.lock(), self.held()) > 0
+        self.room_of_shard(0) > 0
+    }
+
+    /// The part of the trigger's room for a shard that holds so many bytes. The same rule as between
+    /// triggers keeps a failing shard from taking it all.
+    pub(super) fn room_of_shard(&self, held: usize) -> usize {
+        let room = self.budget.room(*self.budget.used.lock(), self.held());
+        room.saturating_sub(held).div_ceil(2)
     }
 
     /// Takes what the trigger may, up to `most`. That can be nothing.
@@ -184,6 +191,16 @@ mod tests {
             mutants::Mutant::TriggerIgnoresBudget,
             stuck_triggers_stay_within_the_budget_and_leave_room_for_another
         ));
+    }
+
+    #[test]
+    fn a_stuck_shard_leaves_room_for_another_of_its_trigger() {
+        let account = Account::new(Budget::new(BYTES / 16));
+        let mut pages = Vec::new();
+        while let room @ 1.. = account.room_of_shard(account.held()) {
+            pages.push(account.take(room));
+        }
+        assert!(account.room_of_shard(0) >= account.held() / 4);
     }
 
     #[test]

@@ -49,11 +49,12 @@ pub(super) struct Page<'a> {
     pub(super) pause: Duration,
 }
 
-/// Reads up to `limit` records after a position, as far as the trigger has memory for them.
+/// Reads up to `limit` records after a position, as far as they fit into `room` bytes and into the
+/// memory of the trigger.
 pub(super) async fn read<'a>(
     run: &'a Run,
     shard: u32,
-    (after, limit): (u64, u32),
+    (after, limit, room): (u64, u32, usize),
     hint: &Notify,
     is_repeated: bool,
 ) -> Result<Page<'a>, String> {
@@ -98,7 +99,10 @@ pub(super) async fn read<'a>(
     let (is_last, read_to) = (found.is_last, found.after.unwrap_or(after).max(after));
     let last_millis = found.changes.last().map(|it| it.1.millis);
     let first_millis = found.changes.first().map(|it| it.1.millis);
-    if let Some(cut) = page.fill(run, (&open.value, &stream, shard), found).await? {
+    if let Some(cut) = page
+        .fill(run, (&open.value, &stream, shard), found, room)
+        .await?
+    {
         page.read_to = (cut - 1).max(after);
         page.unread_millis = first_millis;
         // A page that is mostly thrown away would waste reads.
@@ -146,10 +150,11 @@ impl<'a> Page<'a> {
         run: &'a Run,
         (table, stream, shard): (&Table, &Stream, u32),
         found: ChangePage,
+        room: usize,
     ) -> Result<Option<u64>, String> {
         let is_small = found.changes.len() <= SMALL.0 && image_bytes(&found) <= SMALL.1;
         let encode = || {
-            let (held, settings) = (run.memory.take(PAGE_BYTES), &run.trigger.settings);
+            let (held, settings) = (run.memory.take(room.min(PAGE_BYTES)), &run.trigger.settings);
             let changes = (found.changes, held.bytes());
             (
                 Record::of_changes(settings, table, stream, shard, changes),

@@ -73,11 +73,12 @@ pub(super) async fn deliver(
     while !run.stop.is_cancelled() && !shard.delivery.is_finished() {
         let now = run.admin().now_millis();
         // No batch can grow, so its window would only hold up the other shards.
-        if *is_full.borrow_and_update() {
+        let room = shard.room();
+        if *is_full.borrow_and_update() || room == 0 {
             shard.delivery.flush();
         }
         shard.start_calls(now);
-        shard.start_read();
+        shard.start_read(room);
         shard.publish();
         let wait = shard
             .delivery
@@ -123,13 +124,21 @@ impl<'a> Shard<'a> {
         }
     }
 
-    fn start_read(&mut self) {
+    /// The most bytes of the next page. A shard without records must read, or nothing would wake it.
+    fn room(&self) -> usize {
+        let held = self.held.bytes();
+        let room = self.run.memory.room_of_shard(held);
+        room.max(usize::from(held == 0))
+    }
+
+    fn start_read(&mut self, room: usize) {
         if self.unread_millis.is_some()
+            && room > 0
             && self.delivery.wants_records()
             && let Some(at) = self.next_read.take()
         {
             let (run, number, hint) = (self.run, self.number, self.hint);
-            let range = (self.read_to, self.page_records);
+            let range = (self.read_to, self.page_records, room);
             let has_failed = self.read_failures.is_some();
             self.work
                 .push(Box::pin(run.stop.run_until_cancelled(async move {
