@@ -197,16 +197,33 @@ fn by_source<'a>(
 }
 
 /// A recovered shard repeats the change log of its seed, which may be older than a split. Those
-/// records would take the keys of other shards back to old states.
+/// records would take the keys of other shards back to old states. No other log has foreign keys.
 fn drop_foreign(page: &mut ChangePage, table: &Table, shard: u32) {
-    if split::parent(shard).is_none() {
+    let is_recovered = table.continuing(shard).is_some_and(Shard::is_recovered);
+    if split::parent(shard).is_none() && (is_recovered || mutant!(StreamFiltersOriginalShards)) {
         let is_own = |key: &Key| {
-            table
-                .shard_of(key.hash())
-                .is_some_and(|it| it.1.stems_from(shard))
+            let row = table.shard_of(key.hash());
+            row.is_some_and(|(_, row)| succeeds(table, row, shard))
         };
         page.changes.retain(|(_, change)| is_own(&change.key));
     }
+}
+
+/// Whether a row has its hashes from the shard `root`, through any splits and recoveries.
+fn succeeds(table: &Table, row: &Shard, root: u32) -> bool {
+    // Only the lowest descendant of a recovered shard names the shards that were given up for it.
+    let earlier = |line: &Vec<u32>| {
+        let oldest = *line.first()?;
+        let recovered = split::ancestors(oldest).last().unwrap_or(oldest);
+        let lowest = table.shards.iter().find(|it| it.stems_from(recovered))?;
+        let given_up = lowest.given_up.iter().copied();
+        let line = given_up.take_while(|&it| !split::is_within(it, recovered));
+        Some(line.collect()).filter(|_| !mutant!(StreamFiltersOriginalShards))
+    };
+    let own = [&row.given_up[..], &[row.number]].concat();
+    // The limit only matters for a record whose numbers form a circle.
+    let lines = std::iter::successors(Some(own), earlier).take(table.shards.len());
+    lines.flatten().any(|it| split::is_within(it, root))
 }
 
 fn page_in(answer: Option<(Response, Place)>) -> Result<Option<ChangePage>, Error> {
@@ -223,26 +240,52 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_recovered_child_does_not_repeat_the_records_of_its_sibling() {
-        let mut table = Table::new(TableId(1), "people".parse().unwrap(), vec![vec![NodeId(1)]]);
-        let key = Key::new("a".into()).unwrap();
-        table.split(0, key.hash().0);
-        table.place(table.shards[0].recovered(NodeId(1), 0));
+    fn table() -> (Table, u64) {
+        let table = Table::new(TableId(1), "people".parse().unwrap(), vec![vec![NodeId(1)]]);
+        (table, Key::new("a".into()).unwrap().hash().0)
+    }
+
+    /// Returns the number of the new shard.
+    fn recover(table: &mut Table, row: usize, random: u32) -> u32 {
+        table.place(table.shards[row].recovered(NodeId(1), random << 16));
+        table.shards[row].number
+    }
+
+    /// Whether this shard of the stream shows a record of the key `a`.
+    fn shows(table: &Table, shard: u32) -> bool {
         let change = Change {
             millis: 0,
             cause: Cause::Write,
-            key,
+            key: Key::new("a".into()).unwrap(),
             old: None,
             new: None,
         };
-        for (shard, left) in [(0, 1), (4097, 1), (table.shards[0].number, 0)] {
-            let mut page = ChangePage {
-                changes: vec![(1, change.clone())],
-                ..ChangePage::default()
-            };
-            drop_foreign(&mut page, &table, shard);
-            assert_eq!(page.changes.len(), left);
+        let mut page = ChangePage {
+            changes: vec![(1, change)],
+            ..ChangePage::default()
+        };
+        drop_foreign(&mut page, table, shard);
+        !page.changes.is_empty()
+    }
+
+    #[test]
+    fn a_recovered_child_does_not_repeat_the_records_of_its_sibling() {
+        let (mut table, hash) = table();
+        recover(&mut table, 0, 1);
+        assert!(table.split(table.shards[0].number, hash));
+        let lower = recover(&mut table, 0, 2);
+        assert!(!shows(&table, lower));
+        assert!(shows(&table, table.shards[1].number));
+    }
+
+    #[test]
+    fn a_shard_keeps_its_records_when_its_descendants_are_recovered_and_split() {
+        let (mut table, hash) = table();
+        let mut roots = vec![0];
+        for (row, below) in (0..3).zip([3, 2, 1]) {
+            assert!(table.split(table.shards[row].number, hash - below));
+            assert!(roots.iter().all(|&root| shows(&table, root)), "{table:?}");
+            roots.push(recover(&mut table, row + 1, row as u32));
         }
     }
 }
