@@ -48,7 +48,7 @@ pub struct Tuning {
     pub max_operations: usize,
     /// Limit on the bytes of keys and values in flight.
     pub max_bytes: usize,
-    /// Limit for the change logs of all replicas together, in bytes. Each gets an equal share.
+    /// Limit for the change logs of all replicas together, in bytes. The largest are cut first.
     /// `u64::MAX` stands for a quarter of the disk.
     pub change_log_bytes: u64,
     /// Limit for the codes of all vector indexes, in bytes. The cache of items lends this memory.

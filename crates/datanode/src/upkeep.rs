@@ -3,7 +3,7 @@
 //! | file | a leader |
 //! |---|---|
 //! | `feed` | sends its changes to an index table, fills a new one, and compares it with the items |
-//! | `settle` | records what the index tables have confirmed, and trims the change log |
+//! | `settle` | records what the index tables have confirmed, and trims the change log. A follower does that if its own space is short |
 //! | `expiry` | searches for expired items |
 //!
 //! These tasks only read the applied state and send [commands](model::Upkeep). The shards decide
@@ -67,6 +67,8 @@ struct Dispatcher {
     led: BTreeMap<ShardId, Duties<Duty>>,
     searches: Arc<Searches>,
     census: Census,
+    /// The replicas whose change logs exceed their share.
+    limited: Duties<ShardId>,
     /// The replicas that the present sweep has yet to look at, and when it began.
     sweep: (BTreeSet<ShardId>, Instant),
     /// A reading of the wall clock, and its time.
@@ -82,6 +84,7 @@ pub(crate) async fn run(links: Arc<Links>) -> Infallible {
         led: BTreeMap::new(),
         searches: Arc::default(),
         census: Census::default(),
+        limited: Duties::default(),
         sweep: (BTreeSet::new(), Instant::now()),
         clock: (links.clock.now().wall_millis, Instant::now()),
         space_was_short: false,
@@ -106,7 +109,12 @@ impl Dispatcher {
         for shard in shards {
             self.look_at(shard);
         }
-        self.census.share_space(&self.links);
+        if let Some(large) = self.census.share_space(&self.links) {
+            let large = large.into_iter().map(|shard| (shard, ()));
+            self.limited.set(large, |&shard, ()| {
+                settle::limit_as_follower(Arc::clone(&self.links), shard)
+            });
+        }
         self.census.report_troubles(&self.links, &self.tables);
     }
 

@@ -19,6 +19,8 @@ pub(crate) struct Board {
     pub(crate) change_logs: AtomicU64,
     /// The size of these changes.
     pub(crate) change_log_bytes: AtomicU64,
+    /// The part of the space for change logs that the largest one must leave to the others.
+    pub(crate) change_log_claims: AtomicU64,
     /// Whether other nodes contradict this node's wall clock.
     pub(crate) wrong_clock: AtomicBool,
     /// Whether the disk has too little free space for streams to grow.

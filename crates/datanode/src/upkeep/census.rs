@@ -15,6 +15,8 @@ pub(super) struct Census {
     /// The sizes of the change logs that have changes, and their sum.
     logs: BTreeMap<ShardId, u64>,
     log_bytes: u64,
+    /// Whether a change log was counted since the space was last shared.
+    has_changed: bool,
     /// The led shards that have given up an index.
     abandoned: BTreeSet<ShardId>,
     /// The led shards whose streams have lost changes, with the time of the last such change.
@@ -24,7 +26,9 @@ pub(super) struct Census {
 impl Census {
     /// `None`: the replica has no change log, or is gone.
     pub(super) fn count_log(&mut self, shard: ShardId, progress: Option<&Progress>) {
-        self.log_bytes -= self.logs.remove(&shard).unwrap_or(0);
+        let before = self.logs.remove(&shard);
+        self.log_bytes -= before.unwrap_or(0);
+        self.has_changed |= before.is_some() || progress.is_some();
         if let Some(progress) = progress.filter(|it| it.trimmed < it.last) {
             self.logs.insert(shard, progress.bytes);
             self.log_bytes += progress.bytes;
@@ -58,19 +62,29 @@ impl Census {
         }
     }
 
-    /// Publishes the size of the change logs. A new one lowers the share of all, so those that
-    /// exceed it are woken.
-    pub(super) fn share_space(&self, links: &Links) {
-        let (board, count) = (links.readers.board(), self.logs.len() as u64);
+    /// Publishes the size of the change logs, and their share of the space. If that has fallen, the
+    /// logs that exceed it are woken. Returns these logs, or `None` if no size has changed.
+    pub(super) fn share_space(&mut self, links: &Links) -> Option<Vec<ShardId>> {
+        if !std::mem::take(&mut self.has_changed) {
+            return None;
+        }
+        let (board, space) = (links.readers.board(), links.tuning.change_log_bytes);
         board
             .change_log_bytes
             .store(self.log_bytes, Ordering::Relaxed);
-        if board.change_logs.swap(count, Ordering::Relaxed) < count {
-            let share = links.change_log_share();
-            for (&shard, _) in self.logs.iter().filter(|(_, bytes)| **bytes > share) {
+        board
+            .change_logs
+            .store(self.logs.len() as u64, Ordering::Relaxed);
+        let share = share(space, self.logs.values().copied().collect());
+        let large = self.logs.iter().filter(|(_, bytes)| **bytes > share);
+        let large: Vec<_> = large.map(|(shard, _)| *shard).collect();
+        let claims = space - share;
+        if board.change_log_claims.swap(claims, Ordering::Relaxed) < claims {
+            for &shard in &large {
                 board.wake(shard);
             }
         }
+        Some(large)
     }
 
     pub(super) fn report_troubles(&self, links: &Links, tables: &TableMap) {
@@ -118,6 +132,20 @@ impl Census {
     }
 }
 
+/// The largest size that a change log may have, so that logs of these sizes fit into the space. Small
+/// logs leave what they don't use to the large ones. So no log exceeds it while all fit.
+fn share(mut space: u64, mut sizes: Vec<u64>) -> u64 {
+    sizes.sort_unstable();
+    let mut count = sizes.len() as u64;
+    for size in sizes {
+        if count == 1 || size > space / count || mutant!(ChangeLogsShareEqually) {
+            break;
+        }
+        (space, count) = (space - size, count - 1);
+    }
+    space / count.max(1)
+}
+
 /// The time from which streams should have their changes.
 fn retained_from(links: &Links) -> u64 {
     let now = links.clock.now().wall_millis;
@@ -127,6 +155,21 @@ fn retained_from(links: &Links) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn logs_are_cut_only_beyond_the_space_and_then_the_largest_first() {
+        for (sizes, expected) in [
+            (vec![], 100),
+            (vec![500], 100),
+            (vec![75, 1], 99),
+            (vec![10, 60, 30], 60),
+            (vec![10, 70, 30], 60),
+            (vec![10, 70, 50], 45),
+            (vec![40, 70, 50], 33),
+        ] {
+            assert_eq!(share(100, sizes.clone()), expected, "{sizes:?}");
+        }
+    }
 
     #[test]
     fn the_sums_follow_logs_that_grow_empty_and_leave() {

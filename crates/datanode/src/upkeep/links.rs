@@ -54,9 +54,12 @@ impl Links {
     /// How many steps of backfills a node runs at a time.
     pub(crate) const BACKFILL_STEPS: usize = 4;
 
-    /// The space for the change log of one replica, in bytes.
+    /// The size up to which a change log may grow, in bytes.
     pub(super) fn change_log_share(&self) -> u64 {
-        self.share_of(self.tuning.change_log_bytes)
+        let claims = &self.readers.board().change_log_claims;
+        self.tuning
+            .change_log_bytes
+            .saturating_sub(claims.load(Ordering::Relaxed))
     }
 
     /// The part of `bytes` for each of the node's change logs.
@@ -112,8 +115,8 @@ impl Links {
         self.send(shard, upkeep, &mut Some(self.node)).await;
     }
 
-    /// Sends a command once to a shard that this node leads. It may be lost, or be refused because
-    /// a member is too old for it.
+    /// Sends a command once to this node's replica, which passes it to its leader. It may be lost,
+    /// or be refused because a member is too old for it.
     pub(crate) async fn try_propose(&self, shard: ShardId, upkeep: Upkeep) -> Option<Answer> {
         let operation = Operation::from(Command::from(upkeep));
         self.attempt(self.node, shard, operation).await

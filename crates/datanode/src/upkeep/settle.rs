@@ -8,10 +8,11 @@
 //! Replicas only follow the command, whatever their own disks hold.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use model::{Consumer, Progress, Upkeep};
+use model::{Consumer, Progress, ShardId, Upkeep};
 use shard::ReadHandle;
 use tokio::time::{Instant, sleep};
 
@@ -288,6 +289,38 @@ pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_
             (false, Some(_)) => SHORTAGE_PAUSE,
             (false, None) => PAUSE,
         };
+    }
+}
+
+/// Keeps a followed change log within this node's space. Its leader may have more to spare, because
+/// it has other shards. The limit is higher than a leader's, so that the leader normally acts first.
+pub(super) async fn limit_as_follower(links: Arc<Links>, shard: ShardId) -> Infallible {
+    let configured = || links.readers.get(shard)?.configured();
+    let trimmed = || configured().map(|it| it.progress.trimmed);
+    let mut pause = PAUSE;
+    loop {
+        sleep(std::mem::replace(&mut pause, PAUSE)).await;
+        // The sizes of a replica that is behind say nothing about the present ones.
+        let follows =
+            !links.readers.is_led_by(shard, links.node) && !links.readers.behind().contains(&shard);
+        let Some(before) = configured().filter(|_| follows) else {
+            continue;
+        };
+        let share = links.change_log_share();
+        let burst = before.fed_indexes().next().map_or(0, |_| BURST_BYTES);
+        let max_bytes = share.saturating_add(share / 8 + burst);
+        if before.progress.bytes > max_bytes {
+            let settle = Upkeep::Settle {
+                settled: Vec::new(),
+                keep_from_millis: 0,
+                max_bytes,
+            };
+            links.try_propose(shard, settle).await;
+            sleep(SHORT_PAUSE).await;
+            if trimmed() > Some(before.progress.trimmed) {
+                pause = Duration::ZERO;
+            }
+        }
     }
 }
 
