@@ -7,8 +7,8 @@
 //! * While a leader hands over, no replica leads, and the followers take their data for old. Both
 //!   count only if they last. If a node of the shard is silent, a missing leader counts at once.
 //!
-//! Neither must a split. The children of a retired shard are judged in its place, and a node that
-//! has yet to build a child from its parent does not lack that replica.
+//! Neither must a split. The children of a retired shard are judged in its place. A node that
+//! has yet to build a child is behind, if that lasts. Unless it is at work, it also lacks the replica.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::core::admin::Admin;
 use crate::core::placement::Cluster;
-use crate::core::tables::progress::is_whole;
+use crate::core::tables::progress::{builds_child, is_whole};
 
 /// The pauses before the nodes are asked again, in milliseconds. Together they are shorter than an
 /// election timeout.
@@ -32,10 +32,21 @@ const PAUSES: [u64; 3] = [50, 100, 300];
 pub(crate) struct Shards {
     /// Shards that can't serve writes and consistent reads.
     pub(crate) problems: Vec<ShardProblem>,
-    /// Number of shards that serve, but lack a replica.
-    pub(crate) under_replicated: u32,
+    /// Shards that lack a replica.
+    incomplete: BTreeSet<ShardId>,
     /// The replicas whose data is old, without those that are joining or have left.
     pub(crate) behind: BTreeSet<(ShardId, NodeId)>,
+}
+
+impl Shards {
+    /// The number of shards that serve, but lack a replica.
+    pub(crate) fn under_replicated(&self) -> u32 {
+        let failing = self
+            .problems
+            .iter()
+            .filter(|it| self.incomplete.contains(&it.id));
+        self.incomplete.len().saturating_sub(failing.count()) as u32
+    }
 }
 
 #[derive(Clone)]
@@ -68,8 +79,12 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
             shards
                 .problems
                 .retain(|it| !it.may_be_handover || lasting.contains(&it.id));
-            shards.behind.retain(|it| later.behind.contains(it));
-            shards.under_replicated = later.under_replicated;
+            // A replica that was missing may be behind by now.
+            let lasts = |it: &(ShardId, NodeId)| {
+                shards.behind.contains(it) || shards.incomplete.contains(&it.0)
+            };
+            shards.behind = later.behind.into_iter().filter(lasts).collect();
+            shards.incomplete = later.incomplete;
         }
     };
     let half = deadline.saturating_duration_since(Instant::now()) / 2;
@@ -91,11 +106,26 @@ fn judge(cluster: &Cluster<'_>) -> Shards {
             let staying = nodes.iter().filter(|it| shard.nodes.contains(it));
             let behind = staying.filter(|it| cluster.replica(id, **it).is_some_and(|it| it.behind));
             shards.behind.extend(behind.map(|node| (id, *node)));
-            let answering = nodes.iter().filter_map(|&node| {
-                let mut family = [id.number].into_iter().chain(split::ancestors(id.number));
-                family.find_map(|number| cluster.replica(ShardId { number, ..id }, node))
-            });
-            let whole = answering.filter(|it| is_whole(it.state())).count();
+            let mut whole = replicas
+                .iter()
+                .flatten()
+                .filter(|it| is_whole(it.state()))
+                .count();
+            for &node in nodes
+                .iter()
+                .filter(|it| cluster.replica(id, **it).is_none())
+            {
+                let ancestors = split::ancestors(id.number);
+                let ancestors =
+                    ancestors.filter_map(|number| cluster.replica(ShardId { number, ..id }, node));
+                let Some(is_building) = builds_child(ancestors) else {
+                    continue;
+                };
+                whole += usize::from(is_building || mutant!(StatusCountsUnbuiltChild));
+                if !mutant!(StatusCountsUnbuiltChild) {
+                    shards.behind.insert((id, node));
+                }
+            }
             if led.is_none()
                 && let Some((reason, detail)) = problem(&replicas)
             {
@@ -107,8 +137,9 @@ fn judge(cluster: &Cluster<'_>) -> Shards {
                     id,
                     may_be_handover: nodes.iter().all(|it| cluster.answer(*it).is_some()),
                 });
-            } else if whole < table.replicas as usize {
-                shards.under_replicated += 1;
+            }
+            if whole < table.replicas as usize {
+                shards.incomplete.insert(id);
             }
         }
     }
@@ -167,27 +198,34 @@ mod tests {
     use crate::core::tables::split::testing::World;
 
     #[test]
-    fn a_split_raises_no_alarm_while_its_children_serve() {
+    fn an_unbuilt_child_is_behind_and_also_missing_unless_its_node_builds_it() {
         let alarms = |world: &mut World| {
             let found = judge(&world.cluster());
             (
                 found.problems.len(),
-                found.under_replicated,
+                found.under_replicated(),
                 found.behind.len(),
             )
         };
         let world = &mut World::new(&[[1, 2, 3]]);
         world.replica(0, 3).retired_at = Some(100);
         world.replica(0, 3).behind = true;
-        assert_eq!(alarms(world), (2, 0, 0));
+        world.replica(0, 3).copy = Some(api::internal::Cut { at: 100, from: 0 });
+        assert_eq!(alarms(world), (2, 0, 6));
         for child in world.table.shards[0].children(100).unwrap() {
             world.host(&child, &[1, 2]);
         }
-        assert_eq!(alarms(world), (0, 0, 0));
+        assert_eq!(alarms(world), (0, 0, 2));
         world.table.split(0, 100);
-        assert_eq!(alarms(world), (0, 0, 0));
+        assert_eq!(alarms(world), (0, 0, 2));
+        world.replica(0, 3).copy = None;
+        assert_eq!(alarms(world), (0, 2, 2));
         world.replica(0, 3).set_state(ReplicaState::Stopped);
         assert_eq!(alarms(world), (0, 2, 0));
+        for child in world.table.shards.clone() {
+            world.host(&child, &[3]);
+        }
+        assert_eq!(alarms(world), (0, 0, 0));
     }
 
     fn replica(state: ReplicaState, no_quorum: bool) -> ReplicaStatus {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use coordination::registry;
 use coordination::tree::Node;
 
-use super::progress::{self, Statuses, TableProgress, is_whole};
+use super::progress::{self, Statuses, TableProgress, builds_child, is_whole};
 use crate::core::admin::Admin;
 use crate::core::background::report;
 use crate::core::data_nodes::describe::Answers;
@@ -101,15 +101,18 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
         let replicas = shard.nodes.iter().map(|&node| {
             let member = snapshot.members.get(&node);
             let status = statuses.get(&(node, id.number)).copied();
-            let mut parents =
-                split::ancestors(id.number).filter_map(|it| statuses.get(&(node, it)));
-            let status =
-                status.or_else(|| parents.any(|it| is_whole(it.state())).then_some(&unbuilt));
+            let ancestors = split::ancestors(id.number);
+            let builds =
+                builds_child(ancestors.filter_map(|it| statuses.get(&(node, it)).copied()));
+            let status = status.or((builds == Some(true)).then_some(&unbuilt));
             let answer = answers.get(&node);
             let detail = match (status, answer) {
                 _ if lost.contains(&node) => "its data node was forgotten",
                 (Some(status), _) => &status.detail,
                 (None, Some(Err(reason))) => reason,
+                (None, _) if builds.is_some() => {
+                    "it has missed a split, and is not copying the parent"
+                }
                 (None, _) => "",
             };
             ReplicaReport {

@@ -107,6 +107,13 @@ fn unconfirmed(table: &Table, answers: &Answers, live: &BTreeSet<NodeId>) -> Vec
     waited_for.copied().collect()
 }
 
+/// For a node that lacks a child of a split: whether it is building that from one of its `ancestors`.
+/// `None` if none of them works.
+pub(crate) fn builds_child<'a>(ancestors: impl Iterator<Item = &'a ReplicaStatus>) -> Option<bool> {
+    let working = ancestors.filter(|it| is_whole(it.state()));
+    working.map(|it| it.copy.is_some()).max()
+}
+
 /// Whether the replica works.
 pub(crate) fn is_whole(state: ReplicaState) -> bool {
     match state {

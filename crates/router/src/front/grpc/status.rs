@@ -45,6 +45,7 @@ pub(crate) async fn status(
         address: it.address,
         trouble: it.trouble.unwrap_or_default(),
     });
+    let under_replicated_shards = status.shards.under_replicated();
     let problems = status.shards.problems.into_iter().map(|it| ShardProblem {
         table: it.table.to_string(),
         shard: it.shard,
@@ -82,7 +83,7 @@ pub(crate) async fn status(
         creating_tables: in_state(TableState::Creating),
         available_tables: in_state(TableState::Available),
         deleting_tables: in_state(TableState::Deleting),
-        under_replicated_shards: status.shards.under_replicated,
+        under_replicated_shards,
         quarantined_replicas: nodes.iter().map(|node| node.quarantined).sum(),
         down_nodes: down.count() as u32,
         transactions: Some(TransactionCounters {
