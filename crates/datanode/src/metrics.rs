@@ -6,13 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use environment::{Clock, Offload};
+use model::NodeId;
 use raft::Role;
 use storage::disk::Space;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::device::Storage;
 use crate::quarantine::Quarantine;
 use crate::runtime::Workers;
+use crate::upkeep::Tables;
 use crate::upkeep::board::Board;
 use crate::worker::ReplicaStatus;
 
@@ -74,6 +77,8 @@ pub(crate) struct SnapshotCounters {
 /// It must not hold the state store: it is still there when the restart opens the store again.
 #[derive(Clone)]
 pub(crate) struct MetricsSource {
+    pub(crate) node: NodeId,
+    pub(crate) tables: watch::Receiver<Tables>,
     pub(crate) workers: Workers,
     pub(crate) quarantined: Arc<Quarantine>,
     pub(crate) snapshots: Arc<SnapshotCounters>,

@@ -10,6 +10,7 @@
 //! | `claim`, `epoch`, `original` | register the node, and keep copies of its directory out |
 //! | `plan`, `replicas` | decide which replicas to create, start and destroy, and do it |
 //! | `splitter`, `parents` | create the children of a split, and destroy its parent |
+//! | `leftovers` | removes keys that no replica uses |
 //! | `catch_up` | finds out when the replicas have caught up after a start |
 //! | `space` | watches the free disk space |
 //! | `clock_check` | compares the wall clock with those of other nodes |
@@ -20,6 +21,7 @@ mod claim;
 mod clock_check;
 mod data_dir;
 mod epoch;
+mod leftovers;
 mod original;
 mod parents;
 mod plan;
@@ -31,6 +33,7 @@ mod space;
 mod splitter;
 mod supervisor;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,12 +42,13 @@ use environment::{Offload, Panicked};
 use model::{NodeId, ShardId};
 use storage::Fault;
 use storage::log::{Log, LogOptions};
-use storage::state::{StateStore, StoreError};
+use storage::state::{DELETE_CHUNK, StateStore, StoreError, delete_range};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::data_dir::DataDir;
+use self::leftovers::Leftover;
 use self::reconciler::LastKnown;
 use self::recovery::Obstacle;
 use self::space::Limits;
@@ -201,7 +205,8 @@ struct Opened {
     data_dir: DataDir,
     log: Log,
     store: Arc<dyn StateStore>,
-    found: std::collections::BTreeMap<ShardId, recovery::Found>,
+    found: BTreeMap<ShardId, recovery::Found>,
+    leftovers: Vec<Leftover>,
     failed: Failed,
     limits: Limits,
 }
@@ -244,15 +249,32 @@ fn open(
         &failed,
     )
     .map_err(unusable)?;
+    let leftovers = discard_leftovers(&*store, &found).map_err(|error| unusable(error.into()))?;
     Ok(Opened {
         options,
         data_dir,
         log,
         store,
         found,
+        leftovers,
         failed,
         limits,
     })
+}
+
+/// Frees the space that needs no writes. Returns what the node must delete after its start.
+fn discard_leftovers(
+    store: &dyn StateStore,
+    replicas: &BTreeMap<ShardId, recovery::Found>,
+) -> Result<Vec<Leftover>, StoreError> {
+    let found = leftovers::find(&*store.view(), replicas)?;
+    for leftover in &found {
+        leftover.discard(store)?;
+        if mutant!(CopyRemovedBeforeStart) {
+            delete_range(store, leftover.keys(), DELETE_CHUNK)?;
+        }
+    }
+    Ok(found)
 }
 
 impl Instance {

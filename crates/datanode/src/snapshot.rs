@@ -2,7 +2,8 @@
 //!
 //! The storage layer creates and installs them in chunks. They use a separate stream, so that no
 //! heartbeat waits behind a gigabyte of data. If either side crashes, only an unused generation of
-//! keys remains. The next start removes it, and the leader begins again.
+//! keys remains. The node removes it after its next start, and
+//! the leader begins again.
 
 mod pace;
 mod receive;

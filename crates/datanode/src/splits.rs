@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use api::internal::Extent;
-use model::{Cut, HashRange, ShardId};
+use model::split::is_within;
+use model::{Cut, Fate, HashRange, NodeId, ShardId, Table};
 use parking_lot::{Mutex, RwLock};
 use shard::Halving;
 use storage::meta::ReplicaRecord;
@@ -32,6 +33,18 @@ pub(crate) struct Splits {
     pub(crate) bulk_work: tokio::sync::Mutex<()>,
     /// The rows of the replicas when they were created.
     extents: RwLock<BTreeMap<ShardId, Extent>>,
+}
+
+/// Whether a node of a split shard belongs to this child, as far as the table's record tells. Repair
+/// may have replaced it there.
+pub(crate) fn has_place(table: Option<&Table>, child: u32, node: NodeId) -> bool {
+    table.is_none_or(|table| {
+        let mut rows = table
+            .shards
+            .iter()
+            .filter(|row| is_within(row.number, child));
+        table.fate(child) == Fate::Unlisted || rows.any(|row| row.nodes.contains(&node))
+    })
 }
 
 /// The copy that the node should have.

@@ -24,9 +24,8 @@ use storage::keys::{self, Derived};
 use storage::meta::ShardMeta;
 use storage::state::{Batch, StateView, StoreError};
 
-pub use self::children::CHILD_GENERATION;
 pub(crate) use self::copy::SplitCopy;
-pub use self::copy::{CopyRecords, CopyStep};
+pub use self::copy::{CopyRecords, CopyStep, copy_generation};
 pub use self::halving::Halving;
 use crate::apply::{APPLIED, Step};
 use crate::configured::{Configured, decode, encode};

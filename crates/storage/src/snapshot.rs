@@ -21,7 +21,7 @@
 //! | [`clean_generations`] | 2 | is removed | new state |
 //!
 //! A crash in any row leaves the state of that row or of the previous one, and the current
-//! generation is complete in both. The next start removes all other generations. The old generation
+//! generation is complete in both. After the next start the node removes all others. The old generation
 //! is removed only after the pointer to the new one is durable.
 //!
 //! # Format
@@ -48,8 +48,8 @@ mod verify;
 
 pub use chunk::{SnapshotChunk, SnapshotHeader, SnapshotTotals};
 pub use generation::{
-    clean_generations, copy_shard, create_shard, current_generation, destroy_shard, load_meta,
-    meta_of, select_generation, stored_shards, switch_generation,
+    clean_generations, copy_shard, create_shard, current_generation, destroy_shard, generations,
+    load_meta, meta_of, select_generation, stored_shards, switch_generation,
 };
 pub use sink::{Received, SnapshotSink};
 pub use source::SnapshotSource;

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
+use super::leftovers::{Leftover, Sweeper};
 use super::reconciler::{LastKnown, Reconciler};
 use super::replicas::{Hands, Replicas, SharedReplicas};
 use super::server::serve;
@@ -106,7 +107,7 @@ impl Opened {
         let watcher = common.watcher(self.limits);
         let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
         let offer = local.offer(node, common.advertised.clone(), service.clone());
-        common.start_background(watcher, service.links.clone(), replicas.clone());
+        common.start_background(watcher, &service, replicas.clone(), self.leftovers);
 
         let reconciler = common.reconciler(self.data_dir, replicas, last_known, requests);
         let marking = keep_marked(common.options.storage, common.dir, environment.offload);
@@ -157,6 +158,8 @@ impl Common {
             self.stopping.clone(),
         );
         let metrics = MetricsSource {
+            node: self.node,
+            tables: self.readers.splits().tables.subscribe(),
             workers: self.workers.clone(),
             quarantined: self.tasks.quarantined.clone(),
             snapshots: snapshots.counters.clone(),
@@ -268,7 +271,14 @@ impl Common {
     }
 
     /// Starts the work that just ends when the node stops.
-    fn start_background(&self, watcher: Watcher, links: Arc<Links>, replicas: SharedReplicas) {
+    fn start_background(
+        &self,
+        watcher: Watcher,
+        service: &Service,
+        replicas: SharedReplicas,
+        leftovers: Vec<Leftover>,
+    ) {
+        let links = service.links.clone();
         let clock_check = ClockCheck {
             node: self.node,
             clock: links.clock.clone(),
@@ -278,6 +288,16 @@ impl Common {
             readers: self.readers.clone(),
         };
         let (found, unneeded) = watch::channel(BTreeSet::new());
+        let (given_up, copies) = mpsc::unbounded_channel();
+        let sweeper = Sweeper {
+            links: links.clone(),
+            store: self.store.clone(),
+            storage: self.options.storage.clone(),
+            dir: self.dir.clone(),
+            least_free_bytes: watcher.limits.beyond_reserve(),
+            snapshots: service.receiver.clone(),
+            failed: self.failed.clone(),
+        };
         let splitter = Splitter {
             links: links.clone(),
             replicas: replicas.clone(),
@@ -286,6 +306,7 @@ impl Common {
             disk: watcher.disk.subscribe(),
             failed: self.failed.clone(),
             unneeded,
+            given_up,
             resting: BTreeMap::new(),
         };
         let sweeping = keep_swept(self.searches.clone(), self.store.clone(), links.clone());
@@ -299,6 +320,7 @@ impl Common {
                 never = clock_check.run() => match never {},
                 never = parents::run(links, replicas, found) => match never {},
                 never = splitter.run() => match never {},
+                never = sweeper.run(leftovers, copies) => match never {},
                 never = sweeping => match never {},
             }
         });

@@ -7,19 +7,24 @@
 //! A replica without a leader can't catch up. After [`LEADER_TIMEOUT`] it is left out. That time runs
 //! only while another replica is current. Otherwise this node may be the one that is cut off.
 //!
+//! A restart ends the copy for a split. The node then waits until it has built the children again.
+//!
 //! A node that has lost its disk returns as a new node without replicas. It waits until those of the
 //! old one are replaced, because the next node may lose its disk in the same way.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use model::ShardId;
+use model::{Fate, NodeId, ShardId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::health::Health;
 use crate::metrics::MetricsSource;
+use crate::splits::has_place;
+use crate::upkeep::TableMap;
 use crate::worker::ReplicaStatus;
 
 /// Twice as long as the name server of Kubernetes keeps an old address.
@@ -45,26 +50,72 @@ impl Progress {
     }
 }
 
-/// The replicas of the first look that have not caught up, and when the timeout of each began.
+/// The progress of a node's replicas, apart from those that are `ignored`. A shard that was split
+/// counts as its children, also as those that the node has yet to build.
+fn progress(
+    node: NodeId,
+    tables: &TableMap,
+    replicas: &[ReplicaStatus],
+    ignored: impl Fn(ShardId) -> bool,
+) -> BTreeMap<ShardId, Progress> {
+    let lines = replicas
+        .iter()
+        .flat_map(|it| successors(Some(it.shard), |it| it.parent()));
+    let built: BTreeSet<_> = lines.collect();
+    let mut found = BTreeMap::new();
+    for replica in replicas
+        .iter()
+        .filter(|it| !it.removed && !ignored(it.shard))
+    {
+        let (shard, own) = (replica.shard, Progress::of(replica));
+        let table = tables.get(&shard.table).map(|it| &**it);
+        if !replica.is_retired && table.is_none_or(|it| it.fate(shard.number) != Fate::Split) {
+            found.insert(shard, own);
+            continue;
+        }
+        // A replica that has applied the split needs no leader to build the children.
+        let can_build = own != Progress::NoLeader || replica.is_retired && replica.role.is_some();
+        let progress = if can_build {
+            Progress::Behind
+        } else {
+            Progress::NoLeader
+        };
+        let unbuilt = shard.children().filter(|child| {
+            !built.contains(child)
+                && has_place(table, child.number, node)
+                && !mutant!(CaughtUpWithoutChildren)
+        });
+        found.extend(unbuilt.map(|child| (child, progress)));
+    }
+    found
+}
+
+/// The replicas of the first look and their descendants. One that has not caught up has the time at
+/// which its timeout began.
 #[derive(Default)]
-struct Awaited(Option<BTreeMap<ShardId, Instant>>);
+struct Awaited(Option<BTreeMap<ShardId, Option<Instant>>>);
 
 impl Awaited {
     /// Returns for how many replicas the node must still wait.
     fn look(&mut self, replicas: &BTreeMap<ShardId, Progress>, now: Instant) -> usize {
-        let all = || replicas.keys().map(|&shard| (shard, now)).collect();
+        let all = || replicas.keys().map(|&shard| (shard, Some(now))).collect();
         let awaited = self.0.get_or_insert_with(all);
-        let is_connected = replicas.values().any(|it| *it == Progress::Current);
-        awaited.retain(|shard, led| match replicas.get(shard) {
-            None | Some(Progress::Current) => false,
-            Some(Progress::NoLeader) if is_connected => true,
-            Some(Progress::NoLeader | Progress::Behind) => {
-                *led = now;
-                true
+        for &shard in replicas.keys() {
+            let mut ancestors = successors(shard.parent(), |it| it.parent());
+            if ancestors.any(|it| awaited.contains_key(&it)) {
+                awaited.entry(shard).or_insert(Some(now));
             }
-        });
+        }
+        let is_connected = replicas.values().any(|it| *it == Progress::Current);
+        for (shard, led) in &mut *awaited {
+            *led = led.and_then(|led| match replicas.get(shard)? {
+                Progress::Current => None,
+                Progress::NoLeader if is_connected => Some(led),
+                Progress::NoLeader | Progress::Behind => Some(now),
+            });
+        }
         let counts = |led: &&Instant| now - **led < LEADER_TIMEOUT;
-        awaited.values().filter(counts).count()
+        awaited.values().flatten().filter(counts).count()
     }
 }
 
@@ -77,7 +128,14 @@ pub(super) async fn follow(
     let mut awaited = Awaited::default();
     while health.wait_for(|it| it.ready).await.is_ok() {
         let current = source.borrow().clone();
-        let replicas = current.replicas().await;
+        let replicas = current.workers.describe(None).await;
+        let (tables, quarantined) = (
+            current.tables.borrow().clone(),
+            current.quarantined.of(None),
+        );
+        let progress = progress(current.node, &tables, &replicas, |it| {
+            quarantined.contains_key(&it)
+        });
         let unreplaced = current.board.unreplaced.load(Ordering::Relaxed);
         drop(current);
         match health.has_changed() {
@@ -86,8 +144,6 @@ pub(super) async fn follow(
             Ok(true) => continue,
             Err(_) => return,
         }
-        let members = replicas.iter().filter(|it| !it.removed);
-        let progress = members.map(|it| (it.shard, Progress::of(it))).collect();
         let waiting = match awaited.look(&progress, Instant::now()) {
             0 if unreplaced > 0 => {
                 format!("replicas to replace for an earlier node at this address: {unreplaced}")
@@ -106,7 +162,8 @@ pub(super) async fn follow(
 
 #[cfg(test)]
 mod tests {
-    use model::TableId;
+    use model::{Table, TableId};
+    use raft::Role;
 
     use super::Progress::{Behind, Current, NoLeader};
     use super::*;
@@ -137,6 +194,71 @@ mod tests {
         check(&[(0, &[], 0)]);
         check(&[(0, &[Behind], 1), (1, &[Current, Behind], 0)]);
         check(&[(0, &[Current, Behind], 1), (1, &[Current], 0)]);
+    }
+
+    #[test]
+    fn the_children_of_an_awaited_shard_are_awaited() {
+        let (mut awaited, now) = (Awaited::default(), Instant::now());
+        let mut look = |replicas: &[(u32, Progress)]| {
+            let replicas = replicas.iter().map(|it| (ShardId::new(1, it.0), it.1));
+            awaited.look(&replicas.collect(), now)
+        };
+        assert_eq!(look(&[(0, Behind)]), 1);
+        assert_eq!(look(&[(4096, NoLeader), (4097, Behind)]), 2);
+        assert_eq!(look(&[(4096, Current), (4097, Behind)]), 1);
+        assert_eq!(look(&[(4096, Behind), (4097, Current), (4098, Behind)]), 0);
+    }
+
+    /// A follower that is current.
+    fn replica(number: u32, is_retired: bool) -> ReplicaStatus {
+        ReplicaStatus {
+            shard: ShardId::new(1, number),
+            role: Some(Role::Follower),
+            term: 1,
+            leader: Some(NodeId(2)),
+            applied_index: 1,
+            last_index: 1,
+            first_index: 1,
+            items: 0,
+            bytes: 0,
+            lease_reads: 0,
+            backlog_bytes: 0,
+            follower_lag: 0,
+            voters: 3,
+            no_quorum: false,
+            detail: String::new(),
+            behind: false,
+            seal_in_log: false,
+            removed: false,
+            membership: None,
+            committed: None,
+            is_retired,
+        }
+    }
+
+    #[test]
+    fn a_split_shard_counts_as_the_children_that_belong_on_the_node() {
+        let of = |table: &Table, replicas: &[ReplicaStatus]| {
+            let tables = [(table.id, table.clone().into())].into();
+            let found = progress(NodeId(1), &tables, replicas, |_| false);
+            let found = found.into_iter().map(|(shard, it)| (shard.number, it));
+            found.collect::<Vec<_>>()
+        };
+        let nodes = vec![(1..=3).map(NodeId).collect()];
+        let mut table = Table::new(TableId(1), "people".parse().unwrap(), nodes);
+        let unbuilt = [(4096, Behind), (4097, Behind)];
+        assert_eq!(of(&table, &[replica(0, false)]), [(0, Current)]);
+        assert_eq!(of(&table, &[replica(0, true)]), unbuilt);
+        table.split(0, 100);
+        assert_eq!(of(&table, &[replica(0, false)]), unbuilt);
+        let mut parent = replica(0, true);
+        parent.leader = None;
+        assert_eq!(of(&table, &[parent.clone()]), unbuilt);
+        table.shards[1].nodes = (2..=4).map(NodeId).collect();
+        parent.role = None;
+        assert_eq!(of(&table, &[parent]), [(4096, NoLeader)]);
+        let built = [replica(0, true), replica(4096, false)];
+        assert_eq!(of(&table, &built), [(4096, Current)]);
     }
 
     #[test]

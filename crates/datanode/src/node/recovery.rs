@@ -10,7 +10,7 @@
 //! | hosted, and condemned because its content was wrong | | | stopped |
 //! | building | | | created again, because it has never taken part |
 //! | destroying | | | destroyed completely |
-//! | destroyed | | | remembered; the only state can be the rest of an incoming snapshot, which is removed |
+//! | destroyed | | | remembered; the only state can be the rest of an incoming snapshot, which `leftovers` removes |
 //! | expected | | | the same, but the state of a stopped predecessor stays for `recover-shard`. The next snapshot creates the replica |
 //! | none | exists | | the store was lost or is older than the log: the node does not start |
 //!
@@ -26,7 +26,6 @@ use storage::Fault;
 use storage::keys::{self, Key};
 use storage::log::{LogEntry, LogError, LogReader, Read, RecoveredGroup};
 use storage::meta::{ReplicaRecord, ReplicaState};
-use storage::snapshot::{destroy_shard, stored_shards};
 use storage::state::{StateStore, StoreError};
 
 use crate::failure::Failed;
@@ -110,7 +109,6 @@ pub(super) fn recover(
              store was lost or is older than the log"
         )));
     }
-    remove_leftovers(&**store, &records)?;
     let mut found = BTreeMap::new();
     for (shard, record) in records {
         let group = groups.remove(&shard);
@@ -144,29 +142,6 @@ fn read_records(store: &dyn StateStore) -> Result<BTreeMap<ShardId, ReplicaRecor
     Ok(records)
 }
 
-/// Removes the rest of a snapshot that was arriving while its replica was destroyed. Normally the
-/// receiver does this at the end of the transfer, but the process may have ended first.
-fn remove_leftovers(
-    store: &dyn StateStore,
-    records: &BTreeMap<ShardId, ReplicaRecord>,
-) -> Result<(), StoreError> {
-    for shard in stored_shards(&*store.view())? {
-        let record = records.get(&shard);
-        let is_left = |record: &ReplicaRecord| match record.state {
-            ReplicaState::Destroyed => true,
-            ReplicaState::Expected => record.condemned.is_none(),
-            _ => false,
-        };
-        if record.is_some_and(is_left) {
-            destroy_shard(store, shard)?;
-        } else if record.is_none() && model::split::parent(shard.number).is_some() {
-            // The copy for a split ends with its process.
-            storage::snapshot::clean_generations(store, shard)?;
-        }
-    }
-    Ok(())
-}
-
 fn restore(
     id: ReplicaId,
     tuning: &Tuning,
@@ -180,7 +155,6 @@ fn restore(
     let missing = |what: &str| Obstacle::damage(format!("its {what} is missing"));
     let group = group.ok_or_else(|| missing("part of the log"))?;
     let machine = StateMachine::open(store.clone(), shard)?.ok_or_else(|| missing("state"))?;
-    storage::snapshot::clean_generations(&**store, shard)?;
     let meta = machine.meta();
     let (applied, applied_term) = (meta.applied_index, meta.applied_term);
     let membership = machine.membership()?;
@@ -263,7 +237,7 @@ fn unapplied(
 const READ_BYTES: usize = 4 * 1024 * 1024;
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use environment::SystemClock;
     use model::TableId;
     use storage::disk::RealDisk;
@@ -282,7 +256,7 @@ mod tests {
         }
     }
 
-    fn record(state: ReplicaState) -> ReplicaRecord {
+    pub(in crate::node) fn record(state: ReplicaState) -> ReplicaRecord {
         ReplicaRecord {
             state,
             voters: vec![NodeId(1)],
@@ -342,21 +316,5 @@ mod tests {
             mutants::Mutant::CondemnedReplicaRuns,
             a_replica_with_wrong_contents_stays_stopped_over_restarts
         ));
-    }
-
-    #[test]
-    fn what_a_snapshot_left_of_a_destroyed_replica_goes_and_nothing_else() {
-        let store: Arc<dyn StateStore> = Arc::new(MemoryStore::new());
-        let records = [
-            (shard(0), record(ReplicaState::Destroyed)),
-            (shard(1), record(ReplicaState::Hosted)),
-        ];
-        // Shard 2 has no record.
-        for index in 0..3 {
-            StateMachine::create(store.clone(), shard(index), vec![NodeId(1)]).unwrap();
-        }
-        remove_leftovers(&*store, &records.into()).unwrap();
-        let left = stored_shards(&*store.view()).unwrap();
-        assert_eq!(left, [shard(1), shard(2)]);
     }
 }

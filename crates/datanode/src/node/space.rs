@@ -103,6 +103,11 @@ impl Limits {
         }
     }
 
+    /// With this much free space, the node can create its reserve, and the store can compact.
+    pub(super) fn beyond_reserve(&self) -> u64 {
+        2 * self.reserve
+    }
+
     /// By how many bytes the streams may grow before they shrink.
     fn stream_allowance(&self, free: u64) -> u64 {
         let (least, most) = ALLOWANCE_BYTES;
@@ -179,7 +184,7 @@ impl Watcher {
             let store = self.store.clone();
             let looked = self.offload.run(move || {
                 let space = storage.space(&dir)?;
-                let has_room = space.free >= 2 * limits.reserve;
+                let has_room = space.free >= limits.beyond_reserve();
                 let reserved = reserved || has_room && reserve(&*storage.disk(), &dir, limits);
                 io::Result::Ok((space, reserved, store.is_starved()))
             });

@@ -1,8 +1,7 @@
 //! Copies a replica into its children, and starts them once it is retired.
 //!
-//! The splitter does one thing at a time, so the removal of a copy never meets the next one. It
-//! never waits for the coordination store. A retired replica comes before a requested copy, because
-//! its children may lack a majority.
+//! The splitter does one thing at a time, and never waits for the coordination store. A retired
+//! replica comes before a requested copy, because its children may lack a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -13,12 +12,12 @@ use std::time::Duration;
 use api::internal::Disk;
 use environment::Priority;
 use model::{Cut, ShardId};
-use shard::StateMachine;
-use storage::snapshot::clean_generations;
+use shard::{StateMachine, copy_generation};
 use storage::state::StateStore;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 
+use super::leftovers::Leftover;
 use super::replicas::SharedReplicas;
 use crate::failure::Failed;
 use crate::runtime::Workers;
@@ -41,6 +40,8 @@ pub(super) struct Splitter {
     pub(super) failed: Failed,
     /// The parents that no node needs any more.
     pub(super) unneeded: watch::Receiver<BTreeSet<ShardId>>,
+    /// Takes the copies that were given up.
+    pub(super) given_up: mpsc::UnboundedSender<Leftover>,
     /// Retired replicas that rest until this time.
     pub(super) resting: BTreeMap<ShardId, Instant>,
 }
@@ -110,7 +111,9 @@ impl Splitter {
     async fn split(&mut self, shard: ShardId, cut: Cut) {
         let begun = Instant::now();
         let children = self.replicas.lock().await.claim_children(shard);
-        let is_built = children != [None; 2] && self.build(shard, cut, children).await.is_some();
+        let generation = copy_generation(rand::random());
+        let is_built =
+            children != [None; 2] && self.build(shard, cut, children, generation).await.is_some();
         self.links.readers.splits().end_copy(shard, cut);
         if !is_built {
             tracing::info!(%shard, "the copy for a split was given up");
@@ -128,7 +131,7 @@ impl Splitter {
                 );
             }
             self.workers.call(shard, StateMachine::end_copy).await;
-            self.clean(children).await;
+            self.discard(children, generation).await;
         }
         self.replicas.lock().await.release_children();
     }
@@ -139,11 +142,10 @@ impl Splitter {
         shard: ShardId,
         cut: Cut,
         children: [Option<ShardId>; 2],
+        generation: u32,
     ) -> Option<()> {
-        // A crash may have left a part of a copy.
-        self.clean(children).await?;
         self.workers
-            .call(shard, move |it| it.begin_copy(cut, children))
+            .call(shard, move |it| it.begin_copy(cut, children, generation))
             .await?;
         self.copy(shard, cut).await?;
         while self.links.readers.retired(shard).is_none() {
@@ -177,7 +179,7 @@ impl Splitter {
             .replicas
             .lock()
             .await
-            .start_children(shard, cut, built)
+            .start_children(shard, cut, generation, built)
             .await;
         started
             .inspect_err(
@@ -227,20 +229,15 @@ impl Splitter {
             .then_some(())
     }
 
-    /// Removes a copy key by key. Discarded keys could return, and the next copy has the same ones.
-    async fn clean(&self, children: [Option<ShardId>; 2]) -> Option<()> {
+    /// Frees a copy's files, and leaves its other keys to the sweeper.
+    async fn discard(&self, children: [Option<ShardId>; 2], generation: u32) {
         for child in children.into_iter().flatten() {
-            let store = Arc::clone(&self.store);
-            let cleaned = self
-                .links
-                .offload
-                .run(move || clean_generations(&*store, child));
-            cleaned
-                .await
-                .ok()?
-                .inspect_err(|error| self.failed.note(error))
-                .ok()?;
+            let (store, copy) = (Arc::clone(&self.store), Leftover::Copy(child, generation));
+            if let Ok(Err(error)) = self.links.offload.run(move || copy.discard(&*store)).await {
+                self.failed.note(&error);
+            }
+            // The sweeper ends only together with the splitter.
+            let _ = self.given_up.send(copy);
         }
-        Some(())
     }
 }

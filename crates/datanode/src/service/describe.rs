@@ -15,11 +15,14 @@ use shard::ReadHandle;
 
 use super::Service;
 use crate::quarantine::KeptOut;
+use crate::splits::Copying;
 use crate::worker::{ReplicaStatus, ReplicaSummary};
 
 impl Service {
     pub(super) async fn describe_replicas(&self, request: DescribeRequest) -> DescribeResponse {
         let table = (request.table != 0).then_some(TableId(request.table));
+        // A copy ends after its children have started. In this order, the answer has one of them.
+        let copy = *self.readers.splits().copy.borrow();
         let (mut replicas, statuses) = if request.totals_only {
             (self.workers.summarize(table).await, Vec::new())
         } else {
@@ -98,7 +101,7 @@ impl Service {
             replicas: statuses
                 .into_iter()
                 .chain(parents)
-                .map(|status| self.encode(status))
+                .map(|status| self.encode(status, copy))
                 .collect(),
         }
     }
@@ -168,7 +171,7 @@ impl Service {
         found
     }
 
-    fn encode(&self, mut status: ReplicaStatus) -> Wire {
+    fn encode(&self, mut status: ReplicaStatus, copy: Option<Copying>) -> Wire {
         let (shard, splits) = (status.shard, self.readers.splits());
         let mut extent = splits.extent(shard);
         if let Some((extent, committed)) = extent.as_mut().zip(status.committed.take()) {
@@ -177,7 +180,9 @@ impl Service {
         Wire {
             sealed: self.readers.sealed(shard),
             extent,
-            copy: splits.cut_of(shard).map(super::split::encode_cut),
+            copy: copy
+                .filter(|it| it.shard == shard)
+                .map(|it| super::split::encode_cut(it.cut)),
             retired_at: self.readers.retired(shard).map(|it| it.cut.at),
             ..encode(status)
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use api::Reason;
 use api::internal::split_request::Step;
 use api::internal::{self, Retire, SplitRequest, SplitResponse};
+use environment::Priority;
 use model::{Cut, HashRange, ShardId, Upkeep};
 use raft::Role;
 use shard::{Halving, ReadHandle, StateMachine};
@@ -15,7 +16,9 @@ use crate::splits::Copying;
 
 /// How long a request waits for the end of a search or of a copy.
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
-/// A search for the hash reads this many bytes from one state.
+/// How long it waits for a slice of background work. The router waits twice as long.
+const SLICE_WITHIN: Duration = Duration::from_secs(2);
+/// A search for the hash reads at most this many bytes from one state.
 const SEARCH_BYTES: u64 = 4 << 20;
 /// A leader refuses new prepares at most this long, in milliseconds.
 const LONGEST_DRAIN_MILLIS: u32 = 5_000;
@@ -101,12 +104,12 @@ impl Service {
             if begun.elapsed() >= ANSWER_WITHIN {
                 return Ok(None);
             }
-            let reader = reader.clone();
-            let advance = move || {
-                search
-                    .advance(&reader.items()?, SEARCH_BYTES)
-                    .map(|()| search)
+            let slice = self.scheduler.background(Priority::Normal);
+            let Ok(slice) = timeout(SLICE_WITHIN, slice).await else {
+                return Ok(None);
             };
+            let (reader, bytes) = (reader.clone(), slice.bytes(SEARCH_BYTES as usize) as u64);
+            let advance = move || search.advance(&reader.items()?, bytes).map(|()| search);
             let advanced = self
                 .offload
                 .run(advance)

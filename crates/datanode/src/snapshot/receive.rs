@@ -41,7 +41,7 @@ pub struct Receiver {
 }
 
 /// The right to receive a snapshot for a shard.
-struct Turn {
+pub(crate) struct Turn {
     shard: ShardId,
     receiving: Arc<Mutex<BTreeSet<ShardId>>>,
 }
@@ -142,7 +142,8 @@ impl Receiver {
         })
     }
 
-    fn turn(&self, shard: ShardId) -> Option<Turn> {
+    /// `None` while another one has the turn.
+    pub(crate) fn turn(&self, shard: ShardId) -> Option<Turn> {
         let free = self.receiving.lock().insert(shard);
         free.then(|| Turn {
             shard,

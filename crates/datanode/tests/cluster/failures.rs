@@ -109,6 +109,8 @@ pub(crate) struct Unreliable {
     pub(crate) store: MemoryStore,
     /// The disk has space for writes, but none for further replicas.
     pub(crate) is_short: Arc<AtomicBool>,
+    /// The disk reports no free space.
+    pub(crate) is_full: Arc<AtomicBool>,
     /// Errors to return first when the store is opened.
     refusals: Arc<Mutex<VecDeque<StoreError>>>,
     /// Like the real store, it can't be opened while anything still holds it.
@@ -118,7 +120,9 @@ pub(crate) struct Unreliable {
 impl Storage for Unreliable {
     fn space(&self, _: &Path) -> io::Result<Space> {
         let total = 100 << 30;
-        let free = if self.is_short.load(Ordering::Relaxed) {
+        let free = if self.is_full.load(Ordering::Relaxed) {
+            0
+        } else if self.is_short.load(Ordering::Relaxed) {
             3 << 29
         } else {
             total

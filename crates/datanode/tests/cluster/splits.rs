@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api::internal::split_request::Step;
 use api::internal::{Cut, Retire};
+use datanode::Options;
 use model::{Consistency, Operation, Read};
 use storage::snapshot::stored_shards;
 use storage::state::StateStore as _;
@@ -88,4 +89,33 @@ async fn a_node_that_runs_short_of_space_gives_its_copy_up_and_serves_on() {
     let refused = cluster.split_step(0, shard, Step::Copy(CUT)).await;
     assert!(refused.unwrap_err().contains("too little free disk space"));
     cluster.operate(node, shard, put("a", "2")).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_on_a_full_disk_and_removes_its_copy_once_it_has_space() {
+    let (mut cluster, storage) = (Cluster::start(0).await, Unreliable::default());
+    let options = Options {
+        storage: Arc::new(storage.clone()),
+        ..cluster.options(0)
+    };
+    cluster.start_with(options.clone()).await;
+    let shard = cluster.create_table("people", 1, 1).await.shard_of("a");
+    cluster
+        .operate(cluster.nodes()[0], shard, put("a", "1"))
+        .await
+        .unwrap();
+    cluster.split_step(0, shard, Step::Copy(CUT)).await.unwrap();
+    cluster.end(0).await;
+
+    let stored = || stored_shards(&*storage.store.view()).unwrap();
+    storage.is_full.store(true, Ordering::Relaxed);
+    cluster.start_with(options).await;
+    assert_eq!(stored().len(), 3);
+    storage.is_full.store(false, Ordering::Relaxed);
+    within(async {
+        while stored() != [shard] {
+            tokio::time::sleep(POLL).await;
+        }
+    })
+    .await;
 }

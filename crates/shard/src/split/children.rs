@@ -25,8 +25,6 @@ use crate::error::damaged;
 use crate::upkeep::entry_hash;
 use crate::{Broken, StateMachine};
 
-/// The generation that a copy writes.
-pub const CHILD_GENERATION: u32 = 1;
 /// The position of the upper child in a pair.
 const UPPER: usize = 1;
 
@@ -48,6 +46,7 @@ pub(super) struct Children {
 struct Child {
     /// `None` if the node does not build this child.
     shard: Option<ShardId>,
+    generation: u32,
     /// Only the counters and the content hash.
     totals: ShardMeta,
 }
@@ -77,7 +76,12 @@ fn indexes(configured: Option<&Configured>) -> impl Iterator<Item = (Option<Tabl
 }
 
 impl Children {
-    pub(super) fn new(parent: &StateMachine, cut: Cut, shards: [Option<ShardId>; 2]) -> Self {
+    pub(super) fn new(
+        parent: &StateMachine,
+        cut: Cut,
+        shards: [Option<ShardId>; 2],
+        generation: u32,
+    ) -> Self {
         let configured = parent.configured.as_ref();
         let entries = indexes(configured).map(|(table, index)| Entries {
             table,
@@ -92,6 +96,7 @@ impl Children {
             parent: parent.shard,
             sides: shards.map(|shard| Child {
                 shard,
+                generation,
                 totals: ShardMeta::default(),
             }),
             taken: ShardMeta::default(),
@@ -246,7 +251,7 @@ impl Children {
             }
             let child = &mut self.sides[side];
             for (record, value) in records {
-                let at = record.encode(shard, CHILD_GENERATION);
+                let at = record.encode(shard, child.generation);
                 child.replace(keys::generation_part(&at), [None, Some(&value)], batch);
             }
             let mut voters: Vec<_> = members.voters.iter().map(|it| NodeId(it.node)).collect();
@@ -267,7 +272,7 @@ impl Children {
                 configuration: own.encode(),
                 ..parent.meta.clone()
             };
-            let generation = CHILD_GENERATION;
+            let generation = child.generation;
             batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
             built.push((shard, meta));
         }
@@ -336,7 +341,7 @@ impl Child {
 
     fn write(&self, part: &[u8], value: Option<&Bytes>, batch: &mut Batch) {
         let Some(shard) = self.shard else { return };
-        let at = [&keys::generation(shard, CHILD_GENERATION).start, part].concat();
+        let at = [&keys::generation(shard, self.generation).start, part].concat();
         match value {
             Some(value) => batch.put(at, value.clone()),
             None => batch.delete(at),

@@ -23,6 +23,19 @@ use crate::{Broken, StateMachine};
 /// The most that a step reads in addition, to outrun the writers.
 const MAX_EXTRA_BYTES: usize = 32 << 20;
 
+/// The generation for an attempt to copy. Keys of earlier attempts may still exist, or return after
+/// a crash, so each has its own. A counter would have to be stored, also on a full disk. The range
+/// is above the first generations of snapshots, and leaves room for later ones.
+pub fn copy_generation(random: u32) -> u32 {
+    const FIRST: u32 = 1 << 30;
+    FIRST
+        + if mutant!(CopyKeepsGeneration) {
+            0
+        } else {
+            random % FIRST
+        }
+}
+
 pub(crate) struct SplitCopy {
     children: Children,
     /// The keys from the cursor on.
@@ -65,11 +78,11 @@ impl CopyStep {
 }
 
 impl StateMachine {
-    /// Begins a copy into the lower and the upper child, or into one of them. The store must have
-    /// no keys of these. A snapshot or a new index ends the copy.
-    pub fn begin_copy(&mut self, cut: Cut, children: [Option<ShardId>; 2]) {
+    /// Begins a copy into the lower and the upper child, or into one of them. The generation must
+    /// be a [new one](copy_generation). A snapshot or a new index ends the copy.
+    pub fn begin_copy(&mut self, cut: Cut, children: [Option<ShardId>; 2], generation: u32) {
         self.copy = Some(Box::new(SplitCopy {
-            children: Children::new(self, cut, children),
+            children: Children::new(self, cut, children, generation),
             rest: keys::contents(self.shard, self.generation),
             noted: BTreeSet::new(),
             noted_bytes: 0,

@@ -207,6 +207,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
 fn each_test_of_splits_fails_with_its_mutants() {
     let cases: &[(Mutant, fn())] = &[
         (
+            Mutant::CopyKeepsGeneration,
+            splits::the_keys_of_an_earlier_copy_do_not_enter_the_children,
+        ),
+        (
             Mutant::WriteNotRepeated,
             splits::children_that_are_copied_under_writes_equal_those_that_are_built_later,
         ),

@@ -38,8 +38,17 @@ fn filled() -> Replica {
 
 impl Replica {
     /// Copies in steps of a few records, and calls `meanwhile` in the middle of each.
-    fn copy(&mut self, cut: Cut, mut meanwhile: impl FnMut(&mut Self)) -> Result<(), Broken> {
-        self.machine.begin_copy(cut, ids().map(Some));
+    fn copy(&mut self, cut: Cut, meanwhile: impl FnMut(&mut Self)) -> Result<(), Broken> {
+        self.copy_into(copy_generation(0), cut, meanwhile)
+    }
+
+    fn copy_into(
+        &mut self,
+        generation: u32,
+        cut: Cut,
+        mut meanwhile: impl FnMut(&mut Self),
+    ) -> Result<(), Broken> {
+        self.machine.begin_copy(cut, ids().map(Some), generation);
         while let Some(step) = self.machine.copy_step() {
             let records = step.read(500).unwrap();
             meanwhile(self);
@@ -56,7 +65,7 @@ impl Replica {
         self.machine.finish_copy().unwrap().unwrap();
         ids().map(|child| {
             let mut batch = Batch::new();
-            select_generation(&mut batch, child, CHILD_GENERATION);
+            select_generation(&mut batch, child, copy_generation(0));
             self.store.write(batch).unwrap();
             assert!(verify_shard(self.store.view(), child).unwrap().agrees());
             StateMachine::open(Arc::new(self.store.clone()), child)
@@ -91,6 +100,17 @@ impl Replica {
 fn apply(child: &mut StateMachine, command: Command) -> Response {
     let entry = entry(child.meta().applied_index + 1, NOW, vec![command]);
     child.apply(&[entry]).unwrap()[0].responses.remove(0)
+}
+
+#[test]
+pub(super) fn the_keys_of_an_earlier_copy_do_not_enter_the_children() {
+    let mut replica = filled();
+    replica.copy_into(copy_generation(1), CUT, |_| ()).unwrap();
+    replica.machine.end_copy();
+    replica.one(replica.command("7", Action::Delete));
+    for child in replica.children(CUT) {
+        assert_eq!(child.reader().get(&key("7")).unwrap(), None);
+    }
 }
 
 #[test]

@@ -127,9 +127,9 @@ pub fn switch_generation(
 /// Removes all generations of a shard except the current one, in batches of limited size. Returns
 /// the number of removed keys.
 ///
-/// Call it at startup, because a crash may have left a partly received snapshot, and after a
-/// switch. Don't call it while a snapshot is being received. A shard without a current generation
-/// loses all its keys. The call can be repeated after a crash.
+/// Call it after a switch, and after a snapshot was given up. Don't call it while a snapshot is
+/// being received. A shard without a current generation loses all its keys. The call can be
+/// repeated after a crash.
 pub fn clean_generations(store: &dyn StateStore, shard: ShardId) -> Result<u64, StoreError> {
     let view = store.view();
     let current = current_generation(&*view, shard)?;
@@ -179,7 +179,7 @@ pub fn stored_shards(view: &dyn StateView) -> Result<Vec<ShardId>, StoreError> {
 
 /// The numbers of all generations of a shard that have any key, in order, including the current
 /// one.
-pub(super) fn generations(view: &dyn StateView, shard: ShardId) -> Result<Vec<u32>, StoreError> {
+pub fn generations(view: &dyn StateView, shard: ShardId) -> Result<Vec<u32>, StoreError> {
     let mut found = Vec::new();
     if let Some(current) = current_generation(view, shard)? {
         found.push(current);

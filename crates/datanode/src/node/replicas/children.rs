@@ -5,14 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::split::is_within;
 use model::{Cut, Fate, ShardId};
 use raft::Term;
-use shard::CHILD_GENERATION;
 use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
 
 use super::{Complete, Replicas};
 use crate::node::plan::Standing;
+use crate::splits::has_place;
 
 impl Replicas {
     fn standing(&self, shard: ShardId) -> Option<Standing> {
@@ -37,16 +36,7 @@ impl Replicas {
             .borrow()
             .get(&parent.table)
             .cloned();
-        let has_place = |child: u32| {
-            table.as_ref().is_none_or(|table| {
-                let mut rows = table
-                    .shards
-                    .iter()
-                    .filter(|row| is_within(row.number, child));
-                table.fate(child) == Fate::Unlisted
-                    || rows.any(|row| row.nodes.contains(&self.hands.node))
-            })
-        };
+        let has_place = |child| has_place(table.as_deref(), child, self.hands.node);
         let is_missing = |child: &ShardId| {
             let is_new = matches!(self.standing(*child), None | Some(Standing::HalfMade));
             self.standing(parent) == Some(Standing::Running) && is_new && has_place(child.number)
@@ -79,6 +69,7 @@ impl Replicas {
         &mut self,
         parent: ShardId,
         cut: Cut,
+        generation: u32,
         built: Vec<(ShardId, ShardMeta)>,
     ) -> Result<(), String> {
         let (missing, mut new) = (self.missing_children(parent), BTreeMap::new());
@@ -108,7 +99,7 @@ impl Replicas {
                 shard,
                 Complete {
                     record,
-                    generation: CHILD_GENERATION,
+                    generation,
                     meta,
                     term: Term(0),
                 },
