@@ -19,7 +19,7 @@ use coordination::simulated::{Ensemble, EnsembleOptions};
 use coordination::{Connect, tree};
 use datanode::Tuning;
 use environment::Environment;
-use model::{NodeId, ShardId, Table, TableState};
+use model::{NodeId, ShardId, Table, TableState, split};
 use parking_lot::Mutex;
 use storage::disk::SimDisk;
 
@@ -31,9 +31,10 @@ use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
 use crate::functions::SimulatedFunctions;
 use crate::host::{Exit, Host, STOPPED};
-use crate::invariants::{Disks, FoundLog, Invariants, Rest};
+use crate::invariants::{CutOnlyWhenShort, Disks, FoundLog, Invariants, Rest};
 use crate::network::{HostId, SimulatedNetwork};
 use crate::probe::{Leaders, Probe, Tamper};
+use crate::reports::Witness;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::system;
@@ -62,6 +63,8 @@ pub enum Command {
     /// Recovers a shard of the bank as soon as it has lost its majority. If it `restores`, the
     /// table first gets the shards of its kept record.
     Recover { shard: u32, restores: bool },
+    /// Recovers a shard of the kept record's table in the same way, and splits the new shard.
+    RecoverAndSplit { shard: u32 },
 }
 
 /// For each process, a function that returns its number of unanswered operations.
@@ -130,6 +133,9 @@ impl Cluster {
         if splits.is_some() {
             invariants.check_splits();
         }
+        if let Some(space) = scenario.change_log_bytes {
+            invariants.add(CutOnlyWhenShort::new(space));
+        }
         if let Some(journal) = &journal {
             invariants.add(journal.clone());
         }
@@ -192,6 +198,15 @@ impl Cluster {
         ))
     }
 
+    /// Checks what the cluster reports about itself.
+    pub fn witness(&self) -> Witness {
+        Witness {
+            ensemble: self.ensemble.clone(),
+            disks: self.disks.clone(),
+            invariants: self.invariants.clone(),
+        }
+    }
+
     /// The hosts of the data nodes.
     pub fn nodes(&self) -> Vec<HostId> {
         self.disks.keys().copied().collect()
@@ -249,6 +264,7 @@ impl Cluster {
     fn start_node(&mut self, id: HostId) {
         let process = self.new_process(id);
         let coordination = self.ensemble.client(u64::from(id.0), process);
+        let witness = self.witness();
         let (Some(host), Some(disks)) = (self.hosts.get_mut(&id), self.disks.get(&id)) else {
             return;
         };
@@ -276,7 +292,7 @@ impl Cluster {
             } else {
                 options.probe = Some(Arc::new(probe));
             }
-            run_node(options, exit, move |count| {
+            run_node(options, (id, witness), exit, move |count| {
                 in_flight.lock().insert(id, count);
             })
         });
@@ -412,6 +428,16 @@ impl Cluster {
         has_begun
     }
 
+    /// Starts [`Command::RecoverAndSplit`] for an upper child. Returns false if there is none.
+    pub fn recover_child(&mut self) -> bool {
+        let (kept, tables) = (self.backup.as_ref(), tables_of(&self.ensemble.tree()));
+        let mut tables = tables.iter().flatten();
+        let table = tables.find(|it| kept.is_some_and(|kept| kept.id == it.id));
+        let mut numbers = table.iter().flat_map(|it| &it.shards).map(|it| it.number);
+        let upper = numbers.find(|&it| split::parent(it).is_some() && split::source(it) == it);
+        upper.is_some_and(|shard| self.command(Command::RecoverAndSplit { shard }, 0))
+    }
+
     /// Restores the record from before all moves and splits. Returns false as `hide_table` does.
     pub fn restore_table(&mut self) -> bool {
         let backup = self.first_table().and(self.backup.clone());
@@ -519,7 +545,13 @@ impl Cluster {
                     }
                     Command::Recover { shard, restores } => {
                         let old = restores.then_some(kept.shards);
-                        commands::recover(operator, shard, old, members, exit).await;
+                        commands::recover(&operator, BANK[0], shard, old, members).await;
+                        exit.with("the command has ended");
+                    }
+                    Command::RecoverAndSplit { shard } => {
+                        commands::recover(&operator, kept.name.as_str(), shard, None, members)
+                            .await;
+                        commands::split_recovered(operator, kept.name.as_str(), exit).await;
                     }
                     Command::Forget => commands::forget(operator, node, exit).await,
                 }
@@ -549,6 +581,17 @@ impl Cluster {
                 .is_ok_and(|hosted| hosted.contains(shard))
         });
         self.invariants.tables(&self.ensemble.tree());
+        let disks: Vec<_> = self.disks.values().map(NodeDisks::disk).collect();
+        let nodes = self
+            .disks
+            .iter()
+            .zip(&disks)
+            .map(|((&host, node), disk)| Disks {
+                host,
+                disk,
+                store: node.store(),
+            });
+        self.invariants.all_disks(&nodes.collect::<Vec<_>>());
     }
 
     /// Pauses or continues a host's process.
@@ -656,18 +699,24 @@ impl Cluster {
 
 async fn run_node(
     options: datanode::Options,
+    (host, witness): (HostId, Witness),
     exit: Exit,
     show: impl FnOnce(Box<dyn Fn() -> usize + Send>) + Send,
 ) {
+    let missing = witness.missing();
     let service = match datanode::start(options).await {
         Ok(service) => service,
-        Err(error) => return exit.with(error.to_string()),
+        Err(error) => {
+            witness.check_failed_start(host, &error);
+            return exit.with(error.to_string());
+        }
     };
     show(Box::new(service.in_flight()));
     tokio::select! {
         biased;
         reason = service.failed() => return exit.with(reason),
         () = exit.asked() => {}
+        never = witness.check_catch_up(host, &service, missing) => match never {},
     }
     service.shutdown().await;
     exit.with(STOPPED);

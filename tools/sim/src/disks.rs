@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use datanode::{Lock, Place, Storage};
 use model::{Progress, ShardId, codec};
 use parking_lot::Mutex;
+use shard::Lineage;
 use storage::disk::{Disk, SimDisk, Space};
 use storage::keys::{self, Derived};
 use storage::meta::ReplicaState;
@@ -102,14 +103,13 @@ impl NodeDisks {
     }
 
     fn change_log_bytes(&self) -> u64 {
-        let view = self.store.view();
-        let bytes = |shard| {
-            let generation = current_generation(&*view, shard).ok()??;
-            let progress = view.get(&Derived::Progress.encode(shard, generation));
-            Some(codec::decode::<Progress>(&progress.ok()??).ok()?.bytes)
-        };
-        let hosted = self.hosted().unwrap_or_default();
-        hosted.into_iter().filter_map(bytes).sum()
+        change_logs(&self.store).iter().map(|it| it.1.bytes).sum()
+    }
+
+    /// Whether the state store has no room, and the log's disk has no fault.
+    pub(crate) fn only_store_is_full(&self) -> bool {
+        let faults = self.faults.lock();
+        faults.store_full && faults.capacity.is_none() && self.disk().failures() == 0
     }
 
     /// Lifts the limits on the disk and on the state store.
@@ -218,6 +218,20 @@ impl NodeDisks {
         self.faults.lock().doomed = false;
         self.still_full();
     }
+}
+
+/// The change logs of the replicas that a node hosts, and whether each replica is retired.
+pub(crate) fn change_logs(store: &MemoryStore) -> Vec<(ShardId, Progress, bool)> {
+    let view = store.view();
+    let read = |(shard, state)| {
+        let generation = current_generation(&*view, shard).ok()??;
+        let progress = view.get(&Derived::Progress.encode(shard, generation));
+        let progress = codec::decode(&progress.ok()??).ok()?;
+        let lineage = Lineage::load(&*view, shard, generation).ok()?;
+        (state == ReplicaState::Hosted).then_some((shard, progress, lineage.retired.is_some()))
+    };
+    let records = records(&*view).unwrap_or_default();
+    records.into_iter().filter_map(read).collect()
 }
 
 impl Storage for NodeDisks {

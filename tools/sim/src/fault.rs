@@ -214,4 +214,10 @@ kinds! {
     /// Two nodes go down in a split, and an operator recovers the shard from the third. Sometimes
     /// ZooKeeper first gets the shards from before all splits. At most once per run.
     RecoverInSplit = "shard recovered in a split",
+    /// A follower is killed when the next split is proposed. It returns with a disk that is full, or
+    /// too full for a copy.
+    FullDiskInSplit = "disk full in a split",
+    /// Two nodes go down, and an operator recovers an upper child from the third. Then the recovered
+    /// shard splits. At most once per run.
+    RecoverChild = "child recovered and split",
 }

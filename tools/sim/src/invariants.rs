@@ -9,7 +9,7 @@
 //! | `leader_completeness` | Raft §5.4 | every leader's first turn |
 //! | `state_machine_safety` | Raft §5.4.3 | every applied entry |
 //! | `acknowledged_is_durable` | Raft §5.3, figure 2 | every crash, every start of a node |
-//! | `applied_with_data` | etcd 3.5's data inconsistency | every crash, every five seconds |
+//! | `applied_with_data` | etcd 3.5's data inconsistency | every crash, every five seconds, after settling |
 //! | `replicas_equal` | state machine replication | every crash, every five seconds, after settling |
 //! | `members` | Raft §6; thesis, 4 | every turn; against ZooKeeper several times per second |
 //! | `replicas_run` | replicas don't stop without a reason | every turn |
@@ -24,6 +24,7 @@
 //! | `placeholders` | transactions | every crash, every five seconds |
 //! | `one_owner` | splits | every applied entry; the hashes of items every five seconds |
 //! | `children_equal_parent` | splits | every start of a child, every crash |
+//! | `cut_only_when_short` | streams | several times per second |
 //!
 //! A cluster has settled when all faults are over and all work is done.
 //!
@@ -35,6 +36,7 @@ mod applied_with_data;
 mod available_has_led;
 mod bounded;
 mod children_equal_parent;
+mod cut_only_when_short;
 mod decided_once;
 mod deletion_is_final;
 mod election_safety;
@@ -66,7 +68,9 @@ use parking_lot::Mutex;
 use storage::disk::SimDisk;
 use storage::state::MemoryStore;
 
+pub(crate) use self::applied_with_data::copy_in;
 pub use self::bounded::Bounds;
+pub use self::cut_only_when_short::CutOnlyWhenShort;
 pub use self::decided_once::Commits;
 pub use self::found::FoundLog;
 pub(crate) use self::found::{records, records_at_rest};
@@ -121,6 +125,11 @@ pub trait Invariant: Send {
         Ok(())
     }
 
+    /// Checks the disks of all nodes, several times per second.
+    fn all_disks(&mut self, _nodes: &[Disks<'_>]) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Checks a node's disks after its process has ended and non-durable data is lost. The next
     /// process has not started yet and will find this state.
     fn crashed(&mut self, _disks: &Disks<'_>, _log: &FoundLog) -> Result<(), String> {
@@ -171,6 +180,7 @@ struct State {
     ignored: bool,
     broken: Option<Broken>,
     commits: Commits,
+    restored: BTreeSet<TableId>,
 }
 
 impl Invariants {
@@ -211,6 +221,7 @@ impl Invariants {
             ignored,
             broken: None,
             commits,
+            restored: BTreeSet::new(),
         };
         Self {
             state: Arc::new(Mutex::new(state)),
@@ -249,6 +260,11 @@ impl Invariants {
         self.each(|invariant| invariant.disks(disks));
     }
 
+    /// See [`Invariant::all_disks`].
+    pub fn all_disks(&self, nodes: &[Disks<'_>]) {
+        self.each(|invariant| invariant.all_disks(nodes));
+    }
+
     /// See [`Invariant::crashed`].
     pub fn crashed(&self, disks: &Disks<'_>, log: &FoundLog) {
         self.each(|invariant| invariant.crashed(disks, log));
@@ -269,10 +285,16 @@ impl Invariants {
 
     /// See [`Invariant::table_restored`].
     pub fn table_restored(&self, table: TableId) {
+        self.state.lock().restored.insert(table);
         self.each(|invariant| {
             invariant.table_restored(table);
             Ok(())
         });
+    }
+
+    /// Whether that has ever happened to this table.
+    pub fn is_restored(&self, table: TableId) -> bool {
+        self.state.lock().restored.contains(&table)
     }
 
     /// See [`Invariant::ledger_restored`].

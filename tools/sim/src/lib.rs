@@ -25,7 +25,7 @@
 //! | the whole cluster | [`cluster`] |
 //! | faults and their timing | [`nemesis`], [`scenario`] |
 //! | the clients' operations and their outcomes | [`workload`], crate `history` |
-//! | invariants | [`invariants`], [`archives`], crate `history` |
+//! | invariants | [`invariants`], [`archives`], [`reports`], crate `history` |
 //! | one complete run | [`run`] |
 //!
 //! # Time
@@ -64,6 +64,7 @@ pub mod nemesis;
 pub mod network;
 pub mod panics;
 pub mod probe;
+pub mod reports;
 pub mod rng;
 pub mod run;
 pub mod scenario;

@@ -294,7 +294,7 @@ impl<'a> Run<'a> {
         let record = self.record.clone();
         let phase = self.phase.clone();
         let mut rng = Rng::new(self.cluster.seed(), "clients");
-        let (seed, ensemble) = (self.cluster.seed(), self.cluster.ensemble.clone());
+        let (seed, witness) = (self.cluster.seed(), self.cluster.witness());
         let mut auditor = self.cluster.auditor();
         let bucket = self.cluster.backup_store.clone().filter(|_| workload.jobs);
         let functions = self.cluster.functions.clone();
@@ -343,8 +343,9 @@ impl<'a> Run<'a> {
             let things = use_things(things.collect(), &workload);
             let purger = (workload.purged_items > 0).then(|| worker(6000)).flatten();
             let purge = purger.map(|purger| purger.purge(workload.purged_items));
-            let split = |splits| Some(worker(9000)?.split_shards(splits, ensemble));
+            let split = |splits| Some(worker(9000)?.split_shards(splits, witness));
             let splits = workload.splits.and_then(split);
+            let diary = workload.diary.then(|| worker(9001)).flatten();
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
             let neighbours = workload.neighbours.then(|| worker(9100).zip(worker(9101)));
@@ -367,6 +368,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(pulses),
                 futures::future::join_all(purge),
                 futures::future::join_all(splits),
+                futures::future::join_all(diary.map(Worker::keep_diary)),
                 futures::future::join_all(backups),
                 futures::future::join_all(jobs.map(Jobs::work)),
                 counters,
@@ -461,6 +463,9 @@ impl Worker {
         }
         if workload.counter_writers > 0 {
             self.create_counters().await;
+        }
+        if workload.diary {
+            self.create_diary().await;
         }
         if workload.purged_items > 0 {
             self.create_items_to_purge(workload.purged_items).await;

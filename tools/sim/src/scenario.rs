@@ -41,6 +41,8 @@ pub struct Scenario {
     pub longer: u64,
     /// The size beyond which a group's log is compacted, in bytes.
     pub group_log_bytes: u64,
+    /// The space for the change logs of a node, in bytes. `None`: more than a run can use.
+    pub change_log_bytes: Option<u64>,
     /// The interval at which the state store is made durable, in milliseconds.
     pub persist_millis: u64,
     /// The time after which routers recover a transaction that another router has not finished, in
@@ -147,6 +149,8 @@ pub fn all() -> Vec<Scenario> {
         splits::calm_splits(),
         splits::lost_splits(),
         splits::split_recovery(),
+        splits::split_space(),
+        splits::split_streams(),
         neighbours::neighbours(),
         triggers::triggers(),
         large::hundred_nodes(),
@@ -191,6 +195,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             proofs: false,
             early_expiry_seconds: 0,
             splits: None,
+            diary: false,
             purged_items: 0,
             backups: None,
             jobs: false,
@@ -216,6 +221,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         fault_millis: 800,
         longer: 1,
         group_log_bytes: 96 << 10,
+        change_log_bytes: None,
         persist_millis: 1_000,
         recovery_millis: None,
         replace_millis: None,
@@ -263,6 +269,8 @@ fn everything() -> Scenario {
         | Kind::RoutersDieInSplit
         | Kind::OutageInSplit
         | Kind::RecoverInSplit
+        | Kind::FullDiskInSplit
+        | Kind::RecoverChild
         // Only for nodes with leases.
         | Kind::SlightDrift
         | Kind::PauseBehindCut

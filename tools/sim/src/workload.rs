@@ -8,6 +8,7 @@ mod backups;
 mod bank;
 mod churn;
 mod conflicts;
+mod diary;
 mod doors;
 mod features;
 mod items;
@@ -38,6 +39,7 @@ pub use self::backups::{BANK, Backups, Focus, SHARDS as BACKUP_SHARDS, Users as 
 pub use self::bank::account;
 pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;
+pub use self::diary::{SHARDS as DIARY_SHARDS, TABLE as DIARY};
 pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
 pub use self::jobs::{BUCKET, Jobs};
@@ -104,6 +106,8 @@ pub struct Workload {
     pub early_expiry_seconds: u64,
     /// `None`: no shard splits.
     pub splits: Option<Splits>,
+    /// A client reads a stream from its beginning again and again (see `workload::diary`).
+    pub diary: bool,
     /// The number of large items that a client deletes from each of two tables with streams (see
     /// `workload::purge`).
     pub purged_items: u64,

@@ -14,7 +14,7 @@ use coordination::simulated::Ensemble;
 use coordination::tree::Node;
 use coordination::{Connect, registry};
 use environment::Environment;
-use model::split::is_within;
+use model::split::{is_within, parent};
 use model::{NodeId, Shard, Table, TableId, TableName, TableState};
 use tokio::time::{sleep, timeout};
 
@@ -22,7 +22,6 @@ use super::operator::{LATE, PAUSE, hide_for_good, overwrite, until_it_works};
 use crate::host::Exit;
 use crate::invariants::Invariants;
 use crate::rng::Rng;
-use crate::workload::BANK;
 use crate::znodes::tables_of;
 
 /// The name of the operator's own table.
@@ -142,16 +141,13 @@ pub(super) async fn move_replicas(
 /// Recovers a shard, or the first one that is listed in its place. Tries each node in turn, for some
 /// seconds. Only one that is alive is accepted. Before that, the table gets the `old` shards.
 pub(super) async fn recover(
-    operator: Operator,
+    operator: &Operator,
+    name: &str,
     number: u32,
     old: Option<Vec<Shard>>,
     nodes: Vec<NodeId>,
-    exit: Exit,
 ) {
-    let table = || {
-        let tables = tables_of(&operator.ensemble.tree()).unwrap_or_default();
-        tables.into_iter().find(|it| it.name.as_str() == BANK[0])
-    };
+    let table = || operator.table(name);
     if let Some((shards, table)) = old.zip(table()) {
         overwrite(&*operator.coordination, &Table { shards, ..table }).await;
     }
@@ -162,18 +158,35 @@ pub(super) async fn recover(
             let Some(row) = row.filter(|row| !row.is_recovered()) else {
                 break;
             };
-            let _ = operator
-                .client
-                .recover_shard(BANK[0], row.number, &node)
-                .await;
+            let _ = operator.client.recover_shard(name, row.number, &node).await;
             sleep(PAUSE).await;
         }
     };
     let _ = timeout(Duration::from_secs(12), recovered).await;
+}
+
+/// Splits a table's recovered shard as soon as it has all its replicas, for some seconds.
+pub(super) async fn split_recovered(operator: Operator, name: &str, exit: Exit) {
+    let is_due = |row: &Shard| row.is_recovered() && parent(row.number).is_none();
+    let split = async {
+        while let Some(row) = operator
+            .table(name)
+            .and_then(|it| it.shards.into_iter().find(is_due))
+        {
+            let _ = operator.client.split_shard(name, row.number, None).await;
+            sleep(PAUSE).await;
+        }
+    };
+    let _ = timeout(Duration::from_secs(30), split).await;
     exit.with("the command has ended");
 }
 
 impl Operator {
+    fn table(&self, name: &str) -> Option<Table> {
+        let tables = tables_of(&self.ensemble.tree()).unwrap_or_default();
+        tables.into_iter().find(|it| it.name.as_str() == name)
+    }
+
     async fn lose_records(&self, table: Table) {
         self.invariants.table_restored(table.id);
         hide_for_good(&self.coordination, table).await;

@@ -9,7 +9,9 @@ use storage::log::LogOptions;
 use crate::invariants::Bounds;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
-use crate::workload::{BACKUP_SHARDS, BUCKET, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS};
+use crate::workload::{
+    BACKUP_SHARDS, BUCKET, DIARY_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS,
+};
 
 /// Maximum number of bytes that may wait for a node's disks.
 const BACKLOG_BYTES: usize = 4 << 20;
@@ -36,6 +38,7 @@ pub(super) fn tuning(seed: u64, scenario: &Scenario) -> Tuning {
         // Without room for codes, searches read the store.
         vector_code_bytes: if has_codes { 24 << 20 } else { 0 },
         read_mode: scenario.read_mode,
+        change_log_bytes: scenario.change_log_bytes.unwrap_or(u64::MAX),
         ..Tuning::default()
     }
 }
@@ -153,7 +156,7 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
     } else {
         0
     };
-    let things = work.thing_writers.min(1) * FEATURE_SHARDS;
+    let things = work.thing_writers.min(1) * FEATURE_SHARDS + u64::from(work.diary) * DIARY_SHARDS;
     let purged = work.purged_items.min(1) * PURGE_SHARDS;
     let backed_up = work.backups.map_or(0, |_| BACKUP_SHARDS);
     // Shards that split by size have a key each, at least.

@@ -4,23 +4,44 @@
 //! The check reads all data and compares it with the counts and the hash that were written in the
 //! same batch as the applied index. A replica that is being created or destroyed may be incomplete.
 //! Its record says so, and no code reads its data. All other replicas must be complete and
-//! readable. Only the copy for a split has no record.
+//! readable. Only the copy for a split has no record. A settled cluster has no such copy.
 
 use std::collections::BTreeSet;
 
 use model::ShardId;
 use storage::meta::ReplicaState;
-use storage::snapshot::{current_generation, stored_shards, verify_shard};
-use storage::state::StateStore as _;
+use storage::snapshot::{current_generation, generations, stored_shards, verify_shard};
+use storage::state::{StateStore as _, StateView};
 
 use super::found::records;
-use super::{Disks, Invariant};
+use super::{Disks, Invariant, Rest};
 
 pub(super) struct AppliedWithData;
+
+/// A child of which the store has keys outside its current generation.
+pub(crate) fn copy_in(view: &dyn StateView) -> Option<ShardId> {
+    let stored = stored_shards(view).unwrap_or_default().into_iter();
+    stored.filter(|it| it.parent().is_some()).find(|&shard| {
+        let current = current_generation(view, shard).ok().flatten();
+        generations(view, shard).is_ok_and(|all| all.iter().any(|it| Some(*it) != current))
+    })
+}
 
 impl Invariant for AppliedWithData {
     fn name(&self) -> &'static str {
         "applied-with-data"
+    }
+
+    fn at_rest(&mut self, rest: &Rest<'_>) -> Result<(), String> {
+        for (disks, _) in rest.nodes {
+            if let Some(shard) = copy_in(&*disks.store.view()) {
+                return Err(format!(
+                    "host {} keeps a copy for shard {shard}",
+                    disks.host.0
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn disks(&mut self, disks: &Disks<'_>) -> Result<(), String> {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Backups, Cursor, Progress, ShardId, TableId, codec};
+use model::{Backups, Cursor, IndexFault, Progress, ShardId, TableId, codec};
 use storage::keys::{Derived, Key};
 use storage::snapshot::current_generation;
 use storage::state::StateStore as _;
@@ -47,7 +47,8 @@ impl Invariant for Indexes {
             // A recovery in the middle of a split loses writes that the index may have.
             let is_damaged =
                 self.restored.contains(&shard.table) && recovered_root(shard.number).is_some();
-            if let Some(feed) = feeds.find(|feed| feed.fault.is_some() && !is_damaged) {
+            let is_wrong = |fault| !is_damaged || fault != IndexFault::Differs;
+            if let Some(feed) = feeds.find(|feed| feed.fault.is_some_and(is_wrong)) {
                 return Err(format!("shard {shard} has a faulty index: {feed:?}"));
             }
             let cursor = |source| Derived::Cursor(source).encode(shard, generation).to_vec();

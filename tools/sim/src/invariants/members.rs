@@ -161,17 +161,25 @@ pub(super) struct MembersStay {
     destroyed: Vec<(NodeId, ShardId)>,
     /// All replicas that have ever run.
     started: BTreeSet<(NodeId, ShardId)>,
+    /// All records that each table has had, if they differ in their rows.
+    records: BTreeMap<TableId, Vec<Table>>,
     restored: BTreeSet<TableId>,
 }
 
 impl MembersStay {
+    /// Whether a node may have followed a record that a restore has replaced since.
+    fn was_released(&self, shard: ShardId) -> bool {
+        let mut records = self.records.get(&shard.table).into_iter().flatten();
+        self.restored.contains(&shard.table)
+            && shard
+                .children()
+                .any(|it| self.committed.0.contains_key(&it))
+            && records
+                .any(|it| it.fate(shard.number) != Fate::Unknown && !self.is_needed(it, shard))
+    }
+
     fn is_needed(&self, table: &Table, shard: ShardId) -> bool {
-        let has_children = shard
-            .children()
-            .any(|it| self.committed.0.contains_key(&it));
         match table.fate(shard.number) {
-            // The node has followed a newer record.
-            _ if self.restored.contains(&table.id) && has_children => false,
             Fate::Listed | Fate::Unlisted => true,
             Fate::GivenUp | Fate::Unknown => false,
             Fate::Split => table.shards.iter().any(|row| {
@@ -226,13 +234,19 @@ impl Invariant for MembersStay {
     }
 
     fn tables(&mut self, tables: &[Table]) -> Result<(), String> {
+        for table in tables {
+            let records = self.records.entry(table.id).or_default();
+            if records.last().is_none_or(|it| it.shards != table.shards) {
+                records.push(table.clone());
+            }
+        }
         for (node, shard) in std::mem::take(&mut self.destroyed) {
             let is_in_use = |table: &Table| {
                 table.id == shard.table
                     && table.state == TableState::Available
                     && self.is_needed(table, shard)
             };
-            if tables.iter().any(is_in_use) {
+            if tables.iter().any(is_in_use) && !self.was_released(shard) {
                 return Err(format!("{node} destroys a member of shard {shard}"));
             }
         }

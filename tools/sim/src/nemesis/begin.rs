@@ -137,6 +137,13 @@ impl Nemesis {
                     )
                     && self.down(cluster, &others, Death::Process, 12_000, 16_000)
             }
+            Kind::RecoverChild => {
+                let mut others = at.nodes;
+                others.retain(|node| *node != at.node);
+                self.is_due_once(cluster, kind, 5)
+                    && cluster.recover_child()
+                    && self.down(cluster, &others, Death::Process, 12_000, 14_000)
+            }
             Kind::LoseAnswersInSplit => {
                 self.tamper(cluster, |tampering, _| tampering.lose_answers = 1.0)
             }
@@ -145,6 +152,7 @@ impl Nemesis {
             | Kind::NodeMissesSplit
             | Kind::RoutersDieInSplit
             | Kind::OutageInSplit
+            | Kind::FullDiskInSplit
             | Kind::RecoverInSplit => {
                 self.wait_for_split(kind);
                 // It counts when it hits one.

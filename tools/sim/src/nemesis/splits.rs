@@ -16,6 +16,9 @@ use crate::network::HostId;
 /// About how long it takes from the proposal until the children serve, in microseconds.
 const START: u64 = 60_000;
 
+/// With so many free bytes a node follows its leaders, but builds no children.
+const TOO_LITTLE_FOR_COPIES: u64 = 400_000;
+
 /// A fault that waits for a split.
 pub(super) struct Waiting {
     kind: Kind,
@@ -64,7 +67,8 @@ impl Nemesis {
         hosts.retain(|host| {
             let hosted = cluster.disks(*host).and_then(|it| it.hosted().ok());
             hosted.is_some_and(|it| it.contains(&shard))
-                && (*host != leader || kind != Kind::NodeMissesSplit)
+                && (*host != leader
+                    || !matches!(kind, Kind::NodeMissesSplit | Kind::FullDiskInSplit))
         });
         let Some(&one) = self.rng.pick(&hosts) else {
             return false;
@@ -74,6 +78,15 @@ impl Nemesis {
             (Kind::PowerInSplit, false) => self.down(cluster, &[one], Death::Power, 100, 1_500),
             (Kind::NodeMissesSplit, true) => self.down(cluster, &[one], Death::Power, 500, 12_000),
             (Kind::NodeMissesSplit, false) => self.cut(cluster, both_ways(one, &cluster.nodes())),
+            (Kind::FullDiskInSplit, is_full) => {
+                match cluster.disks(one) {
+                    Some(disks) if is_full => disks.fill_store(),
+                    Some(disks) => disks.nearly_fill(TOO_LITTLE_FOR_COPIES),
+                    None => {}
+                }
+                self.until(cluster, 3_000, 6_000, Undo::Space(one));
+                self.down(cluster, &[one], Death::Process, 500, 2_000)
+            }
             (Kind::RoutersDieInSplit, _) => {
                 let routers = cluster.routers();
                 self.down(cluster, &routers, Death::Process, 10, 1_000)

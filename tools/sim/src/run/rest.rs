@@ -13,7 +13,7 @@ use storage::snapshot::{load_meta, stored_shards};
 use storage::state::StateStore as _;
 
 use crate::cluster::Cluster;
-use crate::invariants::{intents, ledger_entries, name_of, records_at_rest};
+use crate::invariants::{copy_in, intents, ledger_entries, name_of, records_at_rest};
 use crate::network::HostId;
 use crate::znodes::tables_of;
 
@@ -104,10 +104,12 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
 /// A copy, an unlisted child or a parent on a node.
 fn still_splits(cluster: &Cluster, node: HostId, tables: &[Table]) -> Option<String> {
     let view = cluster.disks(node)?.store().view();
+    let copy = copy_in(&*view);
     stored_shards(&*view).ok()?.into_iter().find_map(|shard| {
         let table = tables.iter().find(|table| table.id == shard.table);
         let what = match load_meta(&*view, shard).ok()? {
-            None => shard.parent().map(|_| "a copy")?,
+            _ if copy == Some(shard) => "a copy",
+            None => return None,
             Some((generation, _)) => match table?.fate(shard.number) {
                 Fate::Split => "a parent",
                 Fate::Unlisted | Fate::GivenUp => "not listed",

@@ -3,7 +3,7 @@
 
 use super::{Scenario, backups, base, replication, table, transactions};
 use crate::fault::Kind;
-use crate::workload::{BANK, Backups, Churn, Focus, Splits, Transactions, Workload};
+use crate::workload::{BANK, Backups, Churn, DIARY, Focus, Splits, Transactions, Workload};
 
 const OF_WORK: Splits = Splits {
     bytes: 1_500,
@@ -179,6 +179,55 @@ pub(super) fn split_recovery() -> Scenario {
             (Kind::DelayRequests, 3),
             (Kind::FlakyBackupStore, 2),
         ],
+        ..base
+    }
+}
+
+/// The streams outgrow their space in the course of a run.
+pub(super) fn split_space() -> Scenario {
+    let base = base(
+        "split-space",
+        "nodes miss the end of splits and return with full disks, and streams have little space",
+    );
+    Scenario {
+        nodes: 4,
+        workload: Workload {
+            splits: Some(Splits {
+                bytes: 0,
+                tables: &[DIARY],
+                most_shards: 10,
+                pause_millis: 600,
+            }),
+            diary: true,
+            tables: vec![table("work", 1)],
+            clients: 1,
+            keys: 2,
+            ..base.workload
+        },
+        faults: vec![(Kind::FullDiskInSplit, 8), (Kind::KillNode, 1)],
+        fault_millis: 600,
+        seconds: 20,
+        change_log_bytes: Some(16 << 10),
+        ..base
+    }
+}
+
+pub(super) fn split_streams() -> Scenario {
+    let base = split_space();
+    Scenario {
+        name: "split-streams",
+        about: "a child of a shard with a stream is recovered from one replica, and then splits",
+        nodes: 3,
+        workload: Workload {
+            splits: base.workload.splits.map(|splits| Splits {
+                most_shards: 4,
+                ..splits
+            }),
+            ..base.workload
+        },
+        faults: vec![(Kind::RecoverChild, 3), (Kind::DelayRequests, 1)],
+        seconds: 25,
+        change_log_bytes: None,
         ..base
     }
 }

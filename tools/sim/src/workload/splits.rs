@@ -6,6 +6,7 @@ use coordination::simulated::Ensemble;
 use tokio::time::{sleep, timeout};
 
 use super::Worker;
+use crate::reports::Witness;
 use crate::znodes::tables_of;
 
 /// How long the operator waits for a split, in milliseconds.
@@ -25,8 +26,17 @@ pub struct Splits {
 }
 
 impl Worker {
-    /// Splits shards until the run stops it.
-    pub async fn split_shards(mut self, splits: Splits, ensemble: Ensemble) {
+    /// Splits shards and checks the cluster's status, until the run stops it.
+    pub async fn split_shards(self, splits: Splits, witness: Witness) {
+        let client = self.client.clone();
+        tokio::select! {
+            biased;
+            () = self.keep_splitting(splits, &witness.ensemble) => {}
+            never = witness.check_status(&client) => match never {},
+        }
+    }
+
+    async fn keep_splitting(mut self, splits: Splits, ensemble: &Ensemble) {
         while !self.record.stopped() {
             sleep(Duration::from_millis(
                 self.rng.between(0, 2 * splits.pause_millis),
