@@ -240,7 +240,9 @@ impl<'a> Rounds<'a> {
                 .lease
                 .set_whole(state.refused.is_empty())
                 .await?;
-            if mem::replace(&mut state.stage, Stage::Following) != Stage::Following {
+            let has_recovered = reached.read_to.is_some() && mem::take(&mut state.has_failed);
+            if mem::replace(&mut state.stage, Stage::Following) != Stage::Following || has_recovered
+            {
                 self.store.save()?;
             }
         }

@@ -64,6 +64,12 @@ pub(crate) async fn start(
         opened
     };
     let (applied, opened) = join(backlogs.clone(), opening).await;
+    // A backlog may have saved its state over the note of a failure.
+    for (name, folder) in &catalog.known {
+        if shared.parked.lock().contains_key(name) {
+            State::note_failure(folder)?;
+        }
+    }
     applied.into_iter().collect::<Result<(), _>>()?;
     let opened = opened.transpose()?;
     if opened.is_some() && shared.context.tables.is_empty() {
@@ -173,6 +179,9 @@ impl Catalog {
                 shared.source
             )));
         }
+        if takes_all && !options.repair.is_empty() {
+            self.check_same_source(&old).await?;
+        }
         // A promoted table must end the run before another one is created.
         let mut opened = self.open(old, &options).await?;
         new.retain(|name| !self.known.contains_key(name));
@@ -196,6 +205,29 @@ impl Catalog {
             self.directory.note_adopted_all()?;
         }
         Ok(opened)
+    }
+
+    /// A table to repair opens from any server. So if the directory has others, one of these known
+    /// tables must still be the one that was copied.
+    async fn check_same_source(&self, names: &[String]) -> Result<(), Error> {
+        let Shared {
+            source, options, ..
+        } = &*self.shared;
+        if self.known.keys().all(|name| options.copies_again(name)) {
+            return Ok(());
+        }
+        for (name, folder) in self.known.iter().filter(|(it, _)| names.contains(it)) {
+            let known = State::read(folder)?.identities.source;
+            let found = Description::now(source, name).await?;
+            if found.is_some_and(|it| it.identity() == known) {
+                return Ok(());
+            }
+        }
+        Err(Error::Unfit(format!(
+            "no table in {source} is one that {} has copied: check --from, or replace the items of \
+             all copies with --copy-again",
+            options.state.display()
+        )))
     }
 
     fn none_left(&self) -> Error {
@@ -235,10 +267,12 @@ impl Catalog {
 
     /// Shows a table that can't be opened as failed, if it has a copy.
     async fn mark_failed(&self, name: &str) -> Result<(), Error> {
-        match self.known.get(name) {
-            Some(folder) => park::mark(&self.shared, folder, self.lease(name).await.as_ref()).await,
-            None => Ok(()),
-        }
+        let Some(folder) = self.known.get(name) else {
+            return Ok(());
+        };
+        let noted = State::note_failure(folder);
+        park::mark(&self.shared, folder, self.lease(name).await.as_ref()).await?;
+        noted
     }
 
     /// Forgets a known table that is new again, so that the next call opens it. It loads no

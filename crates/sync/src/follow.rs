@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::lease::LAST_TAG_TIMEOUT;
 use crate::shared::{Job, Shared, joined};
-use crate::state::{Stage, Store};
+use crate::state::{Stage, State, Store};
 use crate::tables::{self, Pair};
 use crate::{Ended, Error, Phase, apply, copy, intake, stream, verify};
 
@@ -62,10 +62,14 @@ async fn attempt(shared: &Arc<Shared>, pair: &Pair, store: &mut Store) -> Result
     tasks.spawn(refresh_tags(Arc::clone(&job)));
     let ended = work(&job, store, &mut tasks).await;
     tasks.shutdown().await;
+    let noted = match ended {
+        Err(Error::Missed(_)) => State::note_failure(&store.folder),
+        _ => Ok(()),
+    };
     note_gaps(&job, ended.as_ref().err()).await;
     job.publish(&store.state);
     job.report();
-    ended
+    noted.and(ended)
 }
 
 /// Tells a later promotion if the work has ended with missed records or refused items.

@@ -45,6 +45,7 @@ pub async fn promote(
     }
     let owners: BTreeSet<_> = all.iter().filter_map(Follower::owner).collect();
     if let Some(path) = state.filter(|_| !mutant!(SyncPromotesBeforeRecords)) {
+        check_not_failed(context, path, &all, force)?;
         let applied = Box::pin(records::apply(&target, path, &owners)).await;
         // A repeated promotion has nothing left to lose.
         if let Some(error) = applied.err().filter(|_| !owners.is_empty()) {
@@ -52,6 +53,7 @@ pub async fn promote(
         }
         // The target may have refused some of them.
         all = find_all(&target, &listed, force).await?;
+        check_not_failed(context, path, &all, force)?;
     } else if !owners.is_empty() {
         context.watcher.warn(
             "without --state, any records that sync has stored, and not yet applied, are lost",
@@ -64,8 +66,20 @@ pub async fn promote(
         ));
     }
     let mut names: Vec<_> = all.iter().map(|it| it.table.name.clone()).collect();
+    let copies = all
+        .iter()
+        .map(|it| (it.table.name.clone(), it.table.identity()))
+        .collect();
     all.retain(|it| it.tags.get(OWNER).is_some() || !it.tags.notes().is_empty());
     revoke_all(context, &all).await?;
+    // A running sync may have stored more records meanwhile.
+    if let Some(path) = state
+        && let Err(error) = records::warn_unapplied(context, path, &copies)
+    {
+        context.watcher.warn(&format!(
+            "can't tell whether stored records are left: {error}"
+        ));
+    }
     // Until its leases were over, a sync of all tables could take another one.
     if context.tables.is_empty() && !owners.is_empty() {
         let mut others = tables::names(&target).await?;
@@ -86,6 +100,33 @@ pub async fn promote(
     }
     results.into_iter().collect::<Result<(), _>>()?;
     Ok(names)
+}
+
+/// Refuses a copy whose failure only the directory knows.
+fn check_not_failed(
+    context: &Context,
+    path: &Path,
+    all: &[Follower],
+    force: bool,
+) -> Result<(), Error> {
+    for (name, id) in records::failed(context, path) {
+        let is_its_copy = |it: &&Follower| it.table.name == name && it.tags.owner() == Some(&id);
+        if !force
+            && all
+                .iter()
+                .find(is_its_copy)
+                .is_some_and(|it| !it.tags.is_source_deleted())
+        {
+            return Err(not_whole(&name));
+        }
+    }
+    Ok(())
+}
+
+fn not_whole(name: &str) -> Error {
+    Error::Unfit(format!(
+        "the copy of table `{name}` is not whole (it is unfinished, items were refused, or sync has missed records or failed): let sync finish or repair it, or accept missing items with --force"
+    ))
 }
 
 /// Stored records may stay behind because of this error. Only `force` lets the promotion go on.
@@ -161,9 +202,7 @@ impl Follower {
             tags = Tags::read(target, &table).await?;
         }
         if is_partial(&tags) {
-            return Err(Error::Unfit(format!(
-                "the copy of table `{name}` is not whole (it is unfinished, items were refused, or sync has missed records or failed): let sync finish or repair it, or accept missing items with --force"
-            )));
+            return Err(not_whole(name));
         }
         let is_followed = tags
             .get(OWNER)

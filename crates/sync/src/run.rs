@@ -16,7 +16,7 @@ use crate::directory::Directory;
 use crate::lease::LAST_TAG_TIMEOUT;
 use crate::shared::{Shared, joined};
 use crate::side::Side;
-use crate::state::Store;
+use crate::state::{State, Store};
 use crate::{Context, Error, Options, Server, follow, park};
 
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
@@ -127,9 +127,10 @@ async fn run_table(shared: Arc<Shared>, (pair, folder): Opened) -> Result<Ended,
         Err(error) if park::spares_others(&shared, &error) && shared.running.lock().len() > 1 => {
             park::park(&shared, name, error);
             shared.retire(name);
+            let noted = State::note_failure(&folder);
             let marking = park::mark(&shared, &folder, Some(&pair.lease));
             shared.stop.run_until_cancelled(marking).await.transpose()?;
-            Ok(Ended::CaughtUp)
+            noted.map(|()| Ended::CaughtUp)
         }
         ended => ended,
     }

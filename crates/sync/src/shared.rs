@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -34,6 +35,8 @@ pub(crate) struct Shared {
     pub(crate) streams: Limits,
     pub(crate) rounds: Memory,
     pub(crate) requests: Arc<Memory>,
+    /// How many writes the target has confirmed.
+    pub(crate) written: Arc<AtomicUsize>,
     /// The tables that have a task, by name.
     pub(crate) running: Mutex<BTreeMap<String, Lease>>,
     /// The tables that had one, until they were deleted or parked.
@@ -58,6 +61,7 @@ impl Shared {
             streams: Limits::default(),
             rounds: Memory::new(ALL_ROUND_BYTES),
             requests: Arc::new(Memory::new(ALL_REQUEST_BYTES)),
+            written: Arc::default(),
             running: Mutex::default(),
             retired: Mutex::default(),
             parked: Mutex::default(),

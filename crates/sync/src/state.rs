@@ -36,6 +36,9 @@ pub(crate) struct State {
     pub(crate) in_flight: Option<Writes>,
     pub(crate) doubts: Doubts,
     pub(crate) refused: BTreeSet<Key>,
+    /// Whether the table has failed, and no run has followed it since. The target may not know that.
+    #[serde(default)]
+    pub(crate) has_failed: bool,
     /// The wall time up to which the target has all records. It only serves to show the lag.
     pub(crate) current_at: Option<u64>,
     /// The monotonic time and the wall time of the last save.
@@ -46,6 +49,13 @@ impl State {
     /// The state as it was last saved. Unlike [`Store::load`], this changes no file.
     pub(crate) fn read(folder: &Folder) -> Result<Self, Error> {
         folder.load(STATE)
+    }
+
+    /// Sets [`Self::has_failed`] in the file. The save of a [`Store`] that was loaded earlier undoes it.
+    pub(crate) fn note_failure(folder: &Folder) -> Result<(), Error> {
+        let mut state = Self::read(folder)?;
+        state.has_failed = true;
+        folder.save(STATE, &state)
     }
 }
 
@@ -100,6 +110,7 @@ impl Store {
             in_flight: None,
             doubts,
             refused: BTreeSet::new(),
+            has_failed: false,
             current_at: None,
             saved_at: (0, 0),
         };

@@ -22,8 +22,8 @@ const TAKING: &str = "taking-over";
 /// Which two tables a directory belongs to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identities {
-    source: String,
-    target: String,
+    pub(crate) source: String,
+    pub(crate) target: String,
 }
 
 /// A source, and a target that this `sync` may write.

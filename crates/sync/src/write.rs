@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -60,6 +61,8 @@ pub(crate) struct Writer {
     own_memory: Memory,
     /// A batch has a share only during a request, so it holds up no other table.
     shared_memory: Arc<Memory>,
+    /// [`Shared::written`].
+    written: Arc<AtomicUsize>,
     /// Each request holds it for reading.
     is_open: RwLock<bool>,
     outcomes: Mutex<Outcomes>,
@@ -73,6 +76,7 @@ impl Writer {
             pair: pair.clone(),
             own_memory: Memory::new(TABLE_REQUEST_BYTES),
             shared_memory: Arc::clone(&shared.requests),
+            written: Arc::clone(&shared.written),
             is_open: RwLock::new(true),
             outcomes: Mutex::new(Outcomes {
                 refused,
@@ -206,6 +210,7 @@ impl Writer {
                 self.target
             )));
         }
+        self.written.fetch_add(written.len(), Ordering::Relaxed);
         let mut outcomes = self.outcomes();
         for (key, _) in &written {
             outcomes.refused.remove(key);

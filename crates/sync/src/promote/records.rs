@@ -3,10 +3,11 @@
 //! A `sync` that still runs has the directory's lock, and applies the records itself. Files are
 //! replaced atomically, so the promotion can watch that without the lock.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,10 +21,10 @@ use crate::shared::Shared;
 use crate::side::Side;
 use crate::state::{Stage, State};
 use crate::tables::{self, Pair};
-use crate::{Error, Fault, Options, Server, backlog, intake};
+use crate::{Context, Error, Fault, Options, Server, backlog, intake};
 
 const POLL: Duration = Duration::from_millis(200);
-/// It gives up if no round begins or ends for so long. That leaves time to repeat a lost request.
+/// It gives up if it sees no progress for so long. That leaves time to repeat a lost request.
 const STALL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A table whose target lacks the records before `end`.
@@ -54,27 +55,70 @@ pub(super) async fn apply(
             path.display()
         ));
     }
-    // With the lock, nobody adds a record after the next step.
-    let is_locked = directory.try_lock()?;
-    let waiting = waiting(target, &directory).await?;
-    let work = async {
-        if is_locked || !is_applied_by_another(target, &directory, &waiting).await? {
-            apply_all(target, &waiting).await?;
-        }
-        Ok(())
-    };
-    tokio::select! {
-        biased;
-        applied = work => applied,
-        stalled = stall(&waiting) => {
-            stalled?;
-            Err(Error::Failed(format!(
-                "no record of {} has reached {target} for {STALL_TIMEOUT:?}: check the target, stop \
-                 any sync that uses the directory, and try again",
+    let source = Side::source(Arc::new(NoSource), target.context(), false);
+    let stop = CancellationToken::new();
+    let shared = Shared::new(source, target.clone(), Options::default(), stop);
+    if !directory.try_lock()? {
+        let waiting = waiting(target, &directory).await?;
+        let work = is_applied_by_another(target, &directory, &waiting);
+        let is_applied = unless_stalled(&shared, &waiting, work).await?.ok_or_else(|| {
+            Error::Failed(format!(
+                "the sync that uses {} has shown no progress for {STALL_TIMEOUT:?}: stop it and try \
+                 again, so that this command applies its records",
                 path.display()
-            )))
+            ))
+        })?;
+        if is_applied {
+            return Ok(());
         }
     }
+    // With the lock, nobody adds a table or a record after this look.
+    let waiting = waiting(target, &Directory::inspect(path, target.context().offload)?).await?;
+    let applied = unless_stalled(&shared, &waiting, apply_all(&shared, &waiting)).await?;
+    applied.ok_or_else(|| {
+        Error::Failed(format!(
+            "no record of {} has reached {target} for {STALL_TIMEOUT:?}: check the target, and try again",
+            path.display()
+        ))
+    })
+}
+
+/// The tables that have failed, each with the id of the directory. The target may have been down
+/// then, so its tags may not say so. It skips what it can't read, which [`apply`] reports.
+pub(super) fn failed(context: &Context, path: &Path) -> Vec<(String, String)> {
+    let Ok(directory) = Directory::inspect(path, context.offload) else {
+        return Vec::new();
+    };
+    let folders = directory.tables().unwrap_or_default();
+    let states = folders.iter().filter_map(|it| State::read(it).ok());
+    states
+        .filter(|state| state.has_failed)
+        .map(|state| (state.table, directory.id().to_owned()))
+        .collect()
+}
+
+/// Warns of the records that these copies lack for good, once no `sync` writes them. It gets their
+/// identities by name.
+pub(super) fn warn_unapplied(
+    context: &Context,
+    path: &Path,
+    copies: &BTreeMap<String, String>,
+) -> Result<(), Error> {
+    for folder in Directory::inspect(path, context.offload)?.tables()? {
+        let state = State::read(&folder)?;
+        let is_promoted = copies.get(&state.table) == Some(&state.identities.target);
+        if !is_promoted || state.stage < Stage::Completing {
+            continue;
+        }
+        if let bytes @ 1.. = intake::end(&folder)?.saturating_sub(state.applied) {
+            context.watcher.warn(&format!(
+                "{}: {bytes} bytes of stored records stay unapplied, because the table was \
+                 promoted or taken over without them",
+                state.table
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The tables of the command whose records wait, and can still be applied.
@@ -95,11 +139,8 @@ async fn waiting(target: &Side, directory: &Directory) -> Result<Vec<Waiting>, E
         let Some(pair) = pair else { continue };
         match pair.lease.hold().await {
             Ok(()) => all.push(Waiting { pair, folder, end }),
-            Err(Error::Replaced(_)) => context.watcher.warn(&format!(
-                "{name}: {} bytes of stored records stay unapplied, because the table was \
-                 promoted or taken over without them",
-                end - state.applied
-            )),
+            // `warn_unapplied` names these records.
+            Err(Error::Replaced(_)) => {}
             Err(error) => return Err(error),
         }
     }
@@ -130,26 +171,38 @@ async fn is_applied_by_another(
 }
 
 /// One table's error does not keep the records of the others from the target.
-async fn apply_all(target: &Side, waiting: &[Waiting]) -> Result<(), Error> {
-    let source = Side::source(Arc::new(NoSource), target.context(), false);
-    let stop = CancellationToken::new();
-    let shared = Shared::new(source, target.clone(), Options::default(), stop);
+async fn apply_all(shared: &Arc<Shared>, waiting: &[Waiting]) -> Result<(), Error> {
     let all = waiting
         .iter()
-        .map(|it| backlog::finish(&shared, &it.pair, it.folder.clone()));
+        .map(|it| backlog::finish(shared, &it.pair, it.folder.clone()));
     join_all(all).await.into_iter().collect()
 }
 
-/// Returns once no table has made progress for [`STALL_TIMEOUT`].
-async fn stall(waiting: &[Waiting]) -> Result<(), Error> {
-    let (mut last, mut changed) = (Vec::new(), Instant::now());
+/// Returns `None` if the work stalls.
+async fn unless_stalled<T>(
+    shared: &Shared,
+    waiting: &[Waiting],
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<Option<T>, Error> {
+    tokio::select! {
+        biased;
+        done = work => done.map(Some),
+        stalled = stall(shared, waiting) => stalled.map(|()| None),
+    }
+}
+
+/// Returns once no table has made progress for [`STALL_TIMEOUT`]. Each confirmed write of this
+/// process counts. Of another process, only the rounds show.
+async fn stall(shared: &Shared, waiting: &[Waiting]) -> Result<(), Error> {
+    let (mut last, mut changed) = ((0, Vec::new()), Instant::now());
     while changed.elapsed() < STALL_TIMEOUT {
         sleep(POLL).await;
-        let mut present = Vec::new();
+        let mut rounds = Vec::new();
         for table in waiting {
             let state = State::read(&table.folder)?;
-            present.push((state.applied, state.in_flight));
+            rounds.push((state.applied, state.in_flight));
         }
+        let present = (shared.written.load(Ordering::Relaxed), rounds);
         if present != last {
             (last, changed) = (present, Instant::now());
         }

@@ -54,7 +54,7 @@ fn a_table_that_fails_is_not_whole_until_a_restart_follows_it() {
         run.stop().await;
         sites.target.heal();
         sites.catch_up(&[]).await;
-        sites.promote(false).await.unwrap();
+        sites.promote_with_state(false).await.unwrap();
     });
 }
 catches!(a_table_that_fails_is_not_whole_until_a_restart_follows_it: SyncParkedCountsAsWhole);
@@ -148,4 +148,81 @@ fn a_start_and_a_refusal_name_the_index_that_only_the_target_has() {
             assert_eq!(sites.lines_with("lacks the index `new`"), lacking);
         });
     }
+}
+
+async fn assert_directory_refuses(sites: &Sites) {
+    let line = sites
+        .promote_with_state(false)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        line.contains("`orders` is not whole") && !line.contains("--state"),
+        "{line}"
+    );
+}
+
+#[test]
+fn the_directory_remembers_a_failure_while_the_target_is_down() {
+    for is_repaired in [false, true] {
+        with_all(async |sites| {
+            add(&sites, OTHER, 0);
+            let run = sites.follow().await;
+            sites.target.fail();
+            sites.source.table().stream().recover(0);
+            run.until(|| has_failed(&sites)).await;
+            run.stop().await;
+            sites.target.heal();
+            assert_directory_refuses(&sites).await;
+            if is_repaired {
+                sites.catch_up(&[Repair(TABLE)]).await;
+            }
+            sites.promote_with_state(!is_repaired).await.unwrap();
+        });
+    }
+}
+
+#[test]
+fn the_directory_remembers_a_table_that_a_restart_cannot_open() {
+    with_all(async |sites| {
+        add(&sites, OTHER, 0);
+        sites.catch_up(&[]).await;
+        sites.source.table().stream().disable();
+        sites
+            .target
+            .script(|_, request| (request["Tags"][0]["Value"] == "no").then(Trouble::outage));
+        let run = sites.start(&[]);
+        run.until(|| has_failed(&sites)).await;
+        run.kill().await;
+        sites.target.heal();
+        assert_directory_refuses(&sites).await;
+    });
+}
+
+#[test]
+fn a_repair_takes_a_new_table_only_from_the_same_source() {
+    for other in ["same", "different", "absent"] {
+        with_all(async |sites| {
+            add(&sites, OTHER, 0);
+            sites.catch_up(&[]).await;
+            add(&sites, TABLE, 1);
+            match other {
+                "same" => return sites.catch_up(&[Repair(TABLE)]).await,
+                "different" => add(&sites, OTHER, 1),
+                _ => drop(sites.source.state().tables.remove(OTHER)),
+            }
+            sites.target.state().read_only = true;
+            let run = sites.start(&[Repair(TABLE), UntilCaughtUp]);
+            run.fails(Error::Unfit, "check --from").await;
+        });
+    }
+}
+
+#[test]
+fn a_repair_takes_the_only_table_after_the_source_created_it_again() {
+    with_all(async |sites| {
+        sites.catch_up(&[]).await;
+        add(&sites, TABLE, 1);
+        sites.catch_up(&[Repair(TABLE)]).await;
+    });
 }

@@ -2,9 +2,10 @@
 
 use sync::Error;
 
-use crate::mock::{Kind, Trouble};
+use crate::mock::{Kind, Trouble, throttled};
 use crate::sites::{ITEMS, Run, Sites, TABLE, between, everywhere, item};
-use crate::time::{MINUTE, SECOND, paused, sleep};
+use crate::standby::{OTHER, add, with_all};
+use crate::time::{MINUTE, SECOND, now, paused, sleep};
 
 /// The source dies while the target is down, and only the directory has the last writes.
 async fn store_records(sites: &Sites) -> Run {
@@ -146,5 +147,78 @@ fn records_without_items_hold_up_neither_deletes_nor_the_promotion() {
         sites.promote_with_state(false).await.unwrap();
         assert_eq!(sites.target.get(0), None);
         assert_eq!(sites.lines_with(&format!("the items of {ITEMS} of")), 1);
+    });
+}
+
+#[test]
+fn a_slow_target_is_no_stall() {
+    between(&[Kind::Ours], async |sites| {
+        let run = sites.follow().await;
+        sites.target.fail();
+        sites.source.fill(0..600, 1);
+        sleep(2 * MINUTE).await;
+        run.kill().await;
+        sites.target.heal();
+        let mut next = 0;
+        sites.target.script(move |operation, _| {
+            if operation == "BatchWriteItem" {
+                if now() < next {
+                    return Some(Trouble::Fails(throttled()));
+                }
+                next = now() + 5 * SECOND;
+            }
+            None
+        });
+        sites.promote_with_state(false).await.unwrap();
+        sites.assert_equal();
+    });
+}
+
+#[test]
+fn a_promotion_applies_what_a_sync_stored_during_the_wait() {
+    with_all(async |sites| {
+        add(&sites, OTHER, 0);
+        let run = sites.follow().await;
+        sites.target.always("BatchWriteItem", Trouble::outage());
+        sites.source.delete(0);
+        sleep(5 * SECOND).await;
+        let line = sites
+            .promote_with_state(false)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(line.contains("stop it and try again"), "{line}");
+        let operator = async {
+            sleep(5 * SECOND).await;
+            for table in sites.source.state().tables.values_mut() {
+                table.write(&item(1, 1), Some(&item(1, 1)));
+            }
+            sleep(10 * SECOND).await;
+            run.kill().await;
+            sites.target.heal();
+        };
+        let (promoted, ()) = tokio::join!(sites.promote_with_state(false), operator);
+        promoted.unwrap();
+        sites.assert_equal();
+        assert_eq!(sites.lines_with("stay unapplied"), 0);
+    });
+}
+
+#[test]
+fn a_promotion_warns_of_records_that_came_too_late() {
+    between(&[Kind::Ours], async |sites| {
+        let _run = sites.follow().await;
+        sites.target.script(|operation, _| match operation {
+            "BatchWriteItem" => Some(Trouble::outage()),
+            "TagResource" => Some(Trouble::Travels(10 * SECOND)),
+            _ => None,
+        });
+        let writer = async {
+            sleep(2 * SECOND).await;
+            sites.source.delete(0);
+        };
+        let (promoted, ()) = tokio::join!(sites.promote_with_state(false), writer);
+        promoted.unwrap();
+        assert_eq!(sites.lines_with("stay unapplied"), 1);
     });
 }
