@@ -1180,7 +1180,7 @@ catalogue! {
         caught_by: Soak("indexes"),
     }
     SearchTrustsFailedBounds "search-trusts-failed-bounds" {
-        mistake: "A search keeps its narrow margin after it has read a cost below its bound.",
+        mistake: "A search keeps its usual margin after the costs that it has read suggest a shared error.",
         violates: "a search finds the nearest items",
         needs: "many vectors with one direction",
         caught_by: Test("shard"),
@@ -1788,25 +1788,25 @@ catalogue! {
         mistake: "A node counts as caught up while it lacks the children of a retired shard.",
         violates: "a rolling restart stops no shard",
         needs: "a restart between the copy of a split and the start of the children",
-        caught_by: Ci("splits", "caught-up-is-true"),
+        caught_by: Ci("split-space", "caught-up-is-true"),
     }
     StatusCountsUnbuiltChild "status-counts-unbuilt-child" {
         mistake: "`status` counts an ancestor on a node as a whole replica of its child.",
         violates: "status shows each missing replica",
         needs: "a node that does not build the children of a split",
-        caught_by: Ci("splits", "status-is-true"),
+        caught_by: Ci("split-space", "status-is-true"),
     }
     ChangeLogsShareEqually "change-logs-share-equally" {
         mistake: "Each change log is cut to an equal share of the space, although the space suffices.",
         violates: "a change log is cut only when space is short",
         needs: "a split of a shard whose change log has most of the space",
-        caught_by: Ci("splits", "cut-only-when-short"),
+        caught_by: Ci("split-space", "cut-only-when-short"),
     }
     CopyRemovedBeforeStart "copy-removed-before-start" {
         mistake: "A node removes the copy of a split key by key before it starts.",
         violates: "a node starts on a full disk",
         needs: "a restart on a full disk during a split",
-        caught_by: Ci("splits", "starts-on-full-disk"),
+        caught_by: Ci("split-space", "starts-on-full-disk"),
     }
     CopyKeepsGeneration "copy-keeps-generation" {
         mistake: "Each attempt to copy a shard uses the same generation.",
@@ -1818,13 +1818,13 @@ catalogue! {
         mistake: "A node never removes a copy that was given up.",
         violates: "no copies of splits are left",
         needs: "a restart during a split",
-        caught_by: Soak("splits"),
+        caught_by: Soak("split-space"),
     }
     StreamFiltersOriginalShards "stream-filters-original-shards" {
         mistake: "A stream drops the records of each key whose shard does not stem from the stream shard.",
         violates: "a stream hides no record silently",
         needs: "a recovery of a child, and a later split",
-        caught_by: Ci("split-recovery", "stream-hides-nothing"),
+        caught_by: Ci("split-streams", "stream-hides-nothing"),
     }
 
     // Triggers.

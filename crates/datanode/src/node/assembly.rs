@@ -106,6 +106,9 @@ impl Opened {
         let replicas = SharedReplicas::new(replicas.into());
         let watcher = common.watcher(self.limits);
         let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
+        for leftover in &self.leftovers {
+            leftover.announce(&service.receiver, &metrics.board);
+        }
         let offer = local.offer(node, common.advertised.clone(), service.clone());
         common.start_background(watcher, &service, replicas.clone(), self.leftovers);
 

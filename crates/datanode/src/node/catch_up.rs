@@ -7,7 +7,8 @@
 //! A replica without a leader can't catch up. After [`LEADER_TIMEOUT`] it is left out. That time runs
 //! only while another replica is current. Otherwise this node may be the one that is cut off.
 //!
-//! A restart ends the copy for a split. The node then waits until it has built the children again.
+//! A restart ends the copy for a split. The node then waits until it has built the children again,
+//! or until [`SPLIT_TIMEOUT`] shows that the split was not under way.
 //!
 //! A node that has lost its disk returns as a new node without replicas. It waits until those of the
 //! old one are replaced, because the next node may lose its disk in the same way.
@@ -29,6 +30,9 @@ use crate::worker::ReplicaStatus;
 
 /// Twice as long as the name server of Kubernetes keeps an old address.
 const LEADER_TIMEOUT: Duration = Duration::from_mins(1);
+/// A router that has seen all copies complete may still split the shard. It needs up to two of its
+/// steps for that, and the leader's wait for transactions.
+const SPLIT_TIMEOUT: Duration = Duration::from_secs(15);
 const INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,6 +94,15 @@ fn progress(
     found
 }
 
+/// Counts the shards whose split may still rely on a lost copy as behind.
+fn doubt(progress: &mut BTreeMap<ShardId, Progress>, lost_copies: &[ShardId], waited: Duration) {
+    for parent in lost_copies.iter().filter(|_| waited < SPLIT_TIMEOUT) {
+        if let Some(progress @ Progress::Current) = progress.get_mut(parent) {
+            *progress = Progress::Behind;
+        }
+    }
+}
+
 /// The replicas of the first look and their descendants. One that has not caught up has the time at
 /// which its timeout began.
 #[derive(Default)]
@@ -125,7 +138,7 @@ pub(super) async fn follow(
     source: watch::Receiver<MetricsSource>,
     report: watch::Sender<Health>,
 ) {
-    let mut awaited = Awaited::default();
+    let (mut awaited, mut started) = (Awaited::default(), None);
     while health.wait_for(|it| it.ready).await.is_ok() {
         let current = source.borrow().clone();
         let replicas = current.workers.describe(None).await;
@@ -133,9 +146,11 @@ pub(super) async fn follow(
             current.tables.borrow().clone(),
             current.quarantined.of(None),
         );
-        let progress = progress(current.node, &tables, &replicas, |it| {
+        let mut progress = progress(current.node, &tables, &replicas, |it| {
             quarantined.contains_key(&it)
         });
+        let waited = started.get_or_insert_with(Instant::now).elapsed();
+        doubt(&mut progress, &current.board.lost_copies.lock(), waited);
         let unreplaced = current.board.unreplaced.load(Ordering::Relaxed);
         drop(current);
         match health.has_changed() {
@@ -207,6 +222,18 @@ mod tests {
         assert_eq!(look(&[(4096, NoLeader), (4097, Behind)]), 2);
         assert_eq!(look(&[(4096, Current), (4097, Behind)]), 1);
         assert_eq!(look(&[(4096, Behind), (4097, Current), (4098, Behind)]), 0);
+    }
+
+    #[test]
+    fn a_shard_whose_copy_was_lost_is_behind_while_its_split_may_be_under_way() {
+        let shards = [0, 1].map(|it| ShardId::new(1, it));
+        let after = |waited| {
+            let mut progress = shards.map(|it| (it, Current)).into();
+            doubt(&mut progress, &shards[..1], waited);
+            progress.into_values().collect::<Vec<_>>()
+        };
+        assert_eq!(after(Duration::from_secs(14)), [Behind, Current]);
+        assert_eq!(after(SPLIT_TIMEOUT), [Current; 2]);
     }
 
     /// A follower that is current.

@@ -23,7 +23,7 @@ use super::recovery::Found;
 use crate::device::Storage;
 use crate::failure::Failed;
 use crate::snapshot::Receiver;
-use crate::upkeep::Links;
+use crate::upkeep::{Board, Links};
 
 /// The pause while the disk is full, or a snapshot arrives.
 const RETRY: Duration = Duration::from_millis(500);
@@ -36,7 +36,7 @@ const SLICE_BYTES: usize = 256 << 10;
 pub(super) enum Leftover {
     /// The generation of a child that a copy has written. No later copy uses it.
     Copy(ShardId, u32),
-    /// Another generation of a running replica. The next snapshot may use its number.
+    /// Another generation of a running replica. Snapshots [avoid](Receiver::avoid) its number.
     Generation(ShardId, u32),
     /// All keys of a replica that is destroyed, or waits for its first snapshot.
     Replica(ShardId),
@@ -89,6 +89,15 @@ impl Leftover {
         shard
     }
 
+    /// Tells the parts of a starting node what they must know of this leftover.
+    pub(super) fn announce(self, snapshots: &Receiver, board: &Board) {
+        match self {
+            Self::Copy(child, _) => board.lost_copies.lock().extend(child.parent()),
+            Self::Generation(shard, number) => snapshots.avoid(shard, number),
+            Self::Replica(_) => {}
+        }
+    }
+
     pub(super) fn keys(self) -> KeyRange {
         match self {
             Self::Copy(shard, number) | Self::Generation(shard, number) => {
@@ -112,10 +121,9 @@ impl Leftover {
         })
     }
 
-    /// Frees the files that have no other keys. Discarded keys may return after a crash, so this
-    /// spares a generation that may be written again.
+    /// Frees the files that have no other keys. Discarded keys may return after a crash.
     pub(super) fn discard(self, store: &dyn StateStore) -> Result<(), StoreError> {
-        if matches!(self, Self::Generation(..)) || self.is_in_use(&*store.view())? {
+        if self.is_in_use(&*store.view())? {
             return Ok(());
         }
         store.discard(&self.keys())

@@ -31,6 +31,8 @@ pub(crate) struct Board {
     pub(crate) all_share: AtomicBool,
     /// The number of replicas that tables still list on earlier nodes with this node's address.
     pub(crate) unreplaced: AtomicU64,
+    /// The shards whose copies for a split have ended with the last process.
+    pub(crate) lost_copies: Mutex<Vec<ShardId>>,
     changed: Mutex<Changed>,
     /// Wakes the tasks of a shard.
     news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,

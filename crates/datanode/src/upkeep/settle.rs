@@ -307,8 +307,8 @@ pub(super) async fn limit_as_follower(links: Arc<Links>, shard: ShardId) -> Infa
             continue;
         };
         let share = links.change_log_share();
-        let burst = before.fed_indexes().next().map_or(0, |_| BURST_BYTES);
-        let max_bytes = share.saturating_add(share / 8 + burst);
+        let settled = before.fed_indexes().map(|it| it.settled).min();
+        let max_bytes = follower_limit(share, &before.progress, settled);
         if before.progress.bytes > max_bytes {
             let settle = Upkeep::Settle {
                 settled: Vec::new(),
@@ -322,6 +322,17 @@ pub(super) async fn limit_as_follower(links: Arc<Links>, shard: ShardId) -> Infa
             }
         }
     }
+}
+
+/// `settled` is the position of the slowest index. A follower leaves what that lacks: only the leader
+/// can throttle writes, so only it may give up an index.
+fn follower_limit(share: u64, progress: &Progress, settled: Option<u64>) -> u64 {
+    let kept = progress.last.saturating_sub(progress.trimmed).max(1);
+    let for_indexes = settled.map_or(0, |settled| {
+        let lacking = progress.last.saturating_sub(settled);
+        with_margin(lacking.saturating_mul(progress.bytes / kept)).saturating_add(BURST_BYTES)
+    });
+    share.saturating_add(share / 8).max(for_indexes)
 }
 
 /// The milliseconds until a stream's oldest change is too old, if a stream has it.
@@ -351,6 +362,20 @@ mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn a_follower_cuts_nothing_that_an_index_lacks() {
+        const SHARE: u64 = 80 << 20;
+        let progress = Progress {
+            last: 1000,
+            bytes: 1000 << 20,
+            ..Progress::default()
+        };
+        let limit = |settled| follower_limit(SHARE, &progress, settled) >> 20;
+        assert_eq!([limit(None), limit(Some(1000))], [90; 2]);
+        assert!((300..1000).contains(&limit(Some(700))));
+        assert!(limit(Some(0)) >= 1000);
+    }
 
     #[test]
     fn a_shortage_shrinks_a_stream_as_it_gets_records_and_spares_what_indexes_lack() {
