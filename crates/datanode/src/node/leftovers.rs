@@ -23,7 +23,8 @@ use super::recovery::Found;
 use crate::device::Storage;
 use crate::failure::Failed;
 use crate::snapshot::Receiver;
-use crate::upkeep::{Board, Links};
+use crate::upkeep::Links;
+use crate::upkeep::board::Board;
 
 /// The pause while the disk is full, or a snapshot arrives.
 const RETRY: Duration = Duration::from_millis(500);

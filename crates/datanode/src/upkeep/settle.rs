@@ -306,9 +306,9 @@ pub(super) async fn limit_as_follower(links: Arc<Links>, shard: ShardId) -> Infa
         let Some(before) = configured().filter(|_| follows) else {
             continue;
         };
-        let share = links.change_log_share();
-        let settled = before.fed_indexes().map(|it| it.settled).min();
-        let max_bytes = follower_limit(share, &before.progress, settled);
+        let space = links.change_log_share();
+        let slowest = before.fed_indexes().map(|it| it.settled).min();
+        let max_bytes = follower_limit(space, &before.progress, slowest);
         if before.progress.bytes > max_bytes {
             let settle = Upkeep::Settle {
                 settled: Vec::new(),
