@@ -12,7 +12,7 @@
 //! |---|---|
 //! | [`front`] | the front ends: translates gRPC and DynamoDB's protocol |
 //! | [`work`] | background work: the controller, backups, jobs and triggers |
-//! | [`core`](self::core) | checks rights, finds shards, and executes operations and transactions |
+//! | [`core`] | checks rights, finds shards, and executes operations and transactions |
 //!
 //! [`router`] puts the layers together. [`registration`] keeps a session with the coordination
 //! store, and runs the tasks that need one.
