@@ -316,7 +316,10 @@ pub async fn start_with(change: impl FnOnce(&mut router::Options)) -> (Cluster, 
 pub async fn send(router: &RouterService, key: &str, operation: &str, request: &Value) -> Value {
     let targets = ["DynamoDB", "DynamoDBStreams"].map(|it| format!("{it}_20120810.{operation}"));
     let is_known = |target: &&String| OperationName::from_target(target).is_ok();
-    let (target, body) = (targets.iter().find(is_known).unwrap(), request.to_string());
+    let (target, body) = (
+        targets.iter().find(is_known).unwrap_or(&targets[0]),
+        request.to_string(),
+    );
     let signed = ("x-amz-target", target.as_str());
     exchange(
         router,
