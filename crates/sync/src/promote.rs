@@ -45,6 +45,10 @@ pub async fn promote(
     }
     let owners: BTreeSet<_> = all.iter().filter_map(Follower::owner).collect();
     if let Some(path) = state.filter(|_| !mutant!(SyncPromotesBeforeRecords)) {
+        if owners.is_empty() && !force {
+            let tables = all.iter().map(|it| &it.table);
+            records::check_site(&target, path, tables)?;
+        }
         check_not_failed(context, path, &all, force)?;
         let applied = Box::pin(records::apply(&target, path, &owners)).await;
         // A repeated promotion has nothing left to lose.

@@ -216,7 +216,7 @@ fn judge(differences: u64, exit: Option<u8>) -> Result<(), Failure> {
         exit @ 1.. if differences > 0 => Err(Failure {
             exit,
             ..Failure::new(
-                "the target differs from the source: let `sync` catch up, and correct any items that it names as refused; if differences stay, run it with --copy-again",
+                "the target differs from the source: let `sync` catch up, and correct any items that it names as refused; if differences stay, and the source is the primary, run it with --copy-again",
             )
         }),
         _ => Ok(()),

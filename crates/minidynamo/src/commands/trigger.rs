@@ -208,7 +208,8 @@ async fn list(table: Option<&str>, context: &Context) -> Result<(), Failure> {
 
 async fn set_enabled(uuid: &str, is_enabled: bool, context: &Context) -> Result<(), Failure> {
     let request = json!({"UUID": uuid, "Enabled": is_enabled});
-    let updated = call(context, "UpdateEventSourceMapping", &request).await?;
+    let updated = call(context, "UpdateEventSourceMapping", &request).await;
+    let updated = updated.map_err(advise_on_uuid)?;
     if context.json() {
         output::print(&updated.to_string())?;
     }
@@ -217,7 +218,8 @@ async fn set_enabled(uuid: &str, is_enabled: bool, context: &Context) -> Result<
 
 async fn delete(uuid: &str, is_confirmed: bool, context: &Context) -> Result<(), Failure> {
     let request = json!({"UUID": uuid});
-    let found = status_of(&call(context, "GetEventSourceMapping", &request).await?);
+    let found = call(context, "GetEventSourceMapping", &request).await;
+    let found = status_of(&found.map_err(advise_on_uuid)?);
     let question = format!(
         "Delete trigger {} of table {}?",
         found.function, found.table
@@ -230,6 +232,17 @@ async fn delete(uuid: &str, is_confirmed: bool, context: &Context) -> Result<(),
         output::print(&deleted.to_string())?;
     }
     Ok(())
+}
+
+fn advise_on_uuid(failure: Failure) -> Failure {
+    if failure
+        .message
+        .ends_with(&triggers::Error::not_found().message)
+    {
+        failure.with_advice("`minidynamo trigger list` shows the UUIDs")
+    } else {
+        failure
+    }
 }
 
 /// What a mapping says about its trigger. `status` knows more, but needs the right `operator`.

@@ -252,6 +252,8 @@ async fn a_trigger_follows_splits_to_the_end_of_its_stream() {
             it.gaps == 0 && it.is_failing
         })
         .await;
+    let list = stage.call("ListEventSourceMappings", json!({})).await;
+    assert!(list.to_string().contains("PROBLEM"), "{list}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

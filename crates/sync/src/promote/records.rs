@@ -16,6 +16,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::description::Description;
 use crate::directory::{Directory, Folder};
 use crate::shared::Shared;
 use crate::side::Side;
@@ -81,6 +82,29 @@ pub(super) async fn apply(
             path.display()
         ))
     })
+}
+
+/// Refuses the directory's source in place of its target. A former standby has no owner either, so
+/// this would pass for a repeated promotion.
+pub(super) fn check_site<'a>(
+    target: &Side,
+    path: &Path,
+    tables: impl Iterator<Item = &'a Description>,
+) -> Result<(), Error> {
+    let directory = Directory::inspect(path, target.context().offload);
+    let folders = directory.and_then(|it| it.tables()).unwrap_or_default();
+    let states = folders.iter().filter_map(|it| State::read(it).ok());
+    let states = states.filter(|it| it.identities.source != it.identities.target);
+    let sources: BTreeSet<_> = states.map(|it| (it.table, it.identities.source)).collect();
+    for table in tables {
+        if sources.contains(&(table.name.clone(), table.identity())) {
+            return Err(Error::Unfit(format!(
+                "{target} is the source of {}, not its target: check --to or --router",
+                path.display()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The tables that have failed, each with the id of the directory. The target may have been down

@@ -3,7 +3,7 @@
 use sync::Error;
 
 use crate::mock::{Kind, Trouble, throttled};
-use crate::sites::{ITEMS, Run, Sites, TABLE, between, everywhere, item};
+use crate::sites::{Flag, ITEMS, Run, Sites, TABLE, between, everywhere, item};
 use crate::standby::{OTHER, add, with_all};
 use crate::time::{MINUTE, SECOND, now, paused, sleep};
 
@@ -220,5 +220,18 @@ fn a_promotion_warns_of_records_that_came_too_late() {
         let (promoted, ()) = tokio::join!(sites.promote_with_state(false), writer);
         promoted.unwrap();
         assert_eq!(sites.lines_with("stay unapplied"), 1);
+    });
+}
+
+#[test]
+fn a_promotion_at_the_directorys_source_is_refused() {
+    between(&[Kind::Ours], async |sites| {
+        sites.catch_up(&[]).await;
+        sites.promote(false).await.unwrap();
+        let mut back = Sites::of(&sites.target, &sites.source);
+        back.catch_up(&[Flag::Adopt]).await;
+        back.target = back.source.clone();
+        let refused = back.promote_with_state(false).await.unwrap_err();
+        assert!(refused.to_string().contains("is the source"), "{refused}");
     });
 }

@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::triggers::{Destination, Error, Exception, Mapping, Settings};
+use ::triggers::{Destination, Error, Exception, LastResult, Mapping, Settings};
 use api::Reason;
 use bytes::Bytes;
 use coordination::records::encode_body;
@@ -44,7 +44,11 @@ impl Catalog<'_> {
             settings: trigger.settings.clone(),
             modified_millis: trigger.modified_millis,
             is_deleted: false,
-            last_result: report.map(|it| it.health.last_result).unwrap_or_default(),
+            // Lambda's answer has no other member for a trigger that is held up.
+            last_result: match report.map(|it| &it.health) {
+                Some(health) if health.is_failing => LastResult::Failed,
+                health => health.map(|it| it.last_result).unwrap_or_default(),
+            },
             lag_seconds: report.map(|it| it.lag(self.admin.now_millis()).as_secs()),
             last_error: report.and_then(|it| it.health.last_error.clone()),
             dropped_batches: report.map(|it| it.health.dropped_batches),
