@@ -100,6 +100,7 @@ impl Splits {
             last_hash: record.hashes.1,
             version: record.version,
             nodes: record.voters.iter().map(|node| node.0).collect(),
+            changing: None,
         };
         self.extents.write().insert(shard, extent);
     }

@@ -340,6 +340,12 @@ catalogue! {
         needs: "a slow applier, and a replica that is replaced on the same node",
         caught_by: Test("datanode"),
     }
+    ListedWithOnlyVoters "listed-with-only-voters" {
+        mistake: "A router lists a shard without the member that is joining or leaving it.",
+        violates: "no member of a group is destroyed",
+        needs: "a record from before a split that is restored while a replica of a child moves",
+        caught_by: Test("router"),
+    }
     ListedWithoutLeader "listed-without-leader" {
         mistake: "A router lists the children of a split as soon as one node has them.",
         violates: "a listed shard has had a majority",

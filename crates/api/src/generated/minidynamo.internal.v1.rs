@@ -577,7 +577,7 @@ pub struct ReplicaStatus {
     pub retired_at: ::core::option::Option<u64>,
 }
 /// A shard's row, as far as a replica knows it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Extent {
     #[prost(fixed64, tag = "1")]
     pub first_hash: u64,
@@ -589,6 +589,9 @@ pub struct Extent {
     pub version: u64,
     #[prost(fixed64, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<u64>,
+    /// That configuration, if it has a learner or outgoing voters.
+    #[prost(message, optional, tag = "5")]
+    pub changing: ::core::option::Option<Configuration>,
 }
 /// See `model::Cut`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -175,7 +175,10 @@ impl Service {
         let (shard, splits) = (status.shard, self.readers.splits());
         let mut extent = splits.extent(shard);
         if let Some((extent, committed)) = extent.as_mut().zip(status.committed.take()) {
-            (extent.version, extent.nodes) = committed;
+            extent.version = committed.version;
+            extent.nodes = committed.voters.iter().map(|voter| voter.node).collect();
+            extent.changing =
+                (!committed.is_stable()).then(|| crate::wire::encode_configuration(committed));
         }
         Wire {
             sealed: self.readers.sealed(shard),

@@ -195,12 +195,7 @@ impl Group {
                 seal_in_log: group.quarantined && has_seal_to_apply(&group.replica),
                 removed: group.removed,
                 is_retired: group.is_retired,
-                committed: Some(group.replica.committed_membership()).map(|it| {
-                    (
-                        it.version,
-                        it.voters.iter().map(|voter| voter.node).collect(),
-                    )
-                }),
+                committed: Some(group.replica.committed_membership().clone()),
                 membership: if group.is_leader() {
                     Some(group.replica.committed_membership().clone())
                 } else {

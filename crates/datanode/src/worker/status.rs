@@ -46,8 +46,8 @@ pub struct ReplicaStatus {
     /// If it leads: the members of the group, as far as they are committed. Otherwise the latest
     /// ones, but only while they are changing.
     pub membership: Option<Membership>,
-    /// The version of the latest committed configuration, and the nodes of its voters.
-    pub committed: Option<(u64, Vec<u64>)>,
+    /// The latest configuration that it knows to be committed.
+    pub committed: Option<Membership>,
     /// Whether the shard was split.
     pub is_retired: bool,
 }

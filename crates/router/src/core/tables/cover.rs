@@ -46,13 +46,19 @@ impl Found {
         let extent = replica.extent.as_ref().filter(|it| !it.nodes.is_empty())?;
         let (first, last) = (extent.first_hash, extent.last_hash);
         let nodes = extent.nodes.iter().copied().map(NodeId).collect();
+        let shard = Shard {
+            version: extent.version,
+            ..Shard::new(replica.shard, HashRange { first, last }, nodes)
+        };
+        // A node destroys its replica if a later row does not name it. So a row needs every member.
+        let changing = extent.changing.as_ref();
         Some(Self {
             node,
             works: replica.state() != ReplicaState::Stopped,
             state: Some(replica.state()),
-            shard: Shard {
-                version: extent.version,
-                ..Shard::new(replica.shard, HashRange { first, last }, nodes)
+            shard: match changing.filter(|_| !mutant!(ListedWithOnlyVoters)) {
+                Some(group) => placed(&shard, group),
+                None => shard,
             },
         })
     }
@@ -71,7 +77,9 @@ pub(super) fn candidates(found: impl IntoIterator<Item = Found>) -> Vec<Candidat
         shards.entry(one.shard.number).or_default().push(one);
     }
     let candidate = |found: &Vec<Found>| {
-        let latest = found.iter().max_by_key(|one| one.shard.version)?;
+        // Nodes of an older release report only the voters.
+        let knowledge = |one: &&Found| (one.shard.version, one.shard.incoming.is_some());
+        let latest = found.iter().max_by_key(knowledge)?;
         Some(Candidate {
             shard: latest.shard.clone(),
             obstacle: obstacle(&latest.shard, found),
@@ -275,6 +283,7 @@ pub(super) fn before_recovery(
 
 #[cfg(test)]
 mod tests {
+    use api::internal::{Configuration, Member};
     use model::limits::MAX_SHARDS;
 
     use super::*;
@@ -322,6 +331,43 @@ mod tests {
         world.host(&four[3], &[1]);
         let table = updated(&world.table, &world.answers).unwrap();
         assert_eq!((table.shards, table.former), (four, [NodeId(3)].into()));
+    }
+
+    #[test]
+    fn a_shard_that_is_listed_during_a_move_names_every_member() {
+        let members = |nodes: &[u64]| {
+            nodes
+                .iter()
+                .map(|&node| Member {
+                    replica: node,
+                    node,
+                })
+                .collect()
+        };
+        let learning = Configuration {
+            voters: members(&[1, 2, 3]),
+            learner: Some(Member {
+                replica: 4,
+                node: 4,
+            }),
+            ..Configuration::default()
+        };
+        let joint = Configuration {
+            voters: members(&[1, 2, 4]),
+            outgoing: members(&[1, 2, 3]),
+            ..Configuration::default()
+        };
+        for group in [learning, joint] {
+            let (mut world, _, [mut lower, upper], _) = family();
+            lower.nodes = group.voters.iter().map(|it| NodeId(it.node)).collect();
+            world.host(&lower, &[1, 2]);
+            world.host(&upper, &[1, 2, 3]);
+            for node in [1, 2] {
+                let extent = world.replica(lower.number, node).extent.as_mut().unwrap();
+                extent.changing = Some(group.clone());
+            }
+            assert_eq!(rows(&world).unwrap()[0].holders(), [1, 2, 3, 4].map(NodeId));
+        }
     }
 
     #[test]
@@ -387,6 +433,10 @@ mod tests {
         assert!(is_noticed(
             Mutant::ListedWithoutLeader,
             children_are_listed_when_both_have_a_leader
+        ));
+        assert!(is_noticed(
+            Mutant::ListedWithOnlyVoters,
+            a_shard_that_is_listed_during_a_move_names_every_member
         ));
         assert!(is_noticed(
             Mutant::RecoversAGrandparent,

@@ -59,6 +59,7 @@ impl World {
                     last_hash: shard.range.last,
                     version: shard.version,
                     nodes: voters.clone(),
+                    changing: None,
                 }),
                 ..ReplicaStatus::default()
             };
