@@ -12,7 +12,7 @@ use std::sync::Arc;
 use model::ClusterId;
 use storage::Fault;
 use storage::disk::{Disk, MemoryDisk, RealDisk, Space};
-use storage::state::{FjallOptions, FjallStore, MemoryStore, StateStore, StoreError};
+use storage::state::{LsmOptions, LsmStore, MemoryStore, StateStore, StoreError};
 
 /// A lock on a directory. The directory stays locked until all clones are dropped, so every part
 /// that writes to it holds one.
@@ -149,16 +149,16 @@ impl DataDirError {
     }
 }
 
-/// The machine's file system, with a [`FjallStore`] on it.
+/// The machine's file system, with a [`LsmStore`] on it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RealStorage;
 
-fn open_fjall(dir: &Path, mut options: FjallOptions) -> Result<Arc<dyn StateStore>, StoreError> {
+fn open_lsm(dir: &Path, mut options: LsmOptions) -> Result<Arc<dyn StateStore>, StoreError> {
     // The directory itself may not exist yet.
     if let Ok(space) = RealDisk.space(dir.parent().unwrap_or(dir)) {
         options.fit(space.total);
     }
-    Ok(Arc::new(FjallStore::open(dir, &options)?))
+    Ok(Arc::new(LsmStore::open(dir, &options)?))
 }
 
 impl Storage for RealStorage {
@@ -167,7 +167,7 @@ impl Storage for RealStorage {
     }
 
     fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
-        open_fjall(dir, FjallOptions::default())
+        open_lsm(dir, LsmOptions::default())
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {
@@ -222,16 +222,16 @@ impl Storage for RealStorage {
 
 /// [`RealStorage`] with other limits for the store's memory.
 #[derive(Debug, Clone)]
-pub struct SizedStorage(FjallOptions);
+pub struct SizedStorage(LsmOptions);
 
 impl SizedStorage {
     /// The store takes a few MiB, for small databases.
     pub fn small() -> Self {
-        Self(FjallOptions {
+        Self(LsmOptions {
             cache_bytes: 2 << 20,
             recent_bytes: 2 << 20,
             memtable_bytes: 1 << 20,
-            ..FjallOptions::default()
+            ..LsmOptions::default()
         })
     }
 
@@ -239,9 +239,9 @@ impl SizedStorage {
     /// system also keeps blocks. Large caches come with larger memtables, with which compactions
     /// rewrite the same data less often.
     pub fn with_caches(bytes: u64) -> Self {
-        let defaults = FjallOptions::default();
+        let defaults = LsmOptions::default();
         let memtable_bytes = (bytes / 16).clamp(defaults.memtable_bytes, 64 << 20);
-        Self(FjallOptions {
+        Self(LsmOptions {
             cache_bytes: bytes / 5,
             recent_bytes: bytes / 5 * 4,
             memtable_bytes,
@@ -257,7 +257,7 @@ impl Storage for SizedStorage {
     }
 
     fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
-        open_fjall(dir, self.0.clone())
+        open_lsm(dir, self.0.clone())
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {

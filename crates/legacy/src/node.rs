@@ -8,7 +8,7 @@ use model::{NodeId, ShardId};
 use storage::disk::RealDisk;
 use storage::keys;
 use storage::log::{Log, LogOptions, Read, RecoveredGroup};
-use storage::state::{FjallOptions, FjallStore, StateStore};
+use storage::state::{LsmOptions, LsmStore, StateStore};
 
 use crate::Error;
 use crate::records::{CommandBatch, Record as _, ReplicaRecord, ShardMeta};
@@ -48,7 +48,7 @@ impl Node {
             ..LogOptions::default()
         };
         let (log, groups) = Log::open(Arc::new(RealDisk), &copy.join("log"), options)?;
-        let store = FjallStore::open(&copy.join("store"), &FjallOptions::default())?;
+        let store = LsmStore::open(&copy.join("store"), &LsmOptions::default())?;
         let mut records = Vec::new();
         for entry in store.view().scan(&keys::replicas()) {
             let (key, value) = entry?;

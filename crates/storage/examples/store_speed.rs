@@ -22,7 +22,7 @@ use rand::{RngExt, SeedableRng};
 use storage::keys::{self, Key};
 use storage::meta::{Remembered, RequestBlock, ShardMeta};
 use storage::snapshot::{create_shard, destroy_shard, verify_shard};
-use storage::state::{Batch, FjallOptions, FjallStore, StateStore};
+use storage::state::{Batch, LsmOptions, LsmStore, StateStore};
 
 const SHARDS: u32 = 12;
 const VALUE_BYTES: usize = 256;
@@ -44,9 +44,9 @@ fn main() {
     }
     let temporary = tempfile::tempdir().unwrap();
     let dir = dir.unwrap_or_else(|| temporary.path().to_owned());
-    let options = FjallOptions::default();
+    let options = LsmOptions::default();
     println!("{options:?}");
-    let store = FjallStore::open(&dir, &options).unwrap();
+    let store = LsmStore::open(&dir, &options).unwrap();
     let mut load = Load::new(&store);
 
     let mut pauses = Vec::new();
@@ -104,13 +104,13 @@ fn main() {
     usage(&store);
     drop(store);
     let start = Instant::now();
-    let store = FjallStore::open(&dir, &options).unwrap();
+    let store = LsmStore::open(&dir, &options).unwrap();
     println!("open again: {:?}", start.elapsed());
     usage(&store);
 }
 
 /// Overwrites items at a fixed rate, with a persist every second.
-fn paced(store: &FjallStore, load: &mut Load, items: u64) {
+fn paced(store: &LsmStore, load: &mut Load, items: u64) {
     let stop = AtomicBool::new(false);
     let mut random = SmallRng::seed_from_u64(3);
     let mut pauses = Vec::new();
@@ -169,7 +169,7 @@ struct Load {
 }
 
 impl Load {
-    fn new(store: &FjallStore) -> Self {
+    fn new(store: &LsmStore) -> Self {
         let meta = ShardMeta::new(vec![NodeId(1), NodeId(2), NodeId(3)]);
         let mut batch = Batch::new();
         for index in 0..u64::from(SHARDS) {
@@ -250,7 +250,7 @@ fn report(what: &str, count: u64, elapsed: Duration, pauses: &mut [Duration]) {
     println!();
 }
 
-fn usage(store: &FjallStore) {
+fn usage(store: &LsmStore) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let field = |name: &str| {
         let line = status.lines().find(|line| line.starts_with(name));

@@ -19,7 +19,7 @@
 //! purged ≤ persisted ≤ applied ≤ committed ≤ last
 //! ```
 //!
-//! Two stores implement this contract. [`FjallStore`] stores data on disk. [`MemoryStore`] is its
+//! Two stores implement this contract. [`LsmStore`] stores data on disk. [`MemoryStore`] is its
 //! model for the simulation, and can drop all unpersisted data. The same conformance suite
 //! (`testing`, behind the cargo feature of that name) tests both.
 //!
@@ -30,9 +30,10 @@
 //! * While a view exists, the store keeps everything that is written in memory, and frees no disk
 //!   space. So drop views at once. For a long read, keep only the [`Scan`].
 
+mod activity;
 mod delete;
 mod error;
-pub mod fjall;
+pub mod lsm;
 mod memory;
 
 use std::collections::BTreeMap;
@@ -41,9 +42,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use activity::{Activity, LOOKUP_BOUNDS_MICROS};
 pub use delete::{DELETE_CHUNK, RangeDeletion, delete_range};
 pub use error::StoreError;
-pub use fjall::{FjallOptions, FjallStore};
+pub use lsm::{LsmOptions, LsmStore};
 pub use memory::MemoryStore;
 
 use crate::keys::KeyRange;
@@ -69,6 +71,16 @@ pub trait StateStore: Send + Sync + 'static {
     fn get_cached(&self, _key: &[u8]) -> Option<Bytes> {
         None
     }
+
+    /// Whether look-ups wait for the disk so often that [`read_ahead`](StateStore::read_ahead) pays.
+    /// Cheap, and never waits.
+    fn has_slow_reads(&self) -> bool {
+        false
+    }
+
+    /// Looks many keys up at once, so that gets soon afterwards find them in the caches. Returns
+    /// when that is done, or the caches are full. Errors are left to those gets.
+    fn read_ahead(&self, _keys: Vec<Bytes>) {}
 
     /// Applies a batch atomically: after an error or a crash, either all of it is applied or none.
     ///
@@ -134,6 +146,11 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// The space that the store uses.
     fn stats(&self) -> StoreStats;
+
+    /// What the store has done since it was opened. Cheap, but it may wait for a few syncs.
+    fn activity(&self) -> Activity {
+        Activity::default()
+    }
 }
 
 /// An immutable state of a store, see [`StateStore::view`].

@@ -39,7 +39,7 @@ use parking_lot::Mutex;
 pub use cases::*;
 
 use crate::state::{
-    Batch, FjallOptions, FjallStore, MemoryStore, StateStore, StateView, StoreError, StoreStats,
+    Batch, LsmOptions, LsmStore, MemoryStore, StateStore, StateView, StoreError, StoreStats,
 };
 
 /// A disk with at most one open store on it.
@@ -106,13 +106,13 @@ impl StoreHost for MemoryHost {
     }
 }
 
-/// A host of [`FjallStore`] in a temporary directory, which is removed when the host is dropped.
-pub struct FjallHost {
+/// A host of [`LsmStore`] in a temporary directory, which is removed when the host is dropped.
+pub struct LsmHost {
     dir: tempfile::TempDir,
-    store: Option<Arc<FjallStore>>,
+    store: Option<Arc<LsmStore>>,
 }
 
-impl FjallHost {
+impl LsmHost {
     /// An empty directory.
     pub fn new() -> Self {
         Self {
@@ -122,16 +122,16 @@ impl FjallHost {
     }
 }
 
-impl Default for FjallHost {
+impl Default for LsmHost {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl StoreHost for FjallHost {
+impl StoreHost for LsmHost {
     fn open(&mut self) -> Arc<dyn StateStore> {
-        let options = FjallOptions::small();
-        let store = Arc::new(FjallStore::open(self.dir.path(), &options).unwrap());
+        let options = LsmOptions::small();
+        let store = Arc::new(LsmStore::open(self.dir.path(), &options).unwrap());
         self.store = Some(Arc::clone(&store));
         store
     }

@@ -9,7 +9,7 @@ use raft::Entry;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use shard::{StateMachine, testing};
-use storage::state::{FjallOptions, FjallStore, MemoryStore, StateStore};
+use storage::state::{LsmOptions, LsmStore, MemoryStore, StateStore};
 use tempfile::TempDir;
 
 /// The number of items before a measurement, 20 MB in total. That is more than the store on disk
@@ -34,7 +34,7 @@ pub(crate) trait Kind {
 pub(crate) struct Memory;
 
 /// The store of a data node, with its defaults.
-pub(crate) struct Fjall;
+pub(crate) struct Lsm;
 
 impl Kind for Memory {
     fn open(_: &TempDir) -> Arc<dyn StateStore> {
@@ -42,10 +42,10 @@ impl Kind for Memory {
     }
 }
 
-impl Kind for Fjall {
+impl Kind for Lsm {
     fn open(directory: &TempDir) -> Arc<dyn StateStore> {
-        let options = FjallOptions::default();
-        Arc::new(FjallStore::open(directory.path(), &options).unwrap())
+        let options = LsmOptions::default();
+        Arc::new(LsmStore::open(directory.path(), &options).unwrap())
     }
 }
 

@@ -30,7 +30,7 @@ use divan::Bencher;
 use divan::counter::ItemsCount;
 use environment::SystemClock;
 
-use fixture::{Fjall, Keys, Kind, Memory, Shard, Source, directory, machine, shard_id};
+use fixture::{Keys, Kind, Lsm, Memory, Shard, Source, directory, machine, shard_id};
 
 fn main() {
     divan::main();
@@ -45,19 +45,19 @@ fn decode(bencher: Bencher<'_, '_>, puts: usize) {
 }
 
 /// One entry with this many puts to new keys.
-#[divan::bench(types = [Memory, Fjall], args = [1, 6, 64])]
+#[divan::bench(types = [Memory, Lsm], args = [1, 6, 64])]
 fn apply_to_new_keys<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
     apply::<K>(bencher, puts, Keys::New);
 }
 
 /// One entry with this many puts to existing keys.
-#[divan::bench(types = [Memory, Fjall], args = [1, 6, 64])]
+#[divan::bench(types = [Memory, Lsm], args = [1, 6, 64])]
 fn apply_to_existing_keys<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
     apply::<K>(bencher, puts, Keys::Existing);
 }
 
 /// One entry with this many puts to a few keys that are written all the time.
-#[divan::bench(types = [Memory, Fjall], args = [1, 6, 64])]
+#[divan::bench(types = [Memory, Lsm], args = [1, 6, 64])]
 fn apply_to_recent_keys<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
     apply::<K>(bencher, puts, Keys::Recent);
 }
@@ -75,7 +75,7 @@ fn apply<K: Kind>(bencher: Bencher<'_, '_>, puts: usize, keys: Keys) {
 
 /// The first half of applying, with existing keys: decodes the entry, looks up the old items and
 /// creates the batch.
-#[divan::bench(types = [Memory, Fjall], args = [1, 6, 64], sample_size = 1)]
+#[divan::bench(types = [Memory, Lsm], args = [1, 6, 64], sample_size = 1)]
 fn stage<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
     let shard = RefCell::new(Shard::new::<K>());
     let staged = RefCell::new(None);
@@ -97,7 +97,7 @@ fn stage<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
 
 /// The second half of applying: writes an entry's batch to the store. Each batch contains the
 /// items, the shard's metadata and the remembered requests.
-#[divan::bench(types = [Memory, Fjall], args = [1, 6, 64], sample_size = 1)]
+#[divan::bench(types = [Memory, Lsm], args = [1, 6, 64], sample_size = 1)]
 fn write<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
     let shard = RefCell::new(Shard::new::<K>());
     let store = Arc::clone(&shard.borrow().store);
@@ -119,19 +119,19 @@ fn write<K: Kind>(bencher: Bencher<'_, '_>, puts: usize) {
 }
 
 /// Looks up an existing item, like an eventual get.
-#[divan::bench(types = [Memory, Fjall])]
+#[divan::bench(types = [Memory, Lsm])]
 fn look_up_existing<K: Kind>(bencher: Bencher<'_, '_>) {
     look_up::<K>(bencher, Keys::Existing);
 }
 
 /// Looks up one of the items that were written last.
-#[divan::bench(types = [Memory, Fjall])]
+#[divan::bench(types = [Memory, Lsm])]
 fn look_up_recent<K: Kind>(bencher: Bencher<'_, '_>) {
     look_up::<K>(bencher, Keys::Recent);
 }
 
 /// Looks up an item that does not exist.
-#[divan::bench(types = [Memory, Fjall])]
+#[divan::bench(types = [Memory, Lsm])]
 fn look_up_absent<K: Kind>(bencher: Bencher<'_, '_>) {
     look_up::<K>(bencher, Keys::New);
 }
@@ -147,7 +147,7 @@ fn look_up<K: Kind>(bencher: Bencher<'_, '_>, keys: Keys) {
 
 /// One run of an applier if this many groups each have an entry with six puts to new keys. It
 /// writes to the store once.
-#[divan::bench(types = [Memory, Fjall], args = [1, 12])]
+#[divan::bench(types = [Memory, Lsm], args = [1, 12])]
 fn applier<K: Kind>(bencher: Bencher<'_, '_>, groups: u32) {
     const PUTS: usize = 6;
     let directory = directory();

@@ -10,7 +10,7 @@ use coordination::tree::Node;
 use coordination::{ANY_VERSION, registry};
 use storage::keys;
 use storage::meta::ReplicaRecord;
-use storage::state::{Batch, FjallOptions, FjallStore, StateStore as _};
+use storage::state::{Batch, LsmOptions, LsmStore, StateStore as _};
 
 use crate::support::{
     Cluster, ClusterOptions, Scale, Shards as _, Workload, WorkloadOptions, assert_nothing_left,
@@ -179,7 +179,7 @@ async fn a_new_node_gets_its_share_of_replicas_and_leaders_under_load() {
 /// Marks the replicas of a stopped node as damaged, as the node itself does when their content
 /// differs from that of the others.
 fn condemn_all(data_dir: &Path) {
-    let store = FjallStore::open(&data_dir.join("store"), &FjallOptions::default()).unwrap();
+    let store = LsmStore::open(&data_dir.join("store"), &LsmOptions::default()).unwrap();
     let view = store.view();
     let mut batch = Batch::new();
     for entry in view.scan(&keys::replicas()) {

@@ -1,7 +1,7 @@
 //! The state is a function of the log.
 
 use proptest::prelude::*;
-use storage::state::{FjallOptions, FjallStore};
+use storage::state::{LsmOptions, LsmStore};
 
 use super::*;
 
@@ -216,7 +216,7 @@ fn the_same_log_makes_the_same_bytes_on_disk_as_in_memory() {
 
     let dir = tempfile::tempdir().unwrap();
     let open = || -> Arc<dyn StateStore> {
-        Arc::new(FjallStore::open(dir.path(), &FjallOptions::default()).unwrap())
+        Arc::new(LsmStore::open(dir.path(), &LsmOptions::default()).unwrap())
     };
     let store = open();
     let mut machine =

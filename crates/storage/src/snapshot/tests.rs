@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::keys::{self, Key};
 use crate::meta::{PreparedRecord, Remembered, RequestBlock, ShardMeta};
-use crate::state::{Batch, FjallOptions, FjallStore, MemoryStore, StateStore, StateView};
+use crate::state::{Batch, LsmOptions, LsmStore, MemoryStore, StateStore, StateView};
 use crate::testing::DyingStore;
 
 const SHARD: ShardId = ShardId {
@@ -724,7 +724,7 @@ fn damaged_pointers_and_metas_are_named() {
 #[test]
 fn a_snapshot_goes_from_disk_to_disk() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let open = |n: usize| FjallStore::open(dirs[n].path(), &FjallOptions::small()).unwrap();
+    let open = |n: usize| LsmStore::open(dirs[n].path(), &LsmOptions::small()).unwrap();
     let (from, to) = (open(0), Arc::new(open(1)));
     apply(&from, SHARD, 1..=120);
     apply(&*to, SHARD, 1..=60);

@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::testing::{FjallHost, MemoryHost};
+use crate::testing::{LsmHost, MemoryHost};
 
 mod memory_store {
     crate::state_store_suite!(super::MemoryHost::new);
 }
 
-mod fjall_store {
-    crate::state_store_suite!(super::FjallHost::new);
+mod lsm_store {
+    crate::state_store_suite!(super::LsmHost::new);
 }
 
 fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Batch {
@@ -20,8 +20,8 @@ fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Batch {
     batch
 }
 
-fn open(dir: &Path) -> Result<FjallStore, StoreError> {
-    FjallStore::open(dir, &FjallOptions::default())
+fn open(dir: &Path) -> Result<LsmStore, StoreError> {
+    LsmStore::open(dir, &LsmOptions::default())
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_failed_persist_on_disk_is_final_too() {
 #[test]
 fn files_that_were_compacted_away_are_let_go() {
     let dir = tempfile::tempdir().unwrap();
-    let store = FjallStore::open(dir.path(), &FjallOptions::small()).unwrap();
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
     let held = || {
         let targets = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
         let paths = targets.filter_map(|fd| std::fs::read_link(fd.path()).ok());
@@ -351,7 +351,7 @@ fn large_tables(store: &Path) -> Vec<PathBuf> {
 #[test]
 fn a_flipped_bit_in_a_table_is_damage_and_never_served() {
     let dir = tempfile::tempdir().unwrap();
-    let store = FjallStore::open(dir.path(), &FjallOptions::small()).unwrap();
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
     let key = |n: u32| format!("key {n:05}");
     // Tables are written in the background, at an unpredictable time.
     let deadline = Instant::now() + Duration::from_secs(30);
@@ -370,7 +370,7 @@ fn a_flipped_bit_in_a_table_is_damage_and_never_served() {
         // The middle of a table contains data blocks.
         file.write_all_at(&[0xa5; 16], len / 2).unwrap();
     }
-    let store = FjallStore::open(dir.path(), &FjallOptions::small()).unwrap();
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
     let read: Vec<_> = (0..keys).map(|n| store.get(key(n).as_bytes())).collect();
     let damaged = read
         .iter()

@@ -16,7 +16,7 @@ use model::{Item, Key as ItemKey, Lsn, NodeId, ShardId, TableId, Timestamp};
 use storage::keys::{self, Key};
 use storage::meta::ShardMeta;
 use storage::snapshot::{create_shard, load_meta, verify_shard};
-use storage::state::{Batch, FjallOptions, FjallStore, StateStore};
+use storage::state::{Batch, LsmOptions, LsmStore, StateStore};
 
 const DIR: &str = "STORAGE_TEST_SIGKILL_DIR";
 const SHARD: ShardId = ShardId {
@@ -60,7 +60,7 @@ fn applied_index_and_data_are_one_atomic_write_sigkill_under_load() {
 }
 
 fn check(dir: &Path) -> u64 {
-    let store = FjallStore::open(dir, &FjallOptions::small()).unwrap();
+    let store = LsmStore::open(dir, &LsmOptions::small()).unwrap();
     let view = store.view();
     let verified = verify_shard(view.clone(), SHARD).unwrap();
     assert!(verified.agrees(), "{verified:?}");
@@ -100,7 +100,7 @@ impl Drop for Running {
 #[ignore = "the child process of the test above"]
 fn child() {
     let dir = std::env::var_os(DIR).expect("only for the test above");
-    let store = FjallStore::open(Path::new(&dir), &FjallOptions::small()).unwrap();
+    let store = LsmStore::open(Path::new(&dir), &LsmOptions::small()).unwrap();
     let (generation, mut meta) = load_meta(&*store.view(), SHARD)
         .unwrap()
         .unwrap_or_else(|| {

@@ -20,7 +20,7 @@ use storage::keys::{self, Key};
 use storage::log::{Log, LogOptions};
 use storage::meta::{ReplicaRecord, ReplicaState};
 use storage::snapshot::stored_shards;
-use storage::state::{FjallOptions, FjallStore, StateStore};
+use storage::state::{LsmOptions, LsmStore, StateStore};
 
 use super::{Cluster, eventually};
 
@@ -49,7 +49,7 @@ impl OnDisk {
         let known = known.map(str::to_owned);
         assert_eq!(files, known.into(), "{}", data_dir.display());
 
-        let store = FjallStore::open(&data_dir.join("store"), &FjallOptions::default()).unwrap();
+        let store = LsmStore::open(&data_dir.join("store"), &LsmOptions::default()).unwrap();
         let view = store.view();
         let records = view.scan(&keys::replicas()).map(|entry| {
             let (key, record) = entry.unwrap();

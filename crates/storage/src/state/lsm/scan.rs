@@ -28,18 +28,18 @@ pub(super) struct Shared {
     /// Held while a batch is written.
     pub(super) writing: Mutex<()>,
     pub(super) shortcuts: RwLock<Shortcuts>,
-    /// See [`FjallOptions::slow_step`](super::FjallOptions::slow_step).
+    /// See [`LsmOptions::slow_step`](super::LsmOptions::slow_step).
     pub(super) slow_step: Duration,
 }
 
-pub(super) struct FjallView {
+pub(super) struct LsmView {
     snapshot: Snapshot,
     keyspace: Keyspace,
     /// Weak, so that a view does not keep the store's threads running.
     shared: Weak<Shared>,
 }
 
-impl FjallView {
+impl LsmView {
     pub(super) fn of(shared: &Arc<Shared>) -> Self {
         Self {
             snapshot: shared.database.snapshot(),
@@ -79,7 +79,7 @@ impl FjallView {
     }
 }
 
-impl StateView for FjallView {
+impl StateView for LsmView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.snapshot.get(&self.keyspace, key);
         Ok(value.map_err(|e| error::map("get", e))?.map(Bytes::from))

@@ -30,7 +30,7 @@ use self::compactor::Compactor;
 use self::error::Failure;
 use self::maintenance::Maintenance;
 use self::recent::Recent;
-use self::scan::{FjallView, Shared};
+use self::scan::{LsmView, Shared};
 use super::{Batch, StateStore, StateView, StoreError, StoreStats};
 use crate::disk::{Disk as _, RealDisk};
 use crate::keys::KeyRange;
@@ -67,10 +67,10 @@ const BULK_WAITING_MEMTABLES: usize = 2;
 const BULK_MIN_BYTES_PER_SECOND: f64 = 512.0 * 1024.0;
 const BULK_POLL: Duration = Duration::from_millis(10);
 
-/// Limits of a [`FjallStore`]. With the defaults it uses about 140 MiB of memory for a million
+/// Limits of a [`LsmStore`]. With the defaults it uses about 140 MiB of memory for a million
 /// items of 256 bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FjallOptions {
+pub struct LsmOptions {
     /// Memory for cached blocks, in bytes.
     pub cache_bytes: u64,
     /// Memory for the most recently used items, in bytes.
@@ -101,7 +101,7 @@ pub struct FjallOptions {
     pub slow_step: Duration,
 }
 
-impl Default for FjallOptions {
+impl Default for LsmOptions {
     fn default() -> Self {
         Self {
             cache_bytes: 8 << 20,
@@ -118,7 +118,7 @@ impl Default for FjallOptions {
     }
 }
 
-impl FjallOptions {
+impl LsmOptions {
     /// Small limits for tests: writes reach tables after a few hundred items.
     #[cfg(any(test, feature = "testing"))]
     pub fn small() -> Self {
@@ -164,7 +164,7 @@ impl FjallOptions {
 ///
 /// Dropping the store syncs the journal and waits for running compactions. A view or a scan that
 /// outlives the store keeps the directory locked.
-pub struct FjallStore {
+pub struct LsmStore {
     /// Dropped first, which stops it. If it ended a memtable after the database's threads have
     /// stopped, the directory would stay locked.
     maintenance: Maintenance,
@@ -180,7 +180,7 @@ pub struct FjallStore {
     failure: Arc<Failure>,
 }
 
-impl FjallStore {
+impl LsmStore {
     /// Opens the store in a directory, which is created if necessary.
     ///
     /// After a crash it contains a prefix of all writes, including at least everything that was
@@ -190,7 +190,7 @@ impl FjallStore {
     ///
     /// Fails with [`StoreError::Locked`] if the directory is already open. The time to open grows
     /// with the size of the journals, which `options` limits.
-    pub fn open(dir: &Path, options: &FjallOptions) -> Result<Self, StoreError> {
+    pub fn open(dir: &Path, options: &LsmOptions) -> Result<Self, StoreError> {
         let (path, kept) = (dir.to_owned(), options.keep_free_bytes);
         // If the free space is unknown, assume that there is enough.
         let room = move || {
@@ -200,7 +200,7 @@ impl FjallStore {
         Self::open_with(dir, options, Arc::new(room))
     }
 
-    fn open_with(dir: &Path, options: &FjallOptions, room: Gauge) -> Result<Self, StoreError> {
+    fn open_with(dir: &Path, options: &LsmOptions, room: Gauge) -> Result<Self, StoreError> {
         journal::check(dir)?;
         let brake = Brake::new(room);
         Compactor::prepare(dir, &brake);
@@ -237,7 +237,7 @@ impl FjallStore {
     /// error.
     fn open_database(
         dir: &Path,
-        options: &FjallOptions,
+        options: &LsmOptions,
         brake: &Brake,
     ) -> Result<(Database, Keyspace), fjall::Error> {
         std::panic::catch_unwind(|| {
@@ -286,7 +286,7 @@ impl FjallStore {
     }
 }
 
-impl StateStore for FjallStore {
+impl StateStore for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         if let Some(value) = self.recent.get(key) {
             return Ok(Some(value));
@@ -356,7 +356,7 @@ impl StateStore for FjallStore {
     }
 
     fn view(&self) -> Arc<dyn StateView> {
-        Arc::new(FjallView::of(&self.shared))
+        Arc::new(LsmView::of(&self.shared))
     }
 
     /// When a flush or a compaction ends, fjall makes everything visible that is in the memtable.
@@ -455,7 +455,7 @@ mod tests {
     #[test]
     fn a_scan_does_not_keep_what_is_written_after_its_view() {
         let dir = tempfile::tempdir().unwrap();
-        let store = FjallStore::open(dir.path(), &FjallOptions::small()).unwrap();
+        let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
         let write = |value: u8| {
             let mut batch = Batch::new();
             batch.put("key", vec![value]);
@@ -481,12 +481,12 @@ mod tests {
     #[test]
     fn a_get_reads_little_although_the_filter_of_its_table_is_larger_than_the_cache() {
         let dir = tempfile::tempdir().unwrap();
-        let options = FjallOptions {
+        let options = LsmOptions {
             cache_bytes: 64 << 10,
             recent_bytes: 0,
-            ..FjallOptions::default()
+            ..LsmOptions::default()
         };
-        let store = FjallStore::open(dir.path(), &options).unwrap();
+        let store = LsmStore::open(dir.path(), &options).unwrap();
         let key = |number: u32| number.reverse_bits().to_be_bytes().to_vec();
         for table in 0..24 {
             let mut batch = Batch::new();
@@ -523,7 +523,7 @@ mod tests {
     #[test]
     fn bulk_writes_slow_down_while_the_store_is_behind() {
         let dir = tempfile::tempdir().unwrap();
-        let store = FjallStore::open(dir.path(), &FjallOptions::default()).unwrap();
+        let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
         let batch = |bytes| {
             let mut batch = Batch::new();
             batch.put("key", vec![0; bytes]);
@@ -545,7 +545,7 @@ mod tests {
     #[test]
     fn many_destroyed_shards_end_the_memtable() {
         let dir = tempfile::tempdir().unwrap();
-        let store = FjallStore::open(dir.path(), &FjallOptions::default()).unwrap();
+        let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
         let mut batch = Batch::new();
         batch.put("key", "value");
         store.write(batch).unwrap();
@@ -559,7 +559,7 @@ mod tests {
     #[test]
     fn a_write_that_waits_for_a_failed_thread_fails() {
         let dir = tempfile::tempdir().unwrap();
-        let store = FjallStore::open(dir.path(), &FjallOptions::default()).unwrap();
+        let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
         let batch = || {
             let mut batch = Batch::new();
             batch.put("key", "value");
@@ -588,11 +588,11 @@ mod tests {
     #[test]
     fn a_destroyed_shard_gives_its_space_back_without_further_writes() {
         let dir = tempfile::tempdir().unwrap();
-        let options = FjallOptions {
+        let options = LsmOptions {
             table_bytes: 256 << 10,
-            ..FjallOptions::small()
+            ..LsmOptions::small()
         };
-        let store = FjallStore::open(dir.path(), &options).unwrap();
+        let store = LsmStore::open(dir.path(), &options).unwrap();
         let key = |number, item: u32| {
             let table = TableId(1);
             let mut key = keys::shard(ShardId { table, number }).start;

@@ -297,14 +297,14 @@ mod tests {
 
     use fjall::AbstractTree as _;
 
-    use crate::state::{Batch, FjallOptions, FjallStore, StateStore};
+    use crate::state::{Batch, LsmOptions, LsmStore, StateStore};
 
-    fn open(dir: &Path, memtable_bytes: u64) -> FjallStore {
-        let options = FjallOptions {
+    fn open(dir: &Path, memtable_bytes: u64) -> LsmStore {
+        let options = LsmOptions {
             memtable_bytes,
-            ..FjallOptions::default()
+            ..LsmOptions::default()
         };
-        FjallStore::open(dir, &options).unwrap()
+        LsmStore::open(dir, &options).unwrap()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
-use crate::state::{Batch, FjallOptions, FjallStore, StateStore};
+use crate::state::{Batch, LsmOptions, LsmStore, StateStore};
 
 fn range(start: u8, end: u8) -> KeyRange {
     vec![start]..vec![end]
@@ -72,7 +72,7 @@ fn a_joined_gap_holds_only_for_the_views_that_both_parts_hold_for() {
 #[test]
 fn a_key_that_is_put_while_its_range_is_watched_stays_out_of_the_gap() {
     let dir = tempfile::tempdir().unwrap();
-    let store = FjallStore::open(dir.path(), &FjallOptions::small()).unwrap();
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
     let (shortcuts, watched) = (&store.shared.shortcuts, range(0, 9));
     let watch = shortcuts.write().watch(&watched).unwrap();
     let mut batch = Batch::new();
@@ -93,11 +93,11 @@ fn a_key_that_is_put_while_its_range_is_watched_stays_out_of_the_gap() {
 fn scans_with_shortcuts_return_what_their_views_have() {
     for seed in 0..30 {
         let dir = tempfile::tempdir().unwrap();
-        let options = FjallOptions {
+        let options = LsmOptions {
             slow_step: Duration::ZERO,
-            ..FjallOptions::small()
+            ..LsmOptions::small()
         };
-        let store = FjallStore::open(dir.path(), &options).unwrap();
+        let store = LsmStore::open(dir.path(), &options).unwrap();
         let mut rng = StdRng::seed_from_u64(seed);
         let mut model = BTreeMap::<Vec<u8>, Bytes>::new();
         let (mut views, mut scans) = (Vec::new(), Vec::new());

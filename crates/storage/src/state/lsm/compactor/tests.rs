@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::super::STARVED_TABLES;
 use super::*;
-use crate::state::{Batch, FjallOptions, FjallStore, StateStore};
+use crate::state::{Batch, LsmOptions, LsmStore, StateStore};
 
 const MIB: u64 = 1 << 20;
 /// Each of these keys has a value of 16 KiB.
@@ -35,13 +35,13 @@ impl Disk {
         disk
     }
 
-    fn open(&self) -> FjallStore {
+    fn open(&self) -> LsmStore {
         let (tables, capacity) = (self.dir.path().join("keyspaces"), self.capacity.clone());
         let room = move || {
             let capacity = capacity.load(Ordering::Relaxed);
             capacity.saturating_sub(disk_use(&tables).0)
         };
-        FjallStore::open_with(self.dir.path(), &FjallOptions::default(), Arc::new(room)).unwrap()
+        LsmStore::open_with(self.dir.path(), &LsmOptions::default(), Arc::new(room)).unwrap()
     }
 
     fn used(&self) -> u64 {
@@ -53,12 +53,12 @@ impl Disk {
     }
 }
 
-fn write_table(store: &FjallStore, batch: Batch) {
+fn write_table(store: &LsmStore, batch: Batch) {
     store.write(batch).unwrap();
     store.keyspace.rotate_memtable_and_wait().unwrap();
 }
 
-fn put_table(store: &FjallStore, table: u8) {
+fn put_table(store: &LsmStore, table: u8) {
     let mut batch = Batch::new();
     for key in 0..KEYS {
         batch.put(vec![key, table], vec![table; 16 << 10]);
@@ -66,15 +66,15 @@ fn put_table(store: &FjallStore, table: u8) {
     write_table(store, batch);
 }
 
-fn waiting(store: &FjallStore) -> usize {
+fn waiting(store: &LsmStore) -> usize {
     store.keyspace.tree.l0_run_count()
 }
 
-fn has_postponed(store: &FjallStore) -> bool {
+fn has_postponed(store: &LsmStore) -> bool {
     store.compactor.as_ref().unwrap().has_postponed()
 }
 
-fn count(store: &FjallStore) -> usize {
+fn count(store: &LsmStore) -> usize {
     let all = store.view().scan(&(vec![0]..vec![255]));
     all.map(Result::unwrap).count()
 }
