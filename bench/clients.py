@@ -33,10 +33,13 @@ class Flood(NamedTuple):
     kind: str
     clients: int
     table: str
-    # For searches: a file with a request on each line.
+    # For searches: a file with a request on each line. For records: a file with a line of random text.
     bodies: str = os.devnull
     # The most requests a second of all clients together. 0: no limit.
     rate: float = 0
+    # For records: the file in which batches note their keys, and from which the other kinds take them.
+    keys: str = os.devnull
+    servers: int = len(DYNAMODB_OF_SERVERS)
 
     def __str__(self) -> str:
         return f"{self.kind} of {self.clients} clients"
@@ -47,6 +50,8 @@ class Served:
     per_second: float = 0
     failed: int = 0
     count: int = 0
+    # At the server where it is highest.
+    p99_millis: float = 0
 
 
 class Sample(NamedTuple):
@@ -59,13 +64,15 @@ class Sample(NamedTuple):
 @contextmanager
 def flooding(flood: Flood) -> Iterator[Served]:
     """Spreads the clients over the servers. The result is complete after the block."""
-    command = ["wrk", "--threads", "1", "--connections", str(flood.clients // len(DYNAMODB_OF_SERVERS))]
+    command = ["wrk", "--threads", "1", "--connections", str(flood.clients // flood.servers)]
+    # wrk leaves answers after the timeout out of its percentiles.
+    command += ["--timeout", "30s"]
     command += ["--duration", "1h", "--script", str(Path(__file__).with_name("flood.lua"))]
     served, senders = Served(), []
     with ExitStack() as processes:
-        for address in DYNAMODB_OF_SERVERS:
+        for address in DYNAMODB_OF_SERVERS[: flood.servers]:
             arguments = [f"http://{address}", "--", flood.kind, flood.table, str(random.getrandbits(31)), flood.bodies]
-            arguments.append(str(flood.rate / len(DYNAMODB_OF_SERVERS)))
+            arguments += [str(flood.rate / flood.servers), flood.keys]
             senders.append(processes.enter_context(started(command + arguments)))
         yield served
         for sender in senders:
@@ -74,10 +81,11 @@ def flooding(flood: Flood) -> Iterator[Served]:
             output = sender.communicate()[0]
             if sender.returncode != 0:
                 sys.exit(f"{flood}: wrk has ended with {sender.returncode}")
-            successes, failures, micros = map(int, output.splitlines()[-1].split())
+            successes, failures, micros, p99_micros = map(int, output.splitlines()[-1].split())
             served.per_second += successes * 1e6 / micros
             served.failed += failures
             served.count += successes
+            served.p99_millis = max(served.p99_millis, p99_micros / 1000)
 
 
 def item(key: str, text_bytes: int = 270) -> dict[str, dict[str, str]]:

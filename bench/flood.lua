@@ -1,4 +1,5 @@
--- The requests of a flood, for wrk. Its arguments are the kind of flood, the table, a seed, a file and a rate.
+-- The requests of a flood, for wrk. Its arguments are the kind of flood, the table, a seed, a file, a rate
+-- and a file of keys. `Flood` in clients.py explains them.
 
 local TEXT_BYTES, LARGE_BYTES = 270, 300000
 -- Gets read the keys from 1 to this. Large puts replace them, so that they don't fill the disk.
@@ -16,20 +17,68 @@ local function new_item() return item(math.random(1e12), TEXT_BYTES) end
 local function on_table(fields) return ('{"TableName":"%s",%s}'):format(table_name, fields) end
 local function get() return on_table(('"Key":{"id":{"S":"%d"}}'):format(math.random(FIXED_KEYS))) end
 
-local function batch()
+local function batch_of(nth_item)
   local writes = {}
-  for number = 1, 25 do writes[number] = ('{"PutRequest":{"Item":%s}}'):format(new_item()) end
+  for number = 1, 25 do writes[number] = '{"PutRequest":{"Item":' .. nth_item(number) .. '}}' end
   return ('{"RequestItems":{"%s":[%s]}}'):format(table_name, table.concat(writes, ","))
 end
+
+-- A record is an item of 1 KB that compresses like real data: random text, and attributes that all records share.
+local RECORD_TEXT_BYTES, RECORD_KEYS = 569, 1e9
+local STATES = { "waiting", "sent", "loaded", "arrived", "cancelled", "accepted", "delayed", "complete" }
+-- A batch writes the 25 keys after a random number, and appends that number to the file of keys.
+local attribute_lists, batch_starts, keys_file = {}, {}, nil
+
+local function prepare_records(keys_path, is_loading)
+  letters = prepared[1]
+  for number = 1, 4096 do
+    local each = {}
+    for leg = 1, 12 do
+      each[leg] = ('"status_of_the_delivery_leg_%d":{"S":"%s"}'):format(leg, STATES[math.random(#STATES)])
+    end
+    attribute_lists[number] = table.concat(each, ",")
+  end
+  if is_loading then
+    keys_file = assert(io.open(keys_path, "a"))
+    -- Several processes append to it.
+    keys_file:setvbuf("line")
+  else
+    for start in io.lines(keys_path) do batch_starts[#batch_starts + 1] = tonumber(start) end
+  end
+end
+
+local function record(key)
+  local from = math.random(#letters - RECORD_TEXT_BYTES)
+  local text = letters:sub(from, from + RECORD_TEXT_BYTES - 1)
+  return ('{"id":{"S":"k%d"},"t":{"S":"%s"},%s}'):format(key, text, attribute_lists[math.random(#attribute_lists)])
+end
+
+local function record_batch()
+  local start = math.random(RECORD_KEYS)
+  keys_file:write(start .. "\n")
+  return batch_of(function(number) return record(start + number) end)
+end
+
+local function loaded_key() return batch_starts[math.random(#batch_starts)] + math.random(25) end
+local function with_loaded_key(fields) return function() return on_table(fields:format(loaded_key())) end end
 
 local KINDS = {
   ["scans"] = { "Scan", function() return on_table('"TotalSegments":16,"Segment":' .. math.random(0, 15)) end },
   ["puts"] = { "PutItem", function() return on_table('"Item":' .. new_item()) end },
-  ["batches"] = { "BatchWriteItem", batch },
+  ["batches"] = { "BatchWriteItem", function() return batch_of(new_item) end },
   ["gets"] = { "GetItem", get },
   ["large puts"] = { "PutItem", function() return on_table('"Item":' .. item(math.random(FIXED_KEYS), LARGE_BYTES)) end },
   ["large gets"] = { "GetItem", get },
   ["searches"] = { "SearchVectors", function() return prepared[math.random(#prepared)] end },
+  ["record batches"] = { "BatchWriteItem", record_batch },
+  ["record puts"] = { "PutItem", function() return on_table('"Item":' .. record(math.random(RECORD_KEYS))) end },
+  ["record overwrites"] = { "PutItem", function() return on_table('"Item":' .. record(loaded_key())) end },
+  ["record gets"] = { "GetItem", with_loaded_key('"Key":{"id":{"S":"k%d"}}') },
+  ["record consistent gets"] = { "GetItem", with_loaded_key('"ConsistentRead":true,"Key":{"id":{"S":"k%d"}}') },
+  ["record queries"] = {
+    "Query", with_loaded_key('"KeyConditionExpression":"id = :id","ExpressionAttributeValues":{":id":{"S":"k%d"}}'),
+  },
+  ["record scans"] = { "Scan", with_loaded_key('"Limit":100,"ExclusiveStartKey":{"id":{"S":"k%d"}}') },
 }
 
 -- Batches with unprocessed items have the status 200, but count as refused. Global, so that `done` can read it.
@@ -59,10 +108,11 @@ function init(arguments)
   local count = arguments[1] == "large puts" and LARGE_BYTES + 50000 or 50000
   for number = 1, count do each[number] = string.char(96 + math.random(26)) end
   letters = table.concat(each)
+  if arguments[1]:find("^record") then prepare_records(arguments[6], make_body == record_batch) end
   wrk.method = "POST"
   wrk.headers["Content-Type"] = "application/x-amz-json-1.0"
   wrk.headers["X-Amz-Target"] = "DynamoDB_20120810." .. kind[1]
-  if make_body == batch then
+  if kind[1] == "BatchWriteItem" then
     response = function(status, _, body)
       if status == 200 and body:find("PutRequest", 1, true) then incomplete = incomplete + 1 end
     end
@@ -74,9 +124,10 @@ function request() return wrk.format(nil, nil, nil, make_body()) end
 local only_thread
 function setup(thread) only_thread = thread end
 
--- The last line of the output: served requests, failed ones, and microseconds.
-function done(summary)
+-- The last line of the output: served requests, failed ones, the duration and the p99, both in microseconds.
+function done(summary, latency)
   local errors = summary.errors
   local refused = errors.status + only_thread:get("incomplete")
-  print(summary.requests - refused, refused + errors.connect + errors.read + errors.write, summary.duration)
+  local failed = refused + errors.connect + errors.read + errors.write
+  print(summary.requests - refused, failed, summary.duration, latency:percentile(99))
 end

@@ -9,9 +9,9 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 ZOOKEEPER_JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
 
@@ -107,22 +107,31 @@ def megabytes(pid: int, name: str) -> float:
     return next(int(line.split()[1]) for line in lines if line.startswith(name)) * 1024 / 10**6
 
 
+def disk_bytes(directory: Path) -> int:
+    total = 0
+    for file in directory.rglob("*"):
+        with suppress(FileNotFoundError):
+            total += file.stat().st_blocks * 512
+    return total
+
+
+def cpu_seconds(pids: list[int]) -> float:
+    fields = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids)
+    return sum(int(it) for each in fields for it in each[11:13]) / os.sysconf("SC_CLK_TCK")
+
+
 def share_of_a_core(pids: list[int], settle_seconds: float, seconds: float) -> float:
     """What these processes use together, once they have settled."""
-
-    def ticks() -> int:
-        fields = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids)
-        return sum(int(it) for each in fields for it in each[11:13])
-
     time.sleep(settle_seconds)
-    before = ticks()
+    before = cpu_seconds(pids)
     time.sleep(seconds)
-    return (ticks() - before) / os.sysconf("SC_CLK_TCK") / seconds
+    return (cpu_seconds(pids) - before) / seconds
 
 
 class Binary:
-    def __init__(self, path: str) -> None:
-        self.path = path
+    def __init__(self, path: str, *variables: str) -> None:
+        """`variables` are for the environment of servers, each as NAME=VALUE."""
+        self.path, self.variables = path, variables
         self.command = [path, "--router", f"http://{ROUTER}", "--output", "json"]
 
     def run(self, *arguments: str) -> str:
@@ -138,7 +147,9 @@ class Binary:
 
     @contextmanager
     def server(self, role: str, *flags: str) -> Iterator[subprocess.Popen[bytes]]:
-        command = [self.path, role, "--zookeeper", f"{ZOOKEEPER}/bench", "--admin-listen", "127.0.0.1:0", *flags]
+        command = ["env", *self.variables, self.path, role, "--admin-listen", "127.0.0.1:0", *flags]
+        if role != "dev":
+            command += ["--zookeeper", f"{ZOOKEEPER}/bench"]
         with started(command) as process:
             if not (process.stdout and process.stdout.readline().startswith(b"ready")):
                 sys.exit(f"the {role} did not start")
@@ -156,16 +167,48 @@ class Binary:
                 cluster.add_server(address)
             yield cluster
 
+    @contextmanager
+    def one_node(self, *flags: str) -> Iterator["Cluster"]:
+        """`dev` with one data node and these flags."""
+        with tempfile.TemporaryDirectory() as name, ExitStack() as processes:
+            cluster, data = Cluster(self, Path(name), processes, flags), Path(name, "dev")
+            own = ["--nodes", "1", "--listen", ROUTER, "--dynamodb-listen", DYNAMODB, "--data-dir", str(data)]
+            cluster.add(self.server("dev", *own, *flags), data)
+            yield cluster
+
 
 class Cluster:
     def __init__(self, binary: Binary, directory: Path, processes: ExitStack, flags: tuple[str, ...]) -> None:
         self.binary, self.directory, self.processes, self.flags = binary, directory, processes, flags
         # The data directory of each server, by its process id.
         self.servers: dict[int, Path] = {}
+        self.running: list[subprocess.Popen[bytes]] = []
+
+    def add(self, server: AbstractContextManager[subprocess.Popen[bytes]], data: Path) -> None:
+        self.running.append(self.processes.enter_context(server))
+        self.servers[self.running[-1].pid] = data
 
     def add_server(self, dynamodb: str = "off") -> None:
         data = self.directory / f"server-{len(self.servers)}"
-        port = "0" if self.servers else ROUTER.split(":")[1]
-        flags = ["--grpc-port", port, "--datanode-port", "0", "--dynamodb-listen", dynamodb, "--data-dir", str(data)]
+        # Not port 0, so that a server has the same ports after a restart.
+        grpc, node = (it.split(":")[1] for it in (free_address() if self.servers else ROUTER, free_address()))
+        flags = ["--grpc-port", grpc, "--datanode-port", node, "--dynamodb-listen", dynamodb, "--data-dir", str(data)]
         flags += ["--backup-store", f"file://{self.directory}/store", "--min-free-space", "256MiB", *self.flags]
-        self.servers[self.processes.enter_context(self.binary.server("server", *flags)).pid] = data
+        self.add(self.binary.server("server", *flags), data)
+
+    def kill(self) -> None:
+        for process in self.running:
+            process.kill()
+        for process in self.running:
+            process.wait()
+
+    def start_again(self) -> None:
+        """Starts the killed servers all at once, and does not wait until they are ready."""
+        killed, self.running = self.running, []
+        for process in killed:
+            self.add(started(cast(list[str], process.args)), self.servers.pop(process.pid))
+
+    def check_running(self) -> None:
+        for process in self.running:
+            if process.poll() is not None:
+                sys.exit(f"{self.servers[process.pid].name} has ended with {process.returncode}")
