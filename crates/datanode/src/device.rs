@@ -230,23 +230,18 @@ impl SizedStorage {
         Self(LsmOptions {
             cache_bytes: 2 << 20,
             recent_bytes: 2 << 20,
-            memtable_bytes: 1 << 20,
+            least_memtable_bytes: 1 << 20,
             ..LsmOptions::default()
         })
     }
 
-    /// Its caches have this many bytes together. Most are for items, because the page cache of the
-    /// system also keeps blocks. Large caches come with larger memtables, with which compactions
-    /// rewrite the same data less often.
+    /// Its caches have this many bytes together. Most are for items and memtables, because the page
+    /// cache of the system also keeps blocks.
     pub fn with_caches(bytes: u64) -> Self {
-        let defaults = LsmOptions::default();
-        let memtable_bytes = (bytes / 16).clamp(defaults.memtable_bytes, 64 << 20);
         Self(LsmOptions {
             cache_bytes: bytes / 5,
             recent_bytes: bytes / 5 * 4,
-            memtable_bytes,
-            journal_bytes: defaults.journal_bytes.max(4 * memtable_bytes),
-            ..defaults
+            ..LsmOptions::default()
         })
     }
 }

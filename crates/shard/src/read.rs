@@ -148,7 +148,7 @@ impl ReadHandle {
 
     /// The current state of all items. Later writes don't change it. May read from disk.
     pub fn items(&self) -> Result<Items, ReadError> {
-        items_in(self.shared.store.atomic_view(), self.shared.shard)
+        items_in(self.shared.store.view(), self.shared.shard)
     }
 
     /// The same in two steps, only for the thread that applies the shard's entries. This call fixes

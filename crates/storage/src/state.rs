@@ -118,14 +118,8 @@ pub trait StateStore: Send + Sync + 'static {
     /// The current state of the whole store. Later writes don't change the view, and the view
     /// doesn't block them.
     ///
-    /// Cheap, and never waits. It may contain a part of a batch that another thread is writing. To
-    /// read keys that other threads write, use [`StateStore::atomic_view`].
+    /// Cheap, and never waits. It contains each batch completely or not at all.
     fn view(&self) -> Arc<dyn StateView>;
-
-    /// A view that contains each batch completely or not at all. May wait for a write in progress.
-    fn atomic_view(&self) -> Arc<dyn StateView> {
-        self.view()
-    }
 
     /// Frees the space of a range, as far as that needs no additional space. Which of the range's
     /// keys still exist afterwards, or after a crash, is undefined. So use it only for keys that
@@ -139,6 +133,10 @@ pub trait StateStore: Send + Sync + 'static {
     fn is_starved(&self) -> bool {
         false
     }
+
+    /// Says how many bytes the disk has left before the node must refuse work. The store needs fewer
+    /// writes to disk if it may use more space.
+    fn set_spare_space(&self, _bytes: u64) {}
 
     /// Shrinks the cache of items, because other caches have this many bytes of its memory. A later
     /// call replaces the number.

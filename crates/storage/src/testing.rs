@@ -237,10 +237,6 @@ impl StateStore for DyingStore {
         self.inner.view()
     }
 
-    fn atomic_view(&self) -> Arc<dyn StateView> {
-        self.inner.atomic_view()
-    }
-
     fn stats(&self) -> StoreStats {
         self.inner.stats()
     }

@@ -1526,6 +1526,18 @@ catalogue! {
         needs: "a view from between the deletes in two adjacent ranges",
         caught_by: Test("storage"),
     }
+    JournalEndsUnsynced "journal-ends-unsynced" {
+        mistake: "The state store begins a new journal without syncing the old one.",
+        violates: "a crash keeps a prefix of the batches",
+        needs: "a loss of power during a flush",
+        caught_by: Test("storage"),
+    }
+    JournalRemovedBeforeFlush "journal-removed-before-flush" {
+        mistake: "The state store removes a journal before the manifest names its memtable's tables.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a crash during a flush",
+        caught_by: Test("storage"),
+    }
     StaleReadFillsCache "stale-read-fills-cache" {
         mistake: "A read caches its value although a write has replaced it meanwhile.",
         violates: "consistent reads are linearizable",

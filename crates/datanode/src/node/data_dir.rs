@@ -26,8 +26,11 @@ use storage::disk::Disk;
 use super::epoch::Held;
 use crate::device::{DataDirError, Lock, Storage};
 
-/// The directory format that this version supports. In format 1, items had no attributes.
-const FORMAT: u32 = 2;
+/// The directory format that this version writes.
+const FORMAT: u32 = 3;
+/// Format 2 differs only in the store's files, which the store reads as they are. In format 1, items
+/// had no attributes.
+const OLDEST_FORMAT: u32 = 2;
 
 const IDENTITY: &str = "identity.json";
 
@@ -79,7 +82,7 @@ impl DataDir {
         if !moved && storage.is_copied(path) {
             return Err(DataDirError::Copied(path.to_owned()));
         }
-        let identity = match read(&*disk, &path.join(IDENTITY)) {
+        let mut identity = match read(&*disk, &path.join(IDENTITY)) {
             Ok(json) => Identity::parse(path, &json)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if exists(&*disk, &path.join("log")) || exists(&*disk, &path.join("store")) {
@@ -103,6 +106,13 @@ impl DataDir {
             }
             Err(source) => return Err(io("can't read identity.json")(source)),
         };
+        // Before the store opens, because an older release would take its files for damaged or empty.
+        if identity.format < FORMAT {
+            identity.format = FORMAT;
+            identity
+                .write(&*disk, path)
+                .map_err(io("can't write identity.json"))?;
+        }
         // The node can start on a full disk. The old mark then stays.
         if let Err(error) = storage.mark(path) {
             tracing::warn!(
@@ -235,7 +245,7 @@ impl Identity {
         };
         // Check the format first, because another one may have other fields.
         let Format { format } = serde_json::from_slice(json).map_err(damaged)?;
-        if format != FORMAT {
+        if !(OLDEST_FORMAT..=FORMAT).contains(&format) {
             return Err(DataDirError::OtherFormat {
                 path: path.to_owned(),
                 found: format,
@@ -419,6 +429,19 @@ mod tests {
     }
 
     #[test]
+    fn a_directory_of_the_older_format_gets_the_present_one_when_it_opens() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut identity = open(dir.path(), 1).unwrap().identity;
+        identity.format = OLDEST_FORMAT;
+        identity
+            .write(&storage::disk::RealDisk, dir.path())
+            .unwrap();
+        assert_eq!(open(dir.path(), 2).unwrap().node(), NodeId(1));
+        let stored = std::fs::read(dir.path().join(IDENTITY)).unwrap();
+        assert_eq!(Identity::parse(dir.path(), &stored).unwrap().format, FORMAT);
+    }
+
+    #[test]
     fn a_directory_of_another_cluster_or_another_format_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let mut data = open(dir.path(), 1).unwrap();
@@ -431,7 +454,7 @@ mod tests {
             Err(DataDirError::ForeignCluster { .. })
         ));
         drop(data);
-        for other in [1, 3] {
+        for other in [1, 4] {
             let identity = format!(r#"{{"format":{other},"other":true}}"#);
             fs::write(dir.path().join("identity.json"), identity).unwrap();
             let refused = open(dir.path(), 1).err();

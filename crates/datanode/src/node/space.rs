@@ -53,8 +53,8 @@ const SEGMENT_PART: u64 = 32;
 const LOG_PART: u64 = 8;
 /// By default, the change logs use at most this fraction of the disk.
 const CHANGE_LOG_PART: u64 = 4;
-/// The state store's journal grows by about this many bytes before the store removes it. Streams
-/// leave room for that, but for no more than they may use by default.
+/// While space is short, the state store's journals and their flush take up to this many bytes.
+/// Streams leave room for that, but for no more than they may use by default.
 const JOURNAL_BYTES: u64 = 64 << 20;
 /// In a shortage, streams may take this fraction of the space that is left for deletions, within
 /// these bounds. The least is for the writes that are in flight when the disk fills.
@@ -184,6 +184,7 @@ impl Watcher {
             let store = self.store.clone();
             let looked = self.offload.run(move || {
                 let space = storage.space(&dir)?;
+                store.set_spare_space(space.free.saturating_sub(limits.streams));
                 let has_room = space.free >= limits.beyond_reserve();
                 let reserved = reserved || has_room && reserve(&*storage.disk(), &dir, limits);
                 io::Result::Ok((space, reserved, store.is_starved()))

@@ -22,7 +22,7 @@ impl Service {
             return Ok(VerifyResponse::default());
         };
         let store = self.store.clone();
-        let verify = move || verify_shard(store.atomic_view(), shard);
+        let verify = move || verify_shard(store.view(), shard);
         let verified = self.offload.run(verify).await;
         let verified = match verified {
             Ok(Ok(verified)) => verified,

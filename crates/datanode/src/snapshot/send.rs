@@ -156,7 +156,7 @@ impl Sender {
         let store = self.store.clone();
         let opened = self.read(move || {
             let most_disk_bytes = 2 * store.stats().disk_bytes + VIEW_BYTES;
-            SnapshotSource::new(store.atomic_view(), shard).map(|source| (source, most_disk_bytes))
+            SnapshotSource::new(store.view(), shard).map(|source| (source, most_disk_bytes))
         });
         let (mut source, most_disk_bytes) = opened.await?;
         let header = source.header();

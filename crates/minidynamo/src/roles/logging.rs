@@ -12,8 +12,7 @@ use crate::failure::Failure;
 /// The filter for the log level `info`. What these libraries log in addition is only useful to
 /// their developers. `minidynamo` itself logs when ZooKeeper can't be reached, and `status` says
 /// when the backup store fails.
-const QUIET_LIBRARIES: &str =
-    "info,fjall=warn,lsm_tree=warn,object_store=warn,zookeeper_client=error";
+const QUIET_LIBRARIES: &str = "info,lsm_tree=warn,object_store=warn,zookeeper_client=error";
 
 fn filter(level: &str) -> Result<EnvFilter, Failure> {
     let directives = match level {

@@ -37,7 +37,11 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["tonic", "object_store"],
     ),
     // It compiles slowly, so only the binary depends on this crate.
-    ("objects", &["backup", "environment"], &["tonic", "fjall"]),
+    (
+        "objects",
+        &["backup", "environment"],
+        &["tonic", "lsm-tree"],
+    ),
     // It reaches servers only through a trait, so that tests replace the network.
     (
         "sync",
@@ -54,12 +58,12 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     (
         "legacy",
         &["model", "storage"],
-        &["tokio", "tonic", "fjall"],
+        &["tokio", "tonic", "lsm-tree"],
     ),
     (
         "raft",
         &["model", "mutants"],
-        &["tokio", "tonic", "futures", "rustix", "fjall"],
+        &["tokio", "tonic", "futures", "rustix", "lsm-tree"],
     ),
     (
         "shard",
@@ -81,26 +85,26 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     (
         "coordination",
         &["model", "mutants"],
-        &["tonic", "fjall", "rustls", "zookeeper-client"],
+        &["tonic", "lsm-tree", "rustls", "zookeeper-client"],
     ),
     // Its TLS library takes long to compile, so only the binary depends on this crate.
-    ("zookeeper", &["coordination"], &["tonic", "fjall"]),
-    ("api", &["model"], &["fjall", "zookeeper-client"]),
+    ("zookeeper", &["coordination"], &["tonic", "lsm-tree"]),
+    ("api", &["model"], &["lsm-tree", "zookeeper-client"]),
     // Generates the code of `api`, so it must work while `api` does not compile.
-    ("api-codegen", &[], &["fjall", "zookeeper-client"]),
+    ("api-codegen", &[], &["lsm-tree", "zookeeper-client"]),
     ("commit", &[], &[]),
     ("stint", &[], &["tokio"]),
     (
         "environment",
         &["mutants", "stint"],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
     // Only with the feature of the same name, see `a_plain_build_has_no_mutants`.
     ("mutants", &[], &["tokio", "tonic", "futures", "rand"]),
     (
         "rpc",
         &["api", "environment", "model", "mutants"],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
     (
         "datanode",
@@ -134,19 +138,23 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "triggers",
             "txn",
         ],
-        &["fjall", "object_store", "zookeeper-client"],
+        &["lsm-tree", "object_store", "zookeeper-client"],
     ),
     (
         "client",
         &["api", "environment", "model", "mutants", "rpc", "tls"],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
     (
         "tls",
         &["environment", "mutants"],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
-    ("load", &["client", "model"], &["fjall", "zookeeper-client"]),
+    (
+        "load",
+        &["client", "model"],
+        &["lsm-tree", "zookeeper-client"],
+    ),
     (
         "minidynamo",
         &[
@@ -169,13 +177,13 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "triggers",
             "zookeeper",
         ],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
     // Uses the product only from outside, like etcd.
     (
         "bench",
         &["client", "environment", "load", "tls"],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
     // Runs all of the product, but is not part of it.
     (
@@ -200,7 +208,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "txn",
             "triggers",
         ],
-        &["fjall", "zookeeper-client"],
+        &["lsm-tree", "zookeeper-client"],
     ),
 ];
 

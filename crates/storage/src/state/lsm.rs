@@ -1,183 +1,123 @@
-//! The state store on disk, an LSM tree based on `fjall`.
+//! The state store on disk: a log-structured merge tree from the crate `lsm-tree`.
+//!
+//! A batch goes to the journal and to the *memtable*, a sorted map in memory. A full memtable is
+//! *flushed* to compressed *tables*, and *merges* bring those down through the tree's levels. The
+//! crate has the tables and the memtables, but no journal and no threads. The store adds them:
+//!
+//! | thread | module | work |
+//! |---|---|---|
+//! | the caller's | `writer`, `scan` | writes and reads |
+//! | `state-flush` | `flush` | ends memtables, and writes them to tables |
+//! | `state-merge` | `compactor`, `plan` | merges tables |
+//! | `state-upkeep` | `upkeep` | syncs the journal, and frees old memtables and tables |
+//! | `state-read` | `lookups` | reads ahead on a slow disk |
+//!
+//! Locks are taken in this order: `merging`, the tree's lock for flushes, `syncing`, `writer`, and
+//! then any other.
 
 mod brake;
 mod compactor;
 mod error;
+mod flush;
 mod journal;
-mod maintenance;
+mod lookups;
 mod new_tables;
+mod options;
+mod plan;
 mod recent;
-mod release;
 mod scan;
 mod shortcuts;
-mod strategy;
+mod tree;
+mod upkeep;
+mod views;
+mod writer;
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use fjall::compaction::Leveled;
-use fjall::config::{BlockSizePolicy, CompressionPolicy, PartitioningPolicy};
-use fjall::{
-    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode,
-};
-use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
+use lsm_tree::{AbstractTree as _, AnyTree, SeqNo, SequenceNumberCounter};
+use parking_lot::{Condvar, Mutex, RwLock};
 
-use self::brake::{Brake, Gauge};
-use self::compactor::Compactor;
+use self::brake::Brakes;
 use self::error::Failure;
-use self::maintenance::Maintenance;
+use self::lookups::{Lookups, Readers};
+use self::new_tables::NewTables;
+pub use self::options::LsmOptions;
 use self::recent::Recent;
-use self::scan::{LsmView, Shared};
-use super::{Batch, StateStore, StateView, StoreError, StoreStats};
+use self::scan::LsmView;
+use self::shortcuts::Shortcuts;
+use self::upkeep::Retired;
+use self::views::Views;
+use self::writer::{LEAST_RATE, Writer};
+use super::{Activity, Batch, StateStore, StateView, StoreError, StoreStats};
 use crate::disk::{Disk as _, RealDisk};
 use crate::keys::KeyRange;
 
-const KEYSPACE: &str = "state";
-
-/// The minimum that fjall accepts.
-const MIN_JOURNAL_BYTES: u64 = 64 << 20;
-const MIN_OPEN_FILES: usize = 10;
-/// The disk must have room for at least this many tables.
-const TABLES_ON_DISK: u64 = 512;
-const MIN_TABLE_BYTES: u64 = 2 << 20;
-/// Compaction leaves this fraction of the disk free, but at most `MOST_KEPT_FREE` bytes.
-const KEPT_FREE_PART: u64 = 32;
-const MOST_KEPT_FREE: u64 = 64 << 20;
-
-/// The store is starved if this many tables wait for a compaction that does not fit on the disk.
-const STARVED_TABLES: usize = 16;
-/// Writes wait while this many tables and full memtables wait for their first compaction.
-const MOST_WAITING_TABLES: usize = 28;
-/// They also wait while this many full memtables wait to be written.
-const MOST_WAITING_MEMTABLES: usize = 3;
-const WRITE_POLL: Duration = Duration::from_millis(2);
-/// A memtable ends after this many discarded ranges. Their keys and deletions are tiny, and take
-/// several times as much memory as the memtable counts.
+/// How often a thread that waits for space looks at it.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// A memtable ends after this many discarded ranges. Otherwise a node on which tests create and
+/// delete tables would fill the largest memtable with their deletions.
 const DISCARDS_PER_MEMTABLE: u64 = 512;
 
-/// Bulk writes slow down while this many tables wait for their first compaction. At 30, fjall
-/// blocks all writers until the running compaction ends, which can take a minute.
-const BULK_WAITING_TABLES: usize = 10;
-/// The same for full memtables that wait to be written. fjall blocks all writers at 4.
-const BULK_WAITING_MEMTABLES: usize = 2;
-/// Bulk writes never get slower than this. So the sender of a snapshot sees that it makes progress.
-const BULK_MIN_BYTES_PER_SECOND: f64 = 512.0 * 1024.0;
-const BULK_POLL: Duration = Duration::from_millis(10);
-
-/// Limits of a [`LsmStore`]. With the defaults it uses about 140 MiB of memory for a million
-/// items of 256 bytes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LsmOptions {
-    /// Memory for cached blocks, in bytes.
-    pub cache_bytes: u64,
-    /// Memory for the most recently used items, in bytes.
-    pub recent_bytes: u64,
-    /// Whether to cache all recent writes there, not only items. Tests use this, because their keys
-    /// are not items.
-    pub recent_everything: bool,
-    /// Maximum size of a memtable in bytes. Each memtable gets a random size between half of this
-    /// and all of it. If writes arrive while a table is being written, the store holds up to four
-    /// times as much before it blocks writers. Fixed when the store is created.
-    pub memtable_bytes: u64,
-    /// Approximate size of a table in bytes. Compaction needs free space for a few tables, because
-    /// it writes the new ones before it removes the old ones. Fixed when the store is created.
-    pub table_bytes: u64,
-    /// Total size of journals on disk at which the store writes a table to free space, in bytes. At
-    /// least 64 MiB. Limits the time to open the store.
-    pub journal_bytes: u64,
-    /// Maximum number of open table files. At least 10.
-    pub open_files: usize,
-    /// Threads that write tables and compact. With three, one is always free to write tables. With
-    /// two, the free one would repeatedly take and return compactions that it must not run while
-    /// the other one compacts.
-    pub workers: usize,
-    /// Compaction stops when no more than this many bytes are free on the disk.
-    pub keep_free_bytes: u64,
-    /// If a step of a scan takes this long, the store looks for a shortcut over the deleted keys and
-    /// old versions that it has passed. The default is the time for about 200 of them.
-    pub slow_step: Duration,
-}
-
-impl Default for LsmOptions {
-    fn default() -> Self {
-        Self {
-            cache_bytes: 8 << 20,
-            recent_bytes: 32 << 20,
-            recent_everything: false,
-            memtable_bytes: 16 << 20,
-            table_bytes: 64 << 20,
-            journal_bytes: 128 << 20,
-            open_files: 256,
-            workers: 3,
-            keep_free_bytes: 0,
-            slow_step: Duration::from_micros(50),
-        }
-    }
-}
-
-impl LsmOptions {
-    /// Small limits for tests: writes reach tables after a few hundred items.
-    #[cfg(any(test, feature = "testing"))]
-    pub fn small() -> Self {
-        Self {
-            cache_bytes: 1 << 20,
-            recent_bytes: 32 << 10,
-            recent_everything: true,
-            memtable_bytes: 64 << 10,
-            ..Self::default()
-        }
-    }
-
-    /// Reduces the sizes of tables and memtables for small disks, where compaction would otherwise
-    /// need too much space. Sets the space that compaction leaves free.
-    pub fn fit(&mut self, disk_bytes: u64) {
-        let most = (disk_bytes / TABLES_ON_DISK).max(MIN_TABLE_BYTES);
-        self.table_bytes = self.table_bytes.min(most);
-        self.memtable_bytes = self.memtable_bytes.min(2 * most);
-        self.keep_free_bytes = (disk_bytes / KEPT_FREE_PART).min(MOST_KEPT_FREE);
-    }
-
-    fn keyspace(&self) -> KeyspaceCreateOptions {
-        let compaction = Leveled::default().with_table_target_size(self.table_bytes);
-        // A table's filter and index can each be larger than what the cache keeps. Unless they are
-        // split into blocks, every get then reads them again. Those of the first level stay in
-        // memory.
-        let partitioned = || PartitioningPolicy::new([false, true]);
-        KeyspaceCreateOptions::default()
-            .filter_block_partitioning_policy(partitioned())
-            .index_block_partitioning_policy(partitioned())
-            .compaction_strategy(Arc::new(compaction))
-            .manual_journal_persist(true)
-            .max_memtable_size(self.memtable_bytes)
-            .data_block_size_policy(BlockSizePolicy::all(4 << 10))
-            .data_block_compression_policy(CompressionPolicy::disabled())
-    }
-}
+/// Measures the free bytes on the disk.
+type Gauge = Box<dyn Fn() -> u64 + Send + Sync>;
+/// The loop of a thread.
+type Work = fn(&Arc<Shared>) -> Result<(), StoreError>;
 
 /// A [`StateStore`] in a directory.
 ///
-/// It uses one fjall keyspace, with values stored next to their keys. Every batch is written to the
-/// journal, which `persist` syncs.
-///
-/// Dropping the store syncs the journal and waits for running compactions. A view or a scan that
-/// outlives the store keeps the directory locked.
+/// Dropping the store syncs the journal, and abandons a running flush or merge. A view or a scan
+/// that outlives the store keeps the directory locked.
 pub struct LsmStore {
-    /// Dropped first, which stops it. If it ended a memtable after the database's threads have
-    /// stopped, the directory would stay locked.
-    maintenance: Maintenance,
-    /// Only if the disk had little room when the store was opened.
-    compactor: Option<Compactor>,
-    database: Database,
-    keyspace: Keyspace,
-    recent: Recent,
     shared: Arc<Shared>,
-    memtable_bytes: u64,
+    threads: Vec<JoinHandle<()>>,
+    readers: Arc<Readers>,
     discards: AtomicU64,
+}
+
+/// What the store shares with its threads, views and scans.
+struct Shared {
+    options: LsmOptions,
     dir: PathBuf,
-    failure: Arc<Failure>,
+    tree_dir: PathBuf,
+    tree: AnyTree,
+    /// Numbers the batches, and the versions of the tree.
+    seqno: SequenceNumberCounter,
+    views: Views,
+    writer: Mutex<Writer>,
+    /// Wakes all who wait with `writer`.
+    changed: Condvar,
+    /// Held during a sync of the journal.
+    syncing: Mutex<()>,
+    /// Held during a merge, and while tables are removed.
+    merging: Mutex<()>,
+    /// The number of callers for whom the running merge must stop.
+    interruptions: AtomicUsize,
+    retired: Mutex<Retired>,
+    new_tables: Mutex<NewTables>,
+    recent: Recent,
+    shortcuts: RwLock<Shortcuts>,
+    lookups: Lookups,
+    /// The scans since the last merge began.
+    scans: AtomicU64,
+    /// The number of runs at which the first level is merged.
+    due_runs: AtomicUsize,
+    free: Gauge,
+    /// The space that the running flush may need.
+    flush_needs: AtomicU64,
+    /// See [`StateStore::set_spare_space`] and [`StateStore::lend_cache`].
+    spare_bytes: AtomicU64,
+    lent: AtomicU64,
+    failure: Failure,
+    is_closing: AtomicBool,
+    /// Dropped last, because dropping the tree removes files.
+    _lock: File,
 }
 
 impl LsmStore {
@@ -189,232 +129,243 @@ impl LsmStore {
     /// indexes with the start of the log.
     ///
     /// Fails with [`StoreError::Locked`] if the directory is already open. The time to open grows
-    /// with the size of the journals, which `options` limits.
+    /// with the size of the memtables.
     pub fn open(dir: &Path, options: &LsmOptions) -> Result<Self, StoreError> {
-        let (path, kept) = (dir.to_owned(), options.keep_free_bytes);
+        let path = dir.to_owned();
         // If the free space is unknown, assume that there is enough.
-        let room = move || {
-            let space = RealDisk.space(&path);
-            space.map_or(u64::MAX, |space| space.free.saturating_sub(kept))
-        };
-        Self::open_with(dir, options, Arc::new(room))
+        let free = move || RealDisk.space(&path).map_or(u64::MAX, |space| space.free);
+        Self::open_with(dir, options, Box::new(free))
     }
 
-    fn open_with(dir: &Path, options: &LsmOptions, room: Gauge) -> Result<Self, StoreError> {
-        journal::check(dir)?;
-        let brake = Brake::new(room);
-        Compactor::prepare(dir, &brake);
-        let (database, keyspace) =
-            Self::open_database(dir, options, &brake).map_err(|e| error::opening(dir, e))?;
-        let failure = Arc::new(Failure::default());
-        Ok(Self {
-            maintenance: Maintenance::start(
-                dir,
-                database.clone(),
-                keyspace.clone(),
-                options.memtable_bytes,
-                Arc::clone(&failure),
-            )?,
-            compactor: Compactor::start(dir, &database, &keyspace, brake, &failure)?,
-            shared: Arc::new(Shared {
-                database: database.clone(),
-                keyspace: keyspace.clone(),
-                writing: Mutex::new(()),
-                shortcuts: RwLock::default(),
-                slow_step: options.slow_step,
-            }),
-            database,
-            keyspace,
-            recent: Recent::new(options.recent_bytes, options.recent_everything),
-            memtable_bytes: options.memtable_bytes,
-            discards: AtomicU64::new(0),
+    fn open_with(dir: &Path, options: &LsmOptions, free: Gauge) -> Result<Self, StoreError> {
+        let failed = |e| StoreError::io(format!("opening {}", dir.display()), e);
+        let lock = tree::lock(dir)?;
+        let tree_dir = tree::directory(dir).map_err(failed)?;
+        let (seqno, brakes) = (SequenceNumberCounter::default(), Arc::<Brakes>::default());
+        let tree = tree::open(&tree_dir, options, seqno.clone(), Arc::clone(&brakes))?;
+        let (flushed, mut bytes) = (tree.get_highest_persisted_seqno(), 0);
+        let apply = |seqno, key, value| bytes += writer::insert(&tree, seqno, key, value);
+        let (journal, last) = journal::replay(dir, flushed, apply).map_err(failed)?;
+        seqno.set(last.max(flushed).map_or(1, |it| it + 1));
+        let shared = Arc::new(Shared {
+            options: options.clone(),
             dir: dir.to_owned(),
-            failure,
-        })
+            seqno,
+            views: Views::default(),
+            writer: Mutex::new(Writer::new(journal, bytes, tree.l0_run_count())),
+            changed: Condvar::new(),
+            syncing: Mutex::default(),
+            merging: Mutex::default(),
+            interruptions: AtomicUsize::default(),
+            retired: Mutex::default(),
+            new_tables: Mutex::new(NewTables::new(
+                tree_dir.join("tables"),
+                tree.next_table_id(),
+            )),
+            recent: Recent::new(options.shares(0).items, options.recent_everything),
+            shortcuts: RwLock::default(),
+            lookups: Lookups::default(),
+            scans: AtomicU64::default(),
+            due_runs: AtomicUsize::new(usize::MAX),
+            spare_bytes: AtomicU64::new(free()),
+            free,
+            flush_needs: AtomicU64::default(),
+            lent: AtomicU64::default(),
+            failure: Failure::default(),
+            is_closing: AtomicBool::default(),
+            tree,
+            tree_dir,
+            _lock: lock,
+        });
+        let _ = brakes.0.set(Arc::downgrade(&shared));
+        shared.views.publish(shared.seqno.get());
+        shared.size_next_memtable(&mut shared.writer.lock());
+        let mut store = Self {
+            shared,
+            threads: Vec::new(),
+            readers: Arc::default(),
+            discards: AtomicU64::default(),
+        };
+        store.start("state-flush", Shared::run_flushes)?;
+        store.start("state-merge", Shared::run_merges)?;
+        store.start("state-upkeep", Shared::run_upkeep)?;
+        Ok(store)
     }
 
-    /// fjall checks some of the data that it reads with assertions, so a panic in it counts as an
-    /// error.
-    fn open_database(
-        dir: &Path,
-        options: &LsmOptions,
-        brake: &Brake,
-    ) -> Result<(Database, Keyspace), fjall::Error> {
-        std::panic::catch_unwind(|| {
-            let brake = brake.clone();
-            let database = Database::builder(dir)
-                .with_compaction_filter_factories(Arc::new(move |_| Some(Arc::new(brake.clone()))))
-                .cache_size(options.cache_bytes)
-                .max_journaling_size(options.journal_bytes.max(MIN_JOURNAL_BYTES))
-                .max_cached_files(Some(options.open_files.max(MIN_OPEN_FILES)))
-                .journal_compression(CompressionType::None)
-                .manual_journal_persist(true)
-                .worker_threads(options.workers.max(1))
-                .open()?;
-            let keyspace = database.keyspace(KEYSPACE, || options.keyspace())?;
-            Ok((database, keyspace))
-        })
-        .unwrap_or(Err(fjall::Error::Unrecoverable))
-    }
-
-    /// Waits until a batch can't make fjall wait. fjall's own wait never ends if the thread that it
-    /// waits for has failed.
-    fn wait_for_background(&self, batch_bytes: usize) -> Result<(), StoreError> {
-        let tree = &self.keyspace.tree;
-        // The active memtable may end before the batch. A large batch may end the next one too.
-        let is_large = batch_bytes as u64 >= self.memtable_bytes / 8;
-        loop {
-            let memtables = tree.sealed_memtable_count();
-            if memtables + usize::from(is_large) < MOST_WAITING_MEMTABLES
-                && memtables + tree.l0_run_count() < MOST_WAITING_TABLES
-            {
-                return Ok(());
+    fn start(&mut self, name: &'static str, work: Work) -> Result<(), StoreError> {
+        let shared = Arc::clone(&self.shared);
+        let run = move || {
+            if let Err(error) = error::guard(name, || Ok(work(&shared))).flatten() {
+                shared.fail(error);
             }
-            self.failure.check()?;
-            // This syncs nothing, and fails if one of fjall's threads has.
-            self.database
-                .persist(PersistMode::Buffer)
-                .map_err(|e| self.failure.note(error::map("write", e)))?;
-            std::thread::sleep(WRITE_POLL);
+        };
+        let thread = std::thread::Builder::new().name(name.into()).spawn(run);
+        let thread = thread.map_err(|e| StoreError::io("starting a thread of the state store", e));
+        self.threads.push(thread?);
+        Ok(())
+    }
+}
+
+impl Drop for LsmStore {
+    fn drop(&mut self) {
+        self.shared.is_closing.store(true, Relaxed);
+        // A thread that has not seen the flag is waiting by now.
+        drop(self.shared.writer.lock());
+        self.shared.changed.notify_all();
+        for thread in self.threads.drain(..) {
+            let _ = thread.join();
         }
+        // Callers that need to know have persisted the store.
+        let _ = self.shared.sync();
+    }
+}
+
+impl Shared {
+    fn fail(&self, error: StoreError) -> StoreError {
+        let error = self.failure.note(error);
+        self.changed.notify_all();
+        error
     }
 
-    fn is_behind(&self) -> bool {
-        let tree = &self.keyspace.tree;
-        tree.l0_run_count() >= BULK_WAITING_TABLES
-            || tree.sealed_memtable_count() >= BULK_WAITING_MEMTABLES
+    /// Waits for a condition. Returns false if the store closes or has failed.
+    fn wait_until(&self, holds: impl Fn(&Writer) -> bool) -> bool {
+        let is_over = || self.is_closing.load(Relaxed) || self.failure.check().is_err();
+        let mut writer = self.writer.lock();
+        self.changed
+            .wait_while(&mut writer, |it| !is_over() && !holds(it));
+        !is_over()
+    }
+
+    /// The bytes that merges may still take.
+    fn room(&self) -> u64 {
+        let kept = self.options.keep_free_bytes + self.flush_needs.load(Relaxed);
+        (self.free)().saturating_sub(kept)
+    }
+
+    fn look_up(&self, key: &[u8], view: SeqNo) -> Result<Option<Bytes>, StoreError> {
+        let begun = Instant::now();
+        let value = self.tree.get(key, view).map_err(|e| error::map("get", e))?;
+        self.lookups.add(begun.elapsed());
+        Ok(value.map(Bytes::from))
+    }
+
+    fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.recent
+            .get_or_fill(key, || self.look_up(key, SeqNo::MAX))
     }
 }
 
 impl StateStore for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if let Some(value) = self.recent.get(key) {
-            return Ok(Some(value));
+        match self.shared.recent.get(key) {
+            Some(value) => Ok(Some(value)),
+            None => self.shared.look_up(key, SeqNo::MAX),
         }
-        let value = self.keyspace.get(key).map_err(|e| error::map("get", e))?;
-        Ok(value.map(Bytes::from))
     }
 
     fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.recent.get_or_fill(key, || self.get(key))
+        self.shared.get_and_cache(key)
     }
 
     fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
-        self.recent.get(key)
+        self.shared.recent.get(key)
+    }
+
+    fn has_slow_reads(&self) -> bool {
+        self.shared.lookups.are_slow()
+    }
+
+    fn read_ahead(&self, mut keys: Vec<Bytes>) {
+        let shared = Arc::clone(&self.shared);
+        keys.retain(|key| !shared.recent.has(key));
+        self.readers
+            .read(keys, shared.options.cache_bytes / 2, move |key| {
+                let value = shared.get_and_cache(key).ok().flatten();
+                // Absent keys share the blocks of filters.
+                value.map_or(0, |it| it.len() as u64) + u64::from(tree::BLOCK_BYTES / 4)
+            });
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
-        self.failure.check()?;
-        let bytes = batches.iter().map(Batch::bytes).sum();
-        let count = batches.iter().map(Batch::len).sum();
-        let mut operations = fjall::OwnedWriteBatch::with_capacity(self.database.clone(), count);
-        let (mut recent, is_cold) = (Vec::new(), batches.iter().all(|it| it.is_cold));
-        {
-            let _one_by_one = self.shared.writing.lock();
-            self.wait_for_background(bytes)?;
-            let mut shortcuts = self.shared.shortcuts.upgradable_read();
-            for (key, value) in batches.into_iter().flatten() {
-                if self.recent.wants(&key) {
-                    recent.push((key.clone(), value.clone().filter(|_| !is_cold)));
-                }
-                let Some(value) = value else {
-                    operations.remove(&self.keyspace, key);
-                    continue;
-                };
-                if shortcuts.has_gap_at(&key) && !mutant!(GapSurvivesPut) {
-                    RwLockUpgradableReadGuard::with_upgraded(&mut shortcuts, |it| it.put(&key));
-                }
-                operations.insert(&self.keyspace, key, value);
-            }
-            drop(shortcuts);
-            operations
-                .commit()
-                .map_err(|e| self.failure.note(error::map("write", e)))?;
-            for (key, value) in recent {
-                self.recent.wrote(key, value);
-            }
-        }
-        self.maintenance.wrote(bytes);
-        Ok(())
+        self.shared.write(batches)
     }
 
     fn wait_before_bulk(&self, bytes: usize) {
-        let longest = Duration::from_secs_f64(bytes as f64 / BULK_MIN_BYTES_PER_SECOND);
-        let begun = Instant::now();
-        while self.is_behind() && begun.elapsed() < longest {
-            std::thread::sleep(BULK_POLL);
-        }
+        let longest = Duration::from_secs_f64(bytes as f64 / f64::from(LEAST_RATE));
+        let mut writer = self.shared.writer.lock();
+        self.shared
+            .changed
+            .wait_while_for(&mut writer, |it| it.is_behind(), longest);
     }
 
     fn persist(&self) -> Result<(), StoreError> {
-        self.failure.check()?;
-        // Sync most of the data without the lock, so that writes only wait for the small rest.
-        self.maintenance.sync_now()?;
-        self.database
-            .persist(PersistMode::SyncData)
-            .map_err(|e| self.failure.note(error::map("persist", e)))
+        self.shared.sync()
     }
 
     fn view(&self) -> Arc<dyn StateView> {
         Arc::new(LsmView::of(&self.shared))
     }
 
-    /// When a flush or a compaction ends, fjall makes everything visible that is in the memtable.
-    /// That includes the first keys of a batch that is still being inserted.
-    fn atomic_view(&self) -> Arc<dyn StateView> {
-        let _between_batches = self.shared.writing.lock();
-        self.view()
-    }
-
     /// Removes the tables that contain only keys of this range. Older values may reappear, and
     /// after a crash also values from a journal.
     fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
-        self.failure.check()?;
-        let discards = self.discards.fetch_add(1, Ordering::Relaxed) + 1;
-        if discards.is_multiple_of(DISCARDS_PER_MEMTABLE) {
-            let ended = self.keyspace.rotate_memtable();
-            ended.map_err(|e| self.failure.note(error::map("end a memtable", e)))?;
+        let shared = &self.shared;
+        shared.failure.check()?;
+        if (self.discards.fetch_add(1, Relaxed) + 1).is_multiple_of(DISCARDS_PER_MEMTABLE) {
+            shared.writer.lock().target = 0;
+            shared.changed.notify_all();
         }
-        let tree = &self.keyspace.tree;
-        // Removing tables writes and syncs the tree's manifest, even if there are none to remove.
-        let is_inside = |key: &[u8]| range.start[..] <= *key && *key < range.end[..];
-        let has_tables = tree.current_version().iter_tables().any(|table| {
-            let keys = &table.metadata.key_range;
-            is_inside(keys.min()) && is_inside(keys.max())
-        });
-        if !has_tables {
-            return Ok(());
+        if shared.remove_tables(range)? {
+            shared.recent.forget(range);
+            shared.shortcuts.write().forget(range);
+            shared.release().map_err(|error| shared.fail(error))?;
         }
-        let bounds = range.start.as_slice()..range.end.as_slice();
-        let failed = |e| {
-            let error = error::map("remove tables", fjall::Error::Storage(e));
-            self.failure.note(error)
-        };
-        tree.drop_range(bounds).map_err(failed)?;
-        self.recent.forget(range);
-        self.shared.shortcuts.write().forget(range);
-        release::old_versions(&self.database, &self.keyspace).map_err(failed)
+        Ok(())
     }
 
     fn is_starved(&self) -> bool {
-        let has_postponed = self
-            .compactor
-            .as_ref()
-            .is_some_and(Compactor::has_postponed);
-        has_postponed && self.keyspace.tree.l0_run_count() >= STARVED_TABLES
+        // The caller must also go on while the disk hangs.
+        let writer = self.shared.writer.try_lock_for(LOOK_EVERY);
+        writer.is_some_and(|it| it.is_starved())
+    }
+
+    fn set_spare_space(&self, bytes: u64) {
+        self.shared.spare_bytes.store(bytes, Relaxed);
+        self.shared.fit_memtable();
     }
 
     fn lend_cache(&self, bytes: u64) {
-        self.recent.lend(bytes);
+        self.shared.lent.store(bytes, Relaxed);
+        self.shared
+            .recent
+            .resize(self.shared.options.shares(bytes).items);
     }
 
     fn stats(&self) -> StoreStats {
-        let (disk_bytes, journal_bytes) = disk_use(&self.dir);
+        let (disk_bytes, journal_bytes) = disk_use(&self.shared.dir);
+        let writer = self.shared.writer.lock();
         StoreStats {
             disk_bytes,
             journal_bytes,
-            write_buffer_bytes: self.database.write_buffer_size(),
+            write_buffer_bytes: writer.bytes + writer.sealed_bytes,
         }
+    }
+
+    fn activity(&self) -> Activity {
+        let Shared { tree, .. } = &*self.shared;
+        let (version, writer) = (tree.current_version(), self.shared.writer.lock());
+        let is_due = writer.runs >= self.shared.due_runs.load(Relaxed);
+        let mut activity = Activity {
+            table_bytes: version.iter_levels().map(|it| it.size()).sum(),
+            memtable_bytes: writer.bytes + self.shared.retired.lock().memtable_bytes(),
+            backlog_bytes: if is_due { version.l0().size() } else { 0 },
+            item_hits: self.shared.recent.hits(),
+            block_hits: tree.metrics().block_load_cached_count() as u64,
+            block_misses: tree.metrics().block_load_io_count() as u64,
+            ..writer.activity
+        };
+        self.shared.lookups.report(&mut activity);
+        activity
     }
 }
 
@@ -432,7 +383,6 @@ fn disk_use(dir: &Path) -> (u64, u64) {
             let below = disk_use(&path);
             total = (total.0 + below.0, total.1 + below.1);
         } else {
-            // Not the length, because journals are created at full length and filled later.
             let bytes = metadata.blocks() * 512;
             total.0 += bytes;
             if path.extension().is_some_and(|e| e == "jnl") {
@@ -444,188 +394,4 @@ fn disk_use(dir: &Path) -> (u64, u64) {
 }
 
 #[cfg(test)]
-mod tests {
-    use model::{ShardId, TableId};
-
-    use super::*;
-    use crate::keys;
-    use crate::snapshot::destroy_shard;
-
-    /// A snapshot is read for minutes, while the node writes gigabytes.
-    #[test]
-    fn a_scan_does_not_keep_what_is_written_after_its_view() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
-        let write = |value: u8| {
-            let mut batch = Batch::new();
-            batch.put("key", vec![value]);
-            store.write(batch).unwrap();
-            let memtable = Arc::downgrade(&store.keyspace.tree.active_memtable());
-            store.keyspace.rotate_memtable_and_wait().unwrap();
-            memtable
-        };
-        write(1);
-        let scan = store.view().scan(&(vec![0]..vec![255]));
-        write(2);
-        let later = write(3);
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while later.strong_count() > 0 {
-            assert!(Instant::now() < deadline, "the memtable is still in memory");
-            write(4);
-        }
-        store.keyspace.major_compact().unwrap();
-        let found: Vec<_> = scan.map(Result::unwrap).collect();
-        assert_eq!(found, [("key".into(), vec![1].into())]);
-    }
-
-    #[test]
-    fn a_get_reads_little_although_the_filter_of_its_table_is_larger_than_the_cache() {
-        let dir = tempfile::tempdir().unwrap();
-        let options = LsmOptions {
-            cache_bytes: 64 << 10,
-            recent_bytes: 0,
-            ..LsmOptions::default()
-        };
-        let store = LsmStore::open(dir.path(), &options).unwrap();
-        let key = |number: u32| number.reverse_bits().to_be_bytes().to_vec();
-        for table in 0..24 {
-            let mut batch = Batch::new();
-            for number in 0..5000 {
-                batch.put(key(table * 5000 + number), "value");
-            }
-            store.write(batch).unwrap();
-            store.keyspace.rotate_memtable_and_wait().unwrap();
-        }
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while store.keyspace.tree.l0_run_count() >= 4 {
-            assert!(Instant::now() < deadline, "no compaction");
-            // fjall begins merges only after a flush, and those of the last one may not suffice.
-            if store.database.active_compactions() == 0 {
-                let mut batch = Batch::new();
-                batch.put(key(0), "value");
-                store.write(batch).unwrap();
-                store.keyspace.rotate_memtable_and_wait().unwrap();
-            }
-            std::thread::sleep(BULK_POLL);
-        }
-        let bytes_read = || -> u64 {
-            let io = std::fs::read_to_string("/proc/thread-self/io").unwrap();
-            io.split_whitespace().nth(1).unwrap().parse().unwrap()
-        };
-        let before = bytes_read();
-        for number in 0..100 {
-            assert!(store.get(&key(number)).unwrap().is_some());
-        }
-        let each = (bytes_read() - before) / 100;
-        assert!(each < 32 << 10, "{each} bytes for each get");
-    }
-
-    #[test]
-    fn bulk_writes_slow_down_while_the_store_is_behind() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
-        let batch = |bytes| {
-            let mut batch = Batch::new();
-            batch.put("key", vec![0; bytes]);
-            batch
-        };
-        // The tree ends these memtables without telling fjall's workers, so they stay.
-        for _ in 0..BULK_WAITING_MEMTABLES {
-            assert!(!store.is_behind());
-            store.write_bulk(batch(1)).unwrap();
-            store.keyspace.tree.rotate_memtable().unwrap();
-        }
-        let begun = Instant::now();
-        store
-            .write_bulk(batch(BULK_MIN_BYTES_PER_SECOND as usize / 4))
-            .unwrap();
-        assert!(begun.elapsed() >= Duration::from_millis(250));
-    }
-
-    #[test]
-    fn many_destroyed_shards_end_the_memtable() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
-        let mut batch = Batch::new();
-        batch.put("key", "value");
-        store.write(batch).unwrap();
-        for _ in 0..DISCARDS_PER_MEMTABLE {
-            assert!(!store.keyspace.tree.active_memtable().is_empty());
-            store.discard(&(vec![0]..vec![1])).unwrap();
-        }
-        assert!(store.keyspace.tree.active_memtable().is_empty());
-    }
-
-    #[test]
-    fn a_write_that_waits_for_a_failed_thread_fails() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
-        let batch = || {
-            let mut batch = Batch::new();
-            batch.put("key", "value");
-            batch
-        };
-        let tree = &store.keyspace.tree;
-        for _ in 1..MOST_WAITING_MEMTABLES {
-            store.write(batch()).unwrap();
-            tree.rotate_memtable().unwrap();
-        }
-        store.write(batch()).unwrap();
-        // The thread that writes the memtables can't create its table, once it gets the lock.
-        std::fs::remove_dir(store.keyspace.path().join("tables")).unwrap();
-        let flushing = tree.get_flush_lock();
-        store.keyspace.rotate_memtable().unwrap();
-        std::thread::scope(|scope| {
-            let writer = scope.spawn(|| store.write(batch()));
-            while !store.shared.writing.is_locked() && !writer.is_finished() {
-                std::thread::yield_now();
-            }
-            drop(flushing);
-            assert!(matches!(writer.join().unwrap(), Err(StoreError::Failed(_))));
-        });
-    }
-
-    #[test]
-    fn a_destroyed_shard_gives_its_space_back_without_further_writes() {
-        let dir = tempfile::tempdir().unwrap();
-        let options = LsmOptions {
-            table_bytes: 256 << 10,
-            ..LsmOptions::small()
-        };
-        let store = LsmStore::open(dir.path(), &options).unwrap();
-        let key = |number, item: u32| {
-            let table = TableId(1);
-            let mut key = keys::shard(ShardId { table, number }).start;
-            key.extend(item.to_be_bytes());
-            key
-        };
-        for (index, len) in [(1, 10_000), (2, 10)] {
-            for number in 0..1000 {
-                let mut batch = Batch::new();
-                batch.put(key(index, number), vec![8; len]);
-                store.write(batch).unwrap();
-            }
-        }
-        store.keyspace.rotate_memtable_and_wait().unwrap();
-        let tables = || {
-            let stats = store.stats();
-            stats.disk_bytes - stats.journal_bytes
-        };
-        let before = tables();
-        assert!(before > 9_000_000, "{before}");
-        let shard = ShardId {
-            table: TableId(1),
-            number: 1,
-        };
-        destroy_shard(&store, shard).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while tables() > before / 2 {
-            assert!(Instant::now() < deadline, "{before} {}", tables());
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        assert_eq!(store.get(&key(1, 500)).unwrap(), None);
-        assert_eq!(store.get(&key(2, 500)).unwrap().unwrap()[..], [8; 10]);
-        let left = store.view().scan(&keys::shard(shard)).count();
-        assert_eq!(left, 0);
-    }
-}
+pub(super) mod tests;

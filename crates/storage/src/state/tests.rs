@@ -115,64 +115,6 @@ fn a_failed_write_has_no_effect_and_is_final() {
 }
 
 #[test]
-fn a_failed_persist_on_disk_is_final_too() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path()).unwrap();
-    store.write(put("a", "1")).unwrap();
-    store.persist().unwrap();
-    let moved = tempfile::tempdir().unwrap();
-    let elsewhere = moved.path().join("store");
-    std::fs::rename(dir.path(), &elsewhere).unwrap();
-    store.write(put("b", "2")).unwrap();
-    assert!(matches!(store.persist(), Err(StoreError::Io { .. })));
-    // The store stays unusable even after the disk works again.
-    std::fs::rename(&elsewhere, dir.path()).unwrap();
-    assert!(matches!(store.persist(), Err(StoreError::Failed(_))));
-    assert!(matches!(
-        store.write(put("c", "3")),
-        Err(StoreError::Failed(_))
-    ));
-    assert!(store.get(b"a").unwrap().is_some(), "reads go on");
-    drop(store);
-    assert!(open(dir.path()).unwrap().get(b"a").unwrap().is_some());
-}
-
-#[test]
-fn files_that_were_compacted_away_are_let_go() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
-    let held = || {
-        let targets = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
-        let paths = targets.filter_map(|fd| std::fs::read_link(fd.path()).ok());
-        let ours = paths.filter(|path| path.starts_with(dir.path()));
-        ours.filter(|path| path.to_string_lossy().ends_with(" (deleted)"))
-            .count()
-    };
-    let deadline = Instant::now() + Duration::from_secs(60);
-    let mut removed = false;
-    // Overwrite keys, because tables that don't overlap are moved instead of merged. Continue until
-    // compaction has removed a file whose descriptor was held, and until no removed file is held
-    // any more.
-    for n in 0u64.. {
-        if !removed {
-            store
-                .write(put(
-                    (n * 7_919 % 200).to_be_bytes().to_vec(),
-                    vec![1; 10_000],
-                ))
-                .unwrap();
-        }
-        let now = if n % 50 == 0 || removed { held() } else { 0 };
-        if removed && now == 0 {
-            break;
-        }
-        removed |= now > 0;
-        assert!(Instant::now() < deadline, "removed: {removed}, held: {now}");
-        std::thread::yield_now();
-    }
-}
-
-#[test]
 fn a_directory_has_one_store_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path()).unwrap();
@@ -226,12 +168,8 @@ fn journal(dir: &Path) -> (PathBuf, u64) {
         .filter(|path| path.extension().is_some_and(|e| e == "jnl"))
         .max()
         .unwrap();
-    // The journal is created at full length, so there are zeros after the last batch. The last byte
-    // of a batch is not zero.
-    let bytes = std::fs::read(&path).unwrap();
-    let written = 30 * BATCH as usize;
-    assert!(bytes[written - 1] != 0 && bytes[written..].iter().take(2_000).all(|b| *b == 0));
-    let end = written as u64;
+    let end = path.metadata().unwrap().len();
+    assert_eq!(end, 30 * BATCH);
     (path, end)
 }
 
@@ -321,12 +259,11 @@ fn a_flipped_bit_in_a_journal_is_never_served() {
                 .unwrap();
             journal.write_all_at(&[byte[0] ^ 4], end - back).unwrap();
         });
-        // The damaged batch and all later ones are missing. If the flipped bit only increased its
-        // sequence number, only the later ones are.
-        let (before, whole) = (30 - back.div_ceil(BATCH), whole.unwrap());
-        assert!(
-            (before..=before + 1).contains(&whole),
-            "a bit {back} bytes before the end: {whole}"
+        // The damaged batch and all later ones are missing.
+        assert_eq!(
+            whole.unwrap(),
+            30 - back.div_ceil(BATCH),
+            "a bit {back} bytes before the end"
         );
     }
 }
@@ -353,13 +290,14 @@ fn a_flipped_bit_in_a_table_is_damage_and_never_served() {
     let dir = tempfile::tempdir().unwrap();
     let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
     let key = |n: u32| format!("key {n:05}");
+    let value = |n: u32| super::lsm::tests::random_bytes(n.into(), 200);
     // Tables are written in the background, at an unpredictable time.
     let deadline = Instant::now() + Duration::from_secs(30);
     let mut keys = 0;
     while large_tables(dir.path()).is_empty() {
         assert!(Instant::now() < deadline, "nothing is written to a table");
         for n in keys..keys + 1_000 {
-            store.write(put(key(n), vec![9; 200])).unwrap();
+            store.write(put(key(n), value(n))).unwrap();
         }
         keys += 1_000;
     }
@@ -377,8 +315,8 @@ fn a_flipped_bit_in_a_table_is_damage_and_never_served() {
         .filter(|r| matches!(r, Err(StoreError::Damaged(_))))
         .count();
     assert!(damaged > 0, "the damage was not noticed");
-    for value in read.iter().flatten() {
-        assert_eq!(value.as_deref(), Some(&[9; 200][..]));
+    for (n, found) in (0..).zip(&read) {
+        assert!(found.is_err() || found.as_ref().unwrap() == &Some(value(n)));
     }
     let scanned: Result<Vec<_>, _> = store.view().scan(&(vec![0]..vec![0xff])).collect();
     assert!(matches!(scanned, Err(StoreError::Damaged(_))));

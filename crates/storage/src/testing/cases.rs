@@ -146,7 +146,7 @@ pub fn a_view_shows_every_batch_whole(host: &mut dyn StoreHost) {
         let (mut seen, mut views) = (0, 0);
         while seen < 50 && views < 1_000_000 {
             views += 1;
-            let found = contents(&*store.atomic_view(), &everything());
+            let found = contents(&*store.view(), &everything());
             if let Some((_, first)) = found.first() {
                 assert_eq!(found.len() as u64, KEYS);
                 assert!(found.iter().all(|(_, value)| value == first));

@@ -1,88 +1,105 @@
-//! Stops a merge of tables before it takes the disk's last space.
+//! Paces a flush or a merge as its values pass, and stops it if necessary.
+//!
+//! It yields the core to waiting threads. It syncs the [new tables](super::new_tables) in small
+//! parts, and waits for each. So the disk has at most one part to write before a sync of the log.
 //!
 //! A merge writes its new tables before it removes the old ones. Their size is not known in
-//! advance, because deletions cancel values. So a merge just begins, and a compaction filter checks
-//! the free space as the values pass. The filter changes no value. It also lets waiting threads
-//! have the core.
+//! advance, because deletions cancel values. So a merge just begins, and is stopped before it takes
+//! the disk's last space. The tree calls the brake as a compaction filter, which changes no value.
 
 use std::io;
-use std::panic::RefUnwindSafe;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock, Weak};
 
-use fjall::compaction::filter::{
-    CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
-};
+use lsm_tree::AbstractTree as _;
+use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 use stint::Stint;
 
-/// A merge checks the free space whenever it has written this many bytes.
+use super::Shared;
+
+/// The brake acts whenever this many bytes have passed.
 const CHECK_EVERY: usize = 256 << 10;
 
-/// Measures the bytes that merges may still take.
-pub(super) type Gauge = Arc<dyn Fn() -> u64 + Send + Sync + RefUnwindSafe>;
+/// Why a flush or a merge was stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Stop {
+    #[error("a compaction would take the disk's last space")]
+    NoRoom,
+    #[error("the store closes, or removes tables")]
+    Interrupted,
+}
 
-/// Clones stop the merges of the same store.
-#[derive(Clone)]
+impl Stop {
+    pub(super) fn of(error: &io::Error) -> Option<Self> {
+        error.get_ref()?.downcast_ref().copied()
+    }
+}
+
 pub(super) struct Brake {
-    gauge: Gauge,
-    is_closing: Arc<AtomicBool>,
-}
-
-impl Brake {
-    pub(super) fn new(gauge: Gauge) -> Self {
-        Self {
-            gauge,
-            is_closing: Arc::default(),
-        }
-    }
-
-    /// The bytes that merges may still take.
-    pub(super) fn room(&self) -> u64 {
-        (self.gauge)()
-    }
-
-    /// Stops the running merge and all later ones.
-    pub(super) fn close(&self) {
-        self.is_closing.store(true, Ordering::Relaxed);
-    }
-
-    pub(super) fn is_closing(&self) -> bool {
-        self.is_closing.load(Ordering::Relaxed)
-    }
-}
-
-impl Factory for Brake {
-    fn name(&self) -> &'static str {
-        "brake"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Merge {
-            brake: self.clone(),
-            unchecked: CHECK_EVERY,
-            stint: Stint::begin(),
-        })
-    }
-}
-
-struct Merge {
-    brake: Brake,
+    shared: Weak<Shared>,
+    is_merge: bool,
     /// The bytes that have passed since the last check.
     unchecked: usize,
     stint: Stint,
 }
 
-impl CompactionFilter for Merge {
-    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
-        self.stint.give_way();
-        self.unchecked += item.key().len() + item.value()?.len();
-        if self.unchecked >= CHECK_EVERY {
-            self.unchecked = 0;
-            if self.brake.is_closing() || self.brake.room() == 0 {
-                let why = "a compaction would take the disk's last space";
-                return Err(io::Error::new(io::ErrorKind::StorageFull, why).into());
-            }
+impl Brake {
+    pub(super) fn of_flush(shared: &Arc<Shared>) -> Self {
+        Self::new(Arc::downgrade(shared), false)
+    }
+
+    fn new(shared: Weak<Shared>, is_merge: bool) -> Self {
+        Self {
+            shared,
+            is_merge,
+            unchecked: CHECK_EVERY,
+            stint: Stint::begin(),
         }
+    }
+
+    pub(super) fn pass(&mut self, bytes: usize) -> io::Result<()> {
+        self.stint.give_way();
+        self.unchecked += bytes;
+        if self.unchecked < CHECK_EVERY {
+            return Ok(());
+        }
+        self.unchecked = 0;
+        let shared = self.shared.upgrade();
+        let Some(shared) = shared.filter(|it| !it.is_closing.load(Relaxed)) else {
+            return Err(io::Error::other(Stop::Interrupted));
+        };
+        if self.is_merge && shared.interruptions.load(Relaxed) > 0 {
+            return Err(io::Error::other(Stop::Interrupted));
+        }
+        if self.is_merge && shared.room() == 0 {
+            return Err(io::Error::other(Stop::NoRoom));
+        }
+        shared
+            .new_tables
+            .lock()
+            .sync(shared.tree.next_table_id())
+            .map(drop)
+    }
+}
+
+impl CompactionFilter for Brake {
+    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        self.pass(item.key().len() + item.value()?.len())?;
         Ok(Verdict::Keep)
+    }
+}
+
+/// Gives each merge its brake. The tree needs this before the store exists.
+#[derive(Default)]
+pub(super) struct Brakes(pub(super) AssertUnwindSafe<OnceLock<Weak<Shared>>>);
+
+impl Factory for Brakes {
+    fn name(&self) -> &'static str {
+        "brake"
+    }
+
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        Box::new(Brake::new(self.0.get().cloned().unwrap_or_default(), true))
     }
 }

@@ -1,205 +1,186 @@
-//! A thread that merges tables in place of fjall, while a merge may not fit on the disk.
+//! The thread that merges tables, by the [plan](super::plan).
 //!
-//! When the [`Brake`] stops one of fjall's own merges, the store fails. After a restart fjall would
-//! begin the same merge again. This thread chooses the same merges, but survives a stop: it deletes
-//! the unfinished tables, and *postpones* the merge until the tables change or the free space
-//! grows. It also deletes replaced tables at once.
+//! If the [brake](super::brake) stops a merge, the thread deletes the unfinished tables. A merge
+//! that did not fit is *postponed* until the tables change or the free space grows.
 
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use fjall::compaction::Leveled;
-use fjall::{AbstractTree as _, Database, Keyspace, LsmError};
+use lsm_tree::{AbstractTree as _, CompressionType, Table};
 
-use super::brake::Brake;
-use super::error::{self, Failure};
-use super::{disk_use, release, strategy};
+use super::brake::Stop;
+use super::plan::{LARGE_TABLE_BYTES, LEAST_DUE_RUNS, MOST_REWRITTEN_BYTES, Shape};
+use super::writer::BULK_RUNS;
+use super::{LOOK_EVERY, Shared, error};
+use crate::keys::KeyRange;
 use crate::state::StoreError;
 
-/// How often the thread looks for work.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The merges that run at the same time write less than this many bytes.
-const LARGEST_MERGES: u64 = 16 << 30;
+/// How often an idle thread looks at the scans and the space.
+const IDLE_LOOK: Duration = Duration::from_secs(1);
+/// After an interruption, further shards of the same table are likely to be removed.
+const INTERRUPTED_PAUSE: Duration = Duration::from_millis(250);
 /// A postponed merge is tried again if the room has grown by an eighth and this many bytes.
 const MORE_ROOM: u64 = 1 << 20;
-
-/// The thread. It stops when this is dropped.
-pub(super) struct Compactor {
-    brake: Brake,
-    has_postponed: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Compactor {
-    /// Switches fjall's merges off if one might not fit. Call it before the store is opened.
-    pub(super) fn prepare(dir: &Path, brake: &Brake) {
-        // This includes the unfinished tables of a merge that was stopped.
-        let (table_bytes, _) = disk_use(&dir.join("keyspaces"));
-        if brake.room() >= table_bytes.min(LARGEST_MERGES) {
-            return;
-        }
-        // A store on a completely full disk may still serve reads. Opening it reports damage.
-        if let Ok(Err(error)) = std::panic::catch_unwind(|| strategy::switch_off(dir)) {
-            tracing::warn!(%error, "can't adapt compaction to the disk's free space");
-        }
-    }
-
-    /// Starts the thread, if fjall's merges are switched off.
-    pub(super) fn start(
-        dir: &Path,
-        database: &Database,
-        keyspace: &Keyspace,
-        brake: Brake,
-        failure: &Arc<Failure>,
-    ) -> Result<Option<Self>, StoreError> {
-        let Some(strategy) = strategy::switched_off(keyspace) else {
-            return Ok(None);
-        };
-        if let Err(error) = strategy::restore(dir) {
-            tracing::debug!(%error, "the next start restores the settings of compaction");
-        }
-        let has_postponed = Arc::<AtomicBool>::default();
-        let work = Work {
-            database: database.clone(),
-            keyspace: keyspace.clone(),
-            strategy: Arc::new(strategy),
-            brake: brake.clone(),
-            has_postponed: Arc::clone(&has_postponed),
-        };
-        let failure = Arc::clone(failure);
-        let run = move || {
-            let run = std::panic::AssertUnwindSafe(|| work.run());
-            let ended = std::panic::catch_unwind(run).unwrap_or(Err(LsmError::Unrecoverable));
-            if let Err(error) = ended {
-                failure.note(error::map("compaction", fjall::Error::Storage(error)));
-            }
-        };
-        let thread = std::thread::Builder::new()
-            .name("state-compactor".into())
-            .spawn(run)
-            .map_err(|e| StoreError::io("starting a thread of the state store", e))?;
-        Ok(Some(Self {
-            brake,
-            has_postponed,
-            thread: Some(thread),
-        }))
-    }
-
-    /// Whether the last merge did not fit.
-    pub(super) fn has_postponed(&self) -> bool {
-        self.has_postponed.load(Ordering::Relaxed)
-    }
-}
-
-impl Drop for Compactor {
-    fn drop(&mut self) {
-        self.brake.close();
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            let _ = thread.join();
-        }
-    }
-}
+/// A seek in a run takes as long as merging this many bytes of the first level into the next.
+const SEEK_BYTES: u64 = 512;
 
 /// The circumstances of an attempt to merge.
 #[derive(Clone, Copy)]
 struct Attempt {
-    /// The version of the tree. Every attempt that succeeds with some work changes it.
     version: u64,
     room: u64,
 }
 
 impl Attempt {
-    /// Whether it may end differently than the last one.
-    fn is_promising(self, last: Self, has_postponed: bool) -> bool {
+    /// Whether it may end differently than one that did not fit.
+    fn is_promising(self, last: Self) -> bool {
         let enough = last.room.saturating_add(last.room / 8 + MORE_ROOM);
-        self.version != last.version || has_postponed && self.room >= enough
+        self.version != last.version || self.room >= enough
     }
 }
 
-struct Work {
-    database: Database,
-    keyspace: Keyspace,
-    strategy: Arc<Leveled>,
-    brake: Brake,
-    has_postponed: Arc<AtomicBool>,
-}
-
-impl Work {
-    fn run(&self) -> lsm_tree::Result<()> {
-        let mut last = None;
-        while !self.brake.is_closing() {
-            release::old_versions(&self.database, &self.keyspace)?;
+impl Shared {
+    pub(super) fn run_merges(self: &Arc<Self>) -> Result<(), StoreError> {
+        let (mut postponed, mut seeks) = (None, 0);
+        while self.wait_until(|_| true) {
+            let version = || self.tree.current_version().id();
             let attempt = Attempt {
-                version: self.keyspace.tree.current_version().id(),
-                room: self.brake.room(),
+                version: version(),
+                room: self.room(),
             };
-            let had_postponed = self.has_postponed.load(Ordering::Relaxed);
-            if last.is_some_and(|last| !attempt.is_promising(last, had_postponed)) {
-                std::thread::park_timeout(LOOK_EVERY);
-                continue;
+            let mut pause = LOOK_EVERY;
+            if postponed.is_none_or(|last| attempt.is_promising(last)) {
+                let stop = self.merge(&mut seeks)?;
+                if stop == Some(Stop::NoRoom) && postponed.is_none() {
+                    tracing::warn!(
+                        "a compaction does not fit on the disk, and waits for free space"
+                    );
+                }
+                postponed = (stop == Some(Stop::NoRoom)).then_some(attempt);
+                self.writer.lock().merge_is_postponed = postponed.is_some();
+                pause = if stop.is_some() {
+                    INTERRUPTED_PAUSE
+                } else {
+                    IDLE_LOOK
+                };
             }
-            last = Some(attempt);
-            let postponed = !self.merge()?;
-            self.has_postponed.store(postponed, Ordering::Relaxed);
-            if postponed && !had_postponed && !self.brake.is_closing() {
-                tracing::warn!("a compaction does not fit on the disk, and waits for free space");
+            let mut writer = self.writer.lock();
+            if pause == INTERRUPTED_PAUSE {
+                self.changed
+                    .wait_while_for(&mut writer, |_| !self.is_closing.load(Relaxed), pause);
+            } else if version() == attempt.version && !self.is_closing.load(Relaxed) {
+                self.changed.wait_for(&mut writer, pause);
             }
         }
         Ok(())
     }
 
-    /// Does the next merge, if one is due. Returns false if it did not fit.
-    fn merge(&self) -> lsm_tree::Result<bool> {
-        let tree = &self.keyspace.tree;
-        let first_new = tree.next_table_id();
-        let views = &self.database.supervisor.snapshot_tracker;
-        match tree.compact(self.strategy.clone(), views.get_seqno_safe_to_gc()) {
-            Ok(()) => Ok(true),
-            Err(LsmError::Io(error)) if is_from_brake(&error) => {
-                self.delete_unfinished(first_new)?;
-                Ok(false)
+    /// Does the next merge, if one is due. `seeks` counts those that an early merge would have saved.
+    fn merge(&self, seeks: &mut u64) -> Result<Option<Stop>, StoreError> {
+        let _no_discards = self.merging.lock();
+        let (tree, before) = (&self.tree, self.tree.current_version());
+        let (runs, sizes) = (
+            before.l0().run_count(),
+            before.iter_levels().map(|it| it.size()),
+        );
+        let sizes: Vec<u64> = sizes.collect();
+        let needless = runs.saturating_sub(LEAST_DUE_RUNS - 1) as u64;
+        let scans = self.scans.swap(0, Relaxed);
+        *seeks = if needless == 0 {
+            0
+        } else {
+            *seeks + scans * needless
+        };
+        let lower = || sizes.iter().skip(1).copied().filter(|it| *it > 0);
+        let shape = Shape {
+            memtable_bytes: self.memtable_bytes(),
+            spare_bytes: self.spare_bytes.load(Relaxed).min(self.room()),
+            scans_suffer: *seeks * SEEK_BYTES > before.l0().size(),
+            runs,
+            first_tables: before.l0().table_count(),
+            middle_levels: lower().count().saturating_sub(1),
+            last_bytes: lower().max().unwrap_or(0),
+        };
+        let plan = shape.plan();
+        self.due_runs.store(plan.due_runs, Relaxed);
+        // Format 2 has no compression. A large store gets it as merges reach its tables.
+        let is_plain = |it: &Table| it.metadata.data_block_compression == CompressionType::None;
+        let compresses_all = before.iter_tables().any(is_plain)
+            && sizes.iter().sum::<u64>() < MOST_REWRITTEN_BYTES.min(shape.spare_bytes / 2);
+        let (first_new, oldest_view) = (tree.next_table_id(), self.views.oldest());
+        let stop = error::guard("compaction", || {
+            let merged = if compresses_all {
+                tree.major_compact(LARGE_TABLE_BYTES, oldest_view)
+            } else {
+                tree.compact(Arc::new(plan.strategy()), oldest_view)
+            };
+            match merged {
+                Err(lsm_tree::Error::Io(error)) if Stop::of(&error).is_some() => {
+                    self.delete_unfinished(first_new)?;
+                    Ok(Stop::of(&error))
+                }
+                // After an error of the disk itself, the manifest may already name the new tables.
+                other => other.map(|()| None),
             }
-            Err(error) => Err(error),
+        })?;
+        let after = tree.current_version();
+        if after.id() != before.id() {
+            let merged = after.iter_levels().skip(1).flat_map(|level| level.iter());
+            let new = merged
+                .flat_map(|run| run.iter())
+                .filter(|it| it.id() >= first_new);
+            let bytes: u64 = new.map(|it| it.metadata.file_size).sum();
+            self.writer.lock().activity.compacted_bytes += bytes;
+            self.publish(before);
         }
+        Ok(stop)
     }
 
     /// Deletes the files of tables from this id on that are not part of the tree.
     fn delete_unfinished(&self, first: u64) -> io::Result<()> {
-        let tree = &self.keyspace.tree;
-        let mut files: Vec<(u64, PathBuf)> = Vec::new();
-        for entry in std::fs::read_dir(self.keyspace.path().join("tables"))? {
-            let entry = entry?;
-            let id = entry.file_name().to_str().and_then(|id| id.parse().ok());
-            files.extend(id.filter(|id| *id >= first).map(|id| (id, entry.path())));
+        let _no_flush = self.tree.get_flush_lock();
+        // The manifest on disk may name the tables of a flush that has failed.
+        if self.failure.check().is_err() {
+            return Ok(());
         }
-        // fjall may be writing some of them. They are part of the tree when it has finished.
-        drop(tree.get_flush_lock());
-        while self.database.active_compactions() > 0 {
-            if self.brake.is_closing() {
-                return Ok(());
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        let version = tree.current_version();
-        files.retain(|(id, _)| version.iter_tables().all(|table| table.id() != *id));
-        for (_, path) in files {
-            match std::fs::remove_file(path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
+        let version = self.tree.current_version();
+        for id in first..self.tree.next_table_id() {
+            if version.iter_tables().all(|table| table.id() != id) {
+                match std::fs::remove_file(self.tree_dir.join(format!("tables/{id}"))) {
+                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                    _ => {}
+                }
             }
         }
         Ok(())
     }
-}
 
-/// After an error of the disk itself, the tree's manifest may already name the new tables.
-fn is_from_brake(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::StorageFull && error.raw_os_error().is_none()
+    /// Removes the tables that contain only keys of this range. Returns whether there were any.
+    pub(super) fn remove_tables(&self, range: &KeyRange) -> Result<bool, StoreError> {
+        // Removing tables writes and syncs the tree's manifest, even if there are none to remove.
+        let is_inside = |key: &[u8]| range.start[..] <= *key && *key < range.end[..];
+        let has_tables = self.tree.current_version().iter_tables().any(|table| {
+            let keys = &table.metadata.key_range;
+            is_inside(keys.min()) && is_inside(keys.max())
+        });
+        if !has_tables {
+            return Ok(false);
+        }
+        // A merge may take minutes. It gives way, unless writers would soon have to wait for it.
+        let interrupts = usize::from(self.writer.lock().runs < BULK_RUNS);
+        self.interruptions.fetch_add(interrupts, Relaxed);
+        let _no_merge = self.merging.lock();
+        self.interruptions.fetch_sub(interrupts, Relaxed);
+        self.failure.check()?;
+        let before = self.tree.current_version();
+        let bounds = range.start.as_slice()..range.end.as_slice();
+        let removed = error::guard("removing tables", || self.tree.drop_range(bounds));
+        removed.map_err(|error| self.fail(error))?;
+        self.publish(before);
+        Ok(true)
+    }
 }
 
 #[cfg(test)]

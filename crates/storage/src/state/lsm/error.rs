@@ -1,35 +1,28 @@
-//! Converts fjall's errors, and remembers the first one that is final.
+//! Converts the tree's errors, and remembers the first one that is final.
 
-use std::path::Path;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 
 use crate::state::StoreError;
 
-/// Converts an error that occurred while opening a store.
-pub(super) fn opening(dir: &Path, error: fjall::Error) -> StoreError {
+pub(super) fn map(doing: &str, error: lsm_tree::Error) -> StoreError {
     match error {
-        fjall::Error::Locked => StoreError::Locked(dir.to_owned()),
-        other => map(&format!("opening {}", dir.display()), other),
-    }
-}
-
-/// Converts an error of an open store.
-pub(super) fn map(doing: &str, error: fjall::Error) -> StoreError {
-    match error {
-        fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => {
-            StoreError::io(doing, error)
-        }
-        fjall::Error::Poisoned | fjall::Error::KeyspaceDeleted => StoreError::Failed(format!(
-            "{doing}: an earlier write in the background failed"
-        )),
-        fjall::Error::InvalidVersion(Some(version)) => StoreError::Damaged(format!(
-            "{doing}: fjall's format {version:?} is not known to this version"
-        )),
+        lsm_tree::Error::Io(error) => StoreError::io(doing, error),
         other => StoreError::Damaged(format!("{doing}: {other}")),
     }
 }
 
-/// The first failure of a write or a persist. It is final.
+/// The tree checks some of the data that it reads with assertions, so a panic counts as damage.
+pub(super) fn guard<T>(
+    doing: &str,
+    work: impl FnOnce() -> lsm_tree::Result<T>,
+) -> Result<T, StoreError> {
+    let result = catch_unwind(AssertUnwindSafe(work));
+    let result = result.unwrap_or(Err(lsm_tree::Error::Unrecoverable));
+    result.map_err(|error| map(doing, error))
+}
+
+/// The first failure of a write, a persist or the work in the background. It is final.
 #[derive(Default)]
 pub(super) struct Failure(OnceLock<String>);
 

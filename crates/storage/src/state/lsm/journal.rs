@@ -1,230 +1,253 @@
-//! Checks the journals before fjall opens them.
+//! The journal: the batches that are only in memtables, in the order of their writing.
 //!
-//! fjall's own recovery is designed for a killed process: it truncates the journal if it *ends* in
-//! the middle of a batch. Three other cases are handled here:
+//! Each memtable has a file `N.jnl`, which is removed after the memtable's flush. A file is synced
+//! completely before the next one gets a batch. So a wrong byte in an earlier file is damage.
 //!
-//! | found | fjall | here |
-//! |---|---|---|
-//! | a hole near the end, because unsynced data can reach the disk in any order | refuses to open | truncated at the hole |
-//! | a wrong tag in a journal that has successors | drops the rest of the journal and continues with the successors | refused |
-//! | a wrong sequence number, which no checksum covers | accepts it | treated like a wrong checksum |
+//! The newest file may end anywhere, or have holes, because unsynced data reaches the disk in any
+//! order. It is cut after its last complete batch. There, damage can't be told from a torn end, and
+//! may set the store back beyond its last persist. The node detects this, because a shard's applied
+//! index is then before the start of its log.
 //!
-//! Truncating loses no data that is needed: the Raft log still has every entry that was not
-//! persisted in the store. Only the newest journal is truncated. Earlier ones were synced
-//! completely, so a wrong byte in one of them is damage. In the newest journal, damage can't be
-//! distinguished from a torn end. Truncating at damage may set the store back to a state older than
-//! the last persist. The node detects this, because a shard's applied index is then before the
-//! start of its log.
-//!
-//! The format is that of fjall 3, with little-endian numbers. After the last batch a journal
-//! contains zeros.
+//! Numbers are little-endian:
 //!
 //! | record | bytes |
 //! |---|---|
 //! | start of a batch | `01`, number of operations (4), sequence number (8) |
-//! | put or delete | `02`, kind (1), compression (1), keyspace (8), key length (2), value length (4), stored length (4), key, value |
-//! | clear | `04`, keyspace (8) |
-//! | end of a batch | `03`, `xxh3_64` of the operations (8), `FJL` `03` |
+//! | operation | `02`, `00` for a put or `01` for a delete, unused (9), key length (2), value length (4, twice), key, value |
+//! | end of a batch | `03`, `xxh3_64` of the batch so far (8), `MDJ` `01` |
+//!
+//! Format 2 has the journals of `fjall` 3. Their batches end with `FJL` `03`, and their checksum
+//! leaves the start out. Their files end with zeros, and may begin with batches that are flushed.
 
-use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead as _, BufReader, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use xxhash_rust::xxh3::Xxh3;
+use bytes::Bytes;
+use lsm_tree::SeqNo;
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::state::StoreError;
+use crate::disk::{Disk as _, RealDisk};
+use crate::state::Batch;
 
 const START: u8 = 1;
 const OPERATION: u8 = 2;
 const END: u8 = 3;
-const CLEAR: u8 = 4;
-const MAGIC: [u8; 4] = *b"FJL\x03";
-/// Length of an operation's header between its tag and its key.
-const OPERATION_HEAD: usize = 1 + 1 + 8 + 2 + 4 + 4;
-/// The file that fjall locks while it has the directory open.
-const LOCK_FILE: &str = "lock";
+const MAGIC: [u8; 4] = *b"MDJ\x01";
+const MAGIC_OF_FORMAT_2: [u8; 4] = *b"FJL\x03";
+const START_BYTES: usize = 1 + 4 + 8;
+/// An operation without its key and value.
+const OPERATION_BYTES: usize = 1 + 1 + 9 + 2 + 4 + 4;
+const END_BYTES: usize = 1 + 8 + MAGIC.len();
+/// Batches are gathered until they have this size.
+const BUFFER_BYTES: usize = 64 << 10;
 
-/// fjall's journals in a directory, ordered by number.
-pub(super) fn journals(dir: &Path) -> std::io::Result<Vec<(u64, PathBuf)>> {
+/// The newest file.
+pub(super) struct Journal {
+    pub(super) number: u64,
+    pub(super) file: Arc<File>,
+    buffer: Vec<u8>,
+}
+
+impl Journal {
+    /// Opens or creates a file, and makes its name durable.
+    pub(super) fn open(dir: &Path, number: u64) -> io::Result<Self> {
+        let path = dir.join(format!("{number}.jnl"));
+        let file = OpenOptions::new().create(true).append(true).open(path)?;
+        RealDisk.sync_dir(dir)?;
+        Ok(Self {
+            number,
+            file: Arc::new(file),
+            buffer: Vec::new(),
+        })
+    }
+
+    /// Appends batches as one, and returns its size.
+    pub(super) fn append(&mut self, seqno: SeqNo, batches: &[Batch]) -> io::Result<u64> {
+        let too_long = |_| io::Error::from(io::ErrorKind::InvalidInput);
+        let (buffer, count) = (
+            &mut self.buffer,
+            batches.iter().map(Batch::len).sum::<usize>(),
+        );
+        let start = buffer.len();
+        buffer.push(START);
+        buffer.extend(u32::try_from(count).map_err(too_long)?.to_le_bytes());
+        buffer.extend(seqno.to_le_bytes());
+        for (key, value) in batches.iter().flat_map(Batch::iter) {
+            let bytes = value.map_or(&[][..], |it| it);
+            let length = u32::try_from(bytes.len()).map_err(too_long)?.to_le_bytes();
+            buffer.extend([OPERATION, u8::from(value.is_none())]);
+            buffer.extend([0; 9]);
+            buffer.extend(u16::try_from(key.len()).map_err(too_long)?.to_le_bytes());
+            for part in [&length[..], &length, key, bytes] {
+                buffer.extend_from_slice(part);
+            }
+        }
+        let checksum = xxh3_64(&buffer[start..]);
+        buffer.push(END);
+        buffer.extend(checksum.to_le_bytes());
+        buffer.extend(MAGIC);
+        let size = buffer.len() - start;
+        if buffer.len() >= BUFFER_BYTES {
+            self.write_out()?;
+        }
+        Ok(size as u64)
+    }
+
+    /// Hands the gathered batches to the operating system.
+    pub(super) fn write_out(&mut self) -> io::Result<()> {
+        (&*self.file).write_all(&self.buffer)?;
+        self.buffer.clear();
+        self.buffer.shrink_to(32 * BUFFER_BYTES);
+        Ok(())
+    }
+}
+
+/// The files in a directory, ordered by number.
+pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "jnl") {
-            let stem = path.file_stem().and_then(|stem| stem.to_str());
-            if let Some(number) = stem.and_then(|stem| stem.parse().ok()) {
-                found.push((number, path));
-            }
-        }
+        let name = path.file_name().and_then(|name| name.to_str());
+        let number = name.and_then(|name| name.strip_suffix(".jnl")?.parse().ok());
+        found.extend(number.map(|number| (number, path)));
     }
     found.sort_unstable();
     Ok(found)
 }
 
-/// Checks the journals in the directory of a closed store, and truncates the newest one after its
-/// last complete batch. Does nothing in a directory without a store.
-pub(super) fn check(dir: &Path) -> Result<(), StoreError> {
-    let io = |e| StoreError::io(format!("opening {}", dir.display()), e);
-    let lock = match File::open(dir.join(LOCK_FILE)) {
-        Ok(file) => file,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(e) => return Err(io(e)),
-    };
-    // Held until the end of this function, because a journal in use must not be truncated.
-    lock.try_lock().map_err(|e| match e {
-        TryLockError::WouldBlock => StoreError::Locked(dir.to_owned()),
-        TryLockError::Error(e) => io(e),
-    })?;
-    let mut journals = journals(dir).map_err(io)?;
-    let newest = journals.pop();
-    let mut sequence = None;
-    for (_, path) in journals {
-        let found = read(&path, &mut sequence).map_err(io)?;
-        if found.rest {
-            return Err(StoreError::Damaged(format!(
-                "{} has no complete batch at byte {}",
-                path.display(),
-                found.whole
-            )));
-        }
-    }
-    if let Some((_, path)) = newest {
-        let found = read(&path, &mut sequence).map_err(io)?;
-        if found.rest {
-            cut(&path, found.whole).map_err(io)?;
-        }
+/// Removes the files with lower numbers. An old one that came back alone could revive deleted keys.
+pub(super) fn remove_before(dir: &Path, number: u64) -> io::Result<()> {
+    for (_, path) in files(dir)?.into_iter().filter(|it| it.0 < number) {
+        std::fs::remove_file(path)?;
+        RealDisk.sync_dir(dir)?;
     }
     Ok(())
 }
 
-fn cut(path: &Path, whole: u64) -> io::Result<()> {
-    tracing::info!(
-        journal = %path.display(), at = whole,
-        "state store: removed an incomplete batch at the end of the journal"
-    );
-    let file = OpenOptions::new().write(true).open(path)?;
-    file.set_len(whole)?;
-    file.sync_all()
-}
-
-/// The content of a journal.
-struct Found {
-    /// Total length of its complete batches.
-    whole: u64,
-    /// Whether they are followed by anything other than zeros.
-    rest: bool,
-}
-
-/// Reads a journal. `sequence` is the number of the last batch before it, and is updated to that of
-/// its own last batch.
-fn read(path: &Path, sequence: &mut Option<u64>) -> io::Result<Found> {
-    let file = File::open(path)?;
-    let total = file.metadata()?.len();
-    let mut journal = Journal {
-        left: total,
-        reader: BufReader::with_capacity(64 << 10, file),
-        record: Vec::new(),
-    };
-    let mut whole = 0;
-    while let Some(number) = journal.batch()? {
-        if sequence.is_some_and(|before| number <= before) {
-            break;
-        }
-        *sequence = Some(number);
-        whole = total - journal.left;
-    }
-    Ok(Found {
-        whole,
-        rest: !only_zeros(journal.reader.into_inner(), whole)?,
-    })
-}
-
-/// Whether a file contains only zeros from a position on. Skips holes, which usually make up most
-/// of a journal after its last batch.
-fn only_zeros(mut file: File, from: u64) -> io::Result<bool> {
-    file.seek(SeekFrom::Start(from))?;
-    // From the middle of data, macOS may skip to the next region, which would hide damage. After
-    // any other error the file system does not know holes, and the position stays.
-    if cfg!(target_os = "linux")
-        && rustix::fs::seek(&file, rustix::fs::SeekFrom::Data(from)) == Err(rustix::io::Errno::NXIO)
+/// Calls `apply` for each operation of the batches after `flushed`. Returns the newest file, and
+/// the last sequence number.
+pub(super) fn replay(
+    dir: &Path,
+    flushed: Option<SeqNo>,
+    mut apply: impl FnMut(SeqNo, Bytes, Option<Bytes>),
+) -> io::Result<(Journal, Option<SeqNo>)> {
+    let mut files = files(dir)?;
+    // The next file is created while its predecessor still gets batches.
+    while let [_, .., (_, path)] = &files[..]
+        && path.metadata()?.len() == 0
     {
-        return Ok(true);
+        std::fs::remove_file(path)?;
+        files.pop();
     }
-    let mut buffer = vec![0; 64 << 10];
-    let zeros = buffer.clone();
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(true),
-            len if buffer[..len] != zeros[..len] => return Ok(false),
-            _ => {}
+    let (newest, mut last) = (files.last().map_or(0, |it| it.0), None);
+    for (number, path) in files {
+        let mut reader = Reader::open(&path)?;
+        let (total, mut whole) = (reader.left, 0);
+        while let Some(seqno) = reader.batch()?.filter(|it| Some(*it) > last) {
+            (last, whole) = (Some(seqno), total - reader.left);
+            for (key, value) in reader.operations.iter().filter(|_| last > flushed) {
+                let copy =
+                    |part: &Range<usize>| Bytes::copy_from_slice(&reader.batch[part.clone()]);
+                apply(seqno, copy(key), value.as_ref().map(copy));
+            }
+        }
+        if whole < total && number == newest {
+            let file = OpenOptions::new().write(true).open(&path)?;
+            file.set_len(whole)?;
+            file.sync_all()?;
+        } else if !reader.has_only_zeros(whole)? {
+            let what = format!("{} has no complete batch at byte {whole}", path.display());
+            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }
     }
+    Ok((Journal::open(dir, newest)?, last))
 }
 
-struct Journal {
-    reader: BufReader<File>,
+struct Reader {
+    file: BufReader<File>,
     /// The number of bytes from the current position to the end of the file.
     left: u64,
-    /// The last record that was read.
-    record: Vec<u8>,
+    /// The last batch that was read, and the places of its keys and values.
+    batch: Vec<u8>,
+    operations: Vec<(Range<usize>, Option<Range<usize>>)>,
 }
 
-impl Journal {
+impl Reader {
+    fn open(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        Ok(Self {
+            left: file.metadata()?.len(),
+            file: BufReader::with_capacity(BUFFER_BYTES, file),
+            batch: Vec::new(),
+            operations: Vec::new(),
+        })
+    }
+
     /// Reads a batch and returns its sequence number, or `None` if there is no complete batch.
-    fn batch(&mut self) -> io::Result<Option<u64>> {
-        self.record.clear();
-        if !self.more(1 + 4 + 8)? || self.record[0] != START {
+    fn batch(&mut self) -> io::Result<Option<SeqNo>> {
+        self.batch.clear();
+        self.operations.clear();
+        if !self.more(START_BYTES)? || self.batch[0] != START {
             return Ok(None);
         }
-        let operations = self.number(1, 4);
-        let sequence = self.number(5, 8);
-        let mut checksum = Xxh3::new();
-        for _ in 0..operations {
-            if !self.operation()? {
+        for _ in 0..self.number(1, 4) {
+            let at = self.batch.len();
+            if !self.more(OPERATION_BYTES)? || self.batch[at] != OPERATION {
                 return Ok(None);
             }
-            checksum.update(&self.record);
-        }
-        self.record.clear();
-        let whole = self.more(1 + 8 + MAGIC.len())?
-            && self.record[0] == END
-            && self.number(1, 8) == checksum.digest()
-            && self.record[9..] == MAGIC;
-        Ok(whole.then_some(sequence))
-    }
-
-    fn operation(&mut self) -> io::Result<bool> {
-        self.record.clear();
-        if !self.more(1)? {
-            return Ok(false);
-        }
-        match self.record[0] {
-            CLEAR => self.more(8),
-            OPERATION => {
-                if !self.more(OPERATION_HEAD)? {
-                    return Ok(false);
-                }
-                let key = self.number(11, 2);
-                let value = self.number(17, 4);
-                self.more((key + value) as usize)
+            let key = at + OPERATION_BYTES;
+            let value = key + self.number(at + 11, 2) as usize;
+            let end = value + self.number(at + 17, 4) as usize;
+            if !self.more(end - key)? {
+                return Ok(None);
             }
-            _ => Ok(false),
+            let is_put = self.batch[at + 1] == 0;
+            self.operations
+                .push((key..value, is_put.then_some(value..end)));
         }
+        let at = self.batch.len();
+        if !self.more(END_BYTES)? || self.batch[at] != END {
+            return Ok(None);
+        }
+        let covered = match &self.batch[at + 9..] {
+            magic if magic == MAGIC => &self.batch[..at],
+            magic if magic == MAGIC_OF_FORMAT_2 => &self.batch[START_BYTES..at],
+            _ => return Ok(None),
+        };
+        // The tree panics at a number whose first bit is set.
+        let seqno = Some(self.number(5, 8)).filter(|it| *it < 1 << 62);
+        Ok(seqno.filter(|_| self.number(at + 1, 8) == xxh3_64(covered)))
     }
 
-    /// Reads this many more bytes of the record. Returns false if the file is too short.
+    /// Reads this many more bytes of the batch. Returns false if the file is too short.
     fn more(&mut self, len: usize) -> io::Result<bool> {
         if len as u64 > self.left {
             return Ok(false);
         }
-        let start = self.record.len();
-        self.record.resize(start + len, 0);
-        self.reader.read_exact(&mut self.record[start..])?;
+        let start = self.batch.len();
+        self.batch.resize(start + len, 0);
+        self.file.read_exact(&mut self.batch[start..])?;
         self.left -= len as u64;
         Ok(true)
     }
 
     fn number(&self, at: usize, len: usize) -> u64 {
-        let bytes = self.record[at..at + len].iter().rev();
+        let bytes = self.batch[at..at + len].iter().rev();
         bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
+    }
+
+    fn has_only_zeros(mut self, from: u64) -> io::Result<bool> {
+        self.file.seek(SeekFrom::Start(from))?;
+        loop {
+            let len = match self.file.fill_buf()? {
+                [] => return Ok(true),
+                bytes if bytes.iter().any(|it| *it != 0) => return Ok(false),
+                bytes => bytes.len(),
+            };
+            self.file.consume(len);
+        }
     }
 }

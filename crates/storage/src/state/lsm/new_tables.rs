@@ -1,7 +1,7 @@
-//! Syncs tables in small parts while fjall writes them.
+//! Syncs tables in small parts while they are written.
 //!
-//! fjall syncs a table once, at its end. The disk is then busy with up to 64 MiB, and every sync of
-//! the log waits for that.
+//! The tree syncs a table once, at its end. The disk would then be busy with all of it, and every
+//! sync of the log would wait for that.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -3,7 +3,8 @@
 //! Reading an item or applying a command starts with a search in the tree. It goes through the
 //! levels of a skip list, and each step loads another cache line. This cache replaces the search
 //! with one lookup, which makes reads faster. A Put gains nothing: storing its item here costs as
-//! much as the faster lookup of the old item saves (decision 36).
+//! much as the faster lookup of the old item saves (decision 36). So writes add items only while the
+//! cache is nearly empty, and the memory stays free until somebody reads.
 //!
 //! The cache never returns a value that a completed write has replaced:
 //!
@@ -22,6 +23,9 @@
 //!
 //! [`StateStore::get`]: crate::state::StateStore::get
 
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
@@ -36,14 +40,16 @@ const ENTRY_BYTES: usize = 192;
 /// Only used for the initial size of the tables.
 const TYPICAL_ENTRY_BYTES: u64 = 512;
 
+/// Writes add items until they fill this fraction of the cache.
+const WRITTEN_PART: u64 = 4;
+
 /// With fewer, writes of other keys would often keep a read from filling the cache.
 const STRIPES: usize = 1024;
 
 /// The cache. See the [module](self).
 pub(super) struct Recent {
     kept: Cache<Bytes, Bytes, InBytes>,
-    /// The capacity while nothing is lent.
-    bytes: u64,
+    hits: AtomicU64,
     /// Whether keys that are not items are cached too.
     everything: bool,
     /// The number of changes in each stripe.
@@ -65,20 +71,28 @@ impl Recent {
         let entries = usize::try_from(bytes / TYPICAL_ENTRY_BYTES).unwrap_or(usize::MAX);
         Self {
             kept: Cache::with_weighter(entries, bytes, InBytes),
-            bytes,
+            hits: AtomicU64::default(),
             everything,
             stripes: (0..STRIPES).map(|_| Mutex::default()).collect(),
         }
     }
 
-    /// Leaves this much of its memory unused, but at most three quarters.
-    pub(super) fn lend(&self, bytes: u64) {
-        let rest = self.bytes.saturating_sub(bytes);
-        self.kept.set_capacity(rest.max(self.bytes / 4));
+    pub(super) fn resize(&self, bytes: u64) {
+        self.kept.set_capacity(bytes);
+    }
+
+    pub(super) fn hits(&self) -> u64 {
+        self.hits.load(Relaxed)
+    }
+
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        self.kept.contains_key(key)
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.wants(key).then(|| self.kept.get(key))?
+        let value = self.wants(key).then(|| self.kept.get(key))??;
+        self.hits.fetch_add(1, Relaxed);
+        Some(value)
     }
 
     /// The cached value, or else the one that `read` finds in the tree.
@@ -123,12 +137,19 @@ impl Recent {
     }
 
     /// Updates the cache after a write to the tree.
-    pub(super) fn wrote(&self, key: Bytes, value: Option<Bytes>) {
-        let mut changes = self.stripe(&key).lock();
-        *changes += 1;
-        match value {
-            Some(value) => self.kept.insert(key, value),
-            None => drop(self.kept.remove(&key)),
+    pub(super) fn wrote(&self, operations: Vec<(Bytes, Option<Bytes>)>) {
+        if operations.is_empty() {
+            return;
+        }
+        let adds = self.kept.weight() < self.kept.capacity() / WRITTEN_PART;
+        for (key, value) in operations {
+            let mut changes = self.stripe(&key).lock();
+            *changes += 1;
+            match value {
+                Some(value) if adds || self.has(&key) => self.kept.insert(key, value),
+                Some(_) => {}
+                None => drop(self.kept.remove(&key)),
+            }
         }
     }
 }
@@ -145,7 +166,7 @@ mod tests {
         assert_eq!(recent.get(b"calm").unwrap(), "old");
         for (key, written) in [("put", Some(Bytes::from("new"))), ("deleted", None)] {
             let overtaken = || {
-                recent.wrote(key.into(), written.clone());
+                recent.wrote(vec![(key.into(), written.clone())]);
                 old()
             };
             recent.get_or_fill(key.as_bytes(), overtaken).unwrap();
@@ -154,22 +175,25 @@ mod tests {
     }
 
     #[test]
-    fn lent_memory_is_not_used_until_it_is_given_back() {
+    fn writes_fill_only_a_part_and_reads_all_that_is_left_after_a_resize() {
         let recent = Recent::new(1 << 20, true);
-        for (lent, most) in [
-            (0, 1 << 20),
-            (1 << 19, 1 << 19),
-            (u64::MAX, 1 << 18),
-            (0, 1 << 20),
-        ] {
-            recent.lend(lent);
-            for key in 0..5000 {
-                recent.wrote(key.to_string().into(), Some(vec![0; 100].into()));
+        let (value, key) = (Bytes::from(vec![0; 100]), |it: u32| {
+            Bytes::from(it.to_string())
+        });
+        for number in 0..5000 {
+            recent.wrote(vec![(key(number), Some(value.clone()))]);
+        }
+        assert!((1 << 18..1 << 19).contains(&recent.kept.weight()));
+        recent.wrote(vec![(key(0), Some("new".into()))]);
+        assert_eq!(recent.get(&key(0)).unwrap(), "new");
+        for bytes in [1 << 20, 1 << 18, 1 << 19] {
+            recent.resize(bytes);
+            for number in 0..5000 {
+                recent
+                    .get_or_fill(&key(number), || Ok::<_, ()>(Some(value.clone())))
+                    .unwrap();
             }
-            assert!(
-                (most / 2 + 1..=most).contains(&recent.kept.weight()),
-                "{lent}"
-            );
+            assert!((bytes / 2 + 1..=bytes).contains(&recent.kept.weight()));
         }
     }
 

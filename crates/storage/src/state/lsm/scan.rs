@@ -1,15 +1,15 @@
 //! Scans of the tree, which use [shortcuts](super::shortcuts) and learn new ones.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use fjall::{AnyTree, Database, Keyspace, Readable as _, SeqNo, Snapshot};
-use parking_lot::{Mutex, RwLock};
+use lsm_tree::{AbstractTree as _, Guard as _, SeqNo};
 
-use super::error;
-use super::shortcuts::{Piece, Shortcuts, after};
+use super::shortcuts::{Piece, after};
+use super::{Shared, error};
 use crate::keys::KeyRange;
 use crate::state::{Scan, StateView, StoreError};
 
@@ -21,48 +21,58 @@ const NANOS_PER_BYTE: u64 = 2;
 type Entry = (Bytes, Bytes);
 type Entries = Box<dyn DoubleEndedIterator<Item = Result<Entry, StoreError>> + Send>;
 
-/// What the store shares with its scans.
-pub(super) struct Shared {
-    pub(super) database: Database,
-    pub(super) keyspace: Keyspace,
-    /// Held while a batch is written.
-    pub(super) writing: Mutex<()>,
-    pub(super) shortcuts: RwLock<Shortcuts>,
-    /// See [`LsmOptions::slow_step`](super::LsmOptions::slow_step).
-    pub(super) slow_step: Duration,
+pub(super) struct LsmView {
+    shared: Arc<Shared>,
+    seqno: SeqNo,
 }
 
-pub(super) struct LsmView {
-    snapshot: Snapshot,
-    keyspace: Keyspace,
-    /// Weak, so that a view does not keep the store's threads running.
-    shared: Weak<Shared>,
+impl Drop for LsmView {
+    fn drop(&mut self) {
+        self.shared.views.close(self.seqno);
+    }
 }
 
 impl LsmView {
     pub(super) fn of(shared: &Arc<Shared>) -> Self {
         Self {
-            snapshot: shared.database.snapshot(),
-            keyspace: shared.keyspace.clone(),
-            shared: Arc::downgrade(shared),
+            shared: Arc::clone(shared),
+            seqno: shared.views.open(),
         }
     }
 
-    /// Opens all pieces now, because the scan must not keep the snapshot.
+    /// The iterator has only the tables and memtables of this view, and does not keep the view open.
+    /// The range must not be empty.
+    fn entries(&self, range: &KeyRange) -> Entries {
+        let bounds = &range.start[..]..&range.end[..];
+        Box::new(
+            self.shared
+                .tree
+                .range(bounds, self.seqno, None)
+                .map(|entry| {
+                    let (key, value) = entry.into_inner().map_err(|e| error::map("scan", e))?;
+                    Ok((Bytes::from(key), Bytes::from(value)))
+                }),
+        )
+    }
+
+    /// Whether a range is empty, and how long it took to find that out.
+    fn first_of(self, range: &KeyRange) -> (bool, Duration) {
+        let mut entries = self.entries(range);
+        drop(self);
+        let begun = Instant::now();
+        (entries.next().is_none(), begun.elapsed())
+    }
+
+    /// Opens all pieces now, because the scan must not keep the view.
     fn scan_in(&self, range: &KeyRange, is_backward: bool) -> Scan {
-        let view = self.snapshot.seqno();
-        let (pieces, slow_step) = match self.shared.upgrade() {
-            Some(shared) => (
-                shared.shortcuts.read().pieces(range, view, is_backward),
-                shared.slow_step,
-            ),
-            None => (
-                Shortcuts::default().pieces(range, view, is_backward),
-                Duration::MAX,
-            ),
-        };
+        let shared = &self.shared;
+        let pieces = shared
+            .shortcuts
+            .read()
+            .pieces(range, self.seqno, is_backward);
+        shared.scans.fetch_add(1, Relaxed);
         let open = |piece| match piece {
-            Piece::Range(range) => Open::Range(entries(&self.keyspace, &range, view), range),
+            Piece::Range(range) => Open::Range(self.entries(&range), range),
             Piece::Key(key) => {
                 let value = self.get(&key).transpose();
                 Open::Key(value.map(|value| Ok((key.into(), value?))))
@@ -72,17 +82,15 @@ impl LsmView {
             open: pieces.into_iter().map(open).collect(),
             is_backward,
             last: None,
-            slow_step,
-            shared: self.shared.clone(),
-            _keeps_directory_locked: self.keyspace.clone(),
+            slow_step: shared.options.slow_step,
+            shared: Arc::clone(shared),
         })
     }
 }
 
 impl StateView for LsmView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let value = self.snapshot.get(&self.keyspace, key);
-        Ok(value.map_err(|e| error::map("get", e))?.map(Bytes::from))
+        self.shared.look_up(key, self.seqno)
     }
 
     fn scan(&self, range: &KeyRange) -> Scan {
@@ -92,20 +100,6 @@ impl StateView for LsmView {
     fn scan_back(&self, range: &KeyRange) -> Scan {
         self.scan_in(range, true)
     }
-}
-
-/// fjall's own iterator would keep the snapshot. The tree's iterator has only the tables and
-/// memtables of this moment. The range must not be empty.
-fn entries(keyspace: &Keyspace, range: &KeyRange, view: SeqNo) -> Entries {
-    let tree = match &keyspace.tree {
-        AnyTree::Standard(tree) => tree,
-        AnyTree::Blob(tree) => &tree.index,
-    };
-    let entries = tree.create_range(&(&range.start[..]..&range.end[..]), view, None);
-    Box::new(entries.map(|entry| {
-        let (key, value) = entry.map_err(|e| error::map("scan", fjall::Error::Storage(e)))?;
-        Ok((Bytes::from(key), Bytes::from(value)))
-    }))
 }
 
 enum Open {
@@ -120,8 +114,7 @@ struct Pieces {
     last: Option<Bytes>,
     /// Doubles whenever a step was slow for another reason, such as the disk.
     slow_step: Duration,
-    shared: Weak<Shared>,
-    _keeps_directory_locked: Keyspace,
+    shared: Arc<Shared>,
 }
 
 impl Iterator for Pieces {
@@ -152,8 +145,7 @@ impl Iterator for Pieces {
                             key.as_deref(),
                             self.is_backward,
                         );
-                        let shared = self.shared.upgrade();
-                        if !shared.is_some_and(|it| it.learn(&passed, key.as_deref(), slow)) {
+                        if !self.shared.learn(&passed, key.as_deref(), slow) {
                             self.slow_step = self.slow_step.saturating_mul(2);
                         }
                     }
@@ -191,41 +183,31 @@ fn between(
 impl Shared {
     /// Repeats the two parts of a slow step, and adds a shortcut for each that is slow again. Now
     /// their blocks are in memory. Returns whether one of them was.
-    fn learn(&self, passed: &KeyRange, key: Option<&[u8]>, slow: Duration) -> bool {
+    fn learn(self: &Arc<Self>, passed: &KeyRange, key: Option<&[u8]>, slow: Duration) -> bool {
         let has_gap = self.learn_gap(passed, slow / 2);
-        let is_hot = |key: &&[u8]| {
-            let view = self.database.snapshot();
-            self.first_of(&(key.to_vec()..after(key)), view).1 >= slow / 2
-        };
+        let is_hot =
+            |key: &&[u8]| LsmView::of(self).first_of(&(key.to_vec()..after(key))).1 >= slow / 2;
         let hot = key
             .filter(is_hot)
             .inspect(|key| self.shortcuts.write().add_hot(key));
         has_gap || hot.is_some()
     }
 
-    fn learn_gap(&self, range: &KeyRange, slow: Duration) -> bool {
-        let Some(between_batches) = self.writing.try_lock_for(WRITE_TIMEOUT) else {
+    fn learn_gap(self: &Arc<Self>, range: &KeyRange, slow: Duration) -> bool {
+        let Some(between_batches) = self.writer.try_lock_for(WRITE_TIMEOUT) else {
             return false;
         };
         let Some(watch) = self.shortcuts.write().watch(range) else {
             return false;
         };
-        let view = self.database.snapshot();
+        let view = LsmView::of(self);
         drop(between_batches);
-        let seqno = view.seqno();
-        let (is_empty, took) = self.first_of(range, view);
+        let seqno = view.seqno;
+        let (is_empty, took) = view.first_of(range);
         let is_gap = (is_empty || mutant!(GapUnverified)) && took >= slow;
         self.shortcuts
             .write()
             .settle(range, watch, is_gap.then_some(seqno));
         took >= slow
-    }
-
-    /// Whether a range is empty in a view, and how long it took to find that out.
-    fn first_of(&self, range: &KeyRange, view: Snapshot) -> (bool, Duration) {
-        let mut entries = entries(&self.keyspace, range, view.seqno());
-        drop(view);
-        let begun = Instant::now();
-        (entries.next().is_none(), begun.elapsed())
     }
 }

@@ -22,7 +22,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use fjall::SeqNo;
+use lsm_tree::SeqNo;
 
 use crate::keys::KeyRange;
 

@@ -1,160 +1,189 @@
-//! A store on a disk whose room for merges the test sets.
+//! A store on a disk whose free space the test sets.
 
 use std::sync::atomic::AtomicU64;
-use std::time::Instant;
 
+use lsm_tree::config::CompressionPolicy;
+use lsm_tree::{Config, SequenceNumberCounter};
 use tempfile::TempDir;
 
-use super::super::STARVED_TABLES;
+use super::super::disk_use;
+use super::super::tests::{put, random_bytes, until};
+use super::super::writer::STARVED_RUNS;
 use super::*;
 use crate::state::{Batch, LsmOptions, LsmStore, StateStore};
 
 const MIB: u64 = 1 << 20;
 /// Each of these keys has a value of 16 KiB.
 const KEYS: u8 = 64;
+/// Merges leave this much, which flushes may use.
+const KEPT: u64 = 2 * MIB;
 
 struct Disk {
+    store: LsmStore,
     dir: TempDir,
     /// The bytes that all tables together may take.
     capacity: Arc<AtomicU64>,
 }
 
 impl Disk {
-    /// Has a store with three tables of 1 MiB, which overlap. A fourth would cause a merge.
+    /// Has a store with three runs of 1 MiB above a table of that size. A fourth would cause a merge.
     fn new() -> Self {
-        let disk = Self {
-            dir: tempfile::tempdir().unwrap(),
-            capacity: Arc::new(AtomicU64::new(u64::MAX)),
+        let (dir, capacity) = (
+            tempfile::tempdir().unwrap(),
+            Arc::new(AtomicU64::new(u64::MAX)),
+        );
+        let (tables, most) = (dir.path().join("keyspaces"), capacity.clone());
+        let free = move || most.load(Relaxed).saturating_sub(disk_use(&tables).0);
+        let options = LsmOptions {
+            keep_free_bytes: KEPT,
+            ..LsmOptions::default()
         };
-        let store = disk.open();
-        assert!(store.compactor.is_none());
-        // fjall moves the first table to the last level.
-        put_table(&store, 0);
-        until("the move", || waiting(&store) == 0);
-        (1..=3).for_each(|table| put_table(&store, table));
-        disk
-    }
-
-    fn open(&self) -> LsmStore {
-        let (tables, capacity) = (self.dir.path().join("keyspaces"), self.capacity.clone());
-        let room = move || {
-            let capacity = capacity.load(Ordering::Relaxed);
-            capacity.saturating_sub(disk_use(&tables).0)
-        };
-        LsmStore::open_with(self.dir.path(), &LsmOptions::default(), Arc::new(room)).unwrap()
+        let store = LsmStore::open_with(dir.path(), &options, Box::new(free)).unwrap();
+        // The tree moves the first table to the last level.
+        store.write_table(table(0));
+        until("the move", || store.runs() == 0);
+        (1..=3).for_each(|number| store.write_table(table(number)));
+        Self {
+            store,
+            dir,
+            capacity,
+        }
     }
 
     fn used(&self) -> u64 {
         disk_use(&self.dir.path().join("keyspaces")).0
     }
 
-    fn leave(&self, room: u64) {
-        self.capacity.store(self.used() + room, Ordering::Relaxed);
+    fn leave(&self, free: u64) {
+        self.capacity.store(self.used() + free, Relaxed);
+    }
+
+    fn count(&self) -> usize {
+        let all = self.store.view().scan(&(vec![0]..vec![255]));
+        all.map(Result::unwrap).count()
     }
 }
 
-fn write_table(store: &LsmStore, batch: Batch) {
-    store.write(batch).unwrap();
-    store.keyspace.rotate_memtable_and_wait().unwrap();
-}
-
-fn put_table(store: &LsmStore, table: u8) {
+fn table(number: u8) -> Batch {
     let mut batch = Batch::new();
     for key in 0..KEYS {
-        batch.put(vec![key, table], vec![table; 16 << 10]);
+        let seed = u16::from_be_bytes([key, number]).into();
+        batch.put(vec![key, number], random_bytes(seed, 16 << 10));
     }
-    write_table(store, batch);
-}
-
-fn waiting(store: &LsmStore) -> usize {
-    store.keyspace.tree.l0_run_count()
-}
-
-fn has_postponed(store: &LsmStore) -> bool {
-    store.compactor.as_ref().unwrap().has_postponed()
-}
-
-fn count(store: &LsmStore) -> usize {
-    let all = store.view().scan(&(vec![0]..vec![255]));
-    all.map(Result::unwrap).count()
-}
-
-fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !holds() {
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    batch
 }
 
 #[test]
-fn a_merge_that_does_not_fit_fails_the_store_once_and_then_waits_for_room() {
+fn a_merge_that_does_not_fit_leaves_no_files_and_waits_for_room() {
     let disk = Disk::new();
-    let store = disk.open();
-    disk.leave(3 * MIB);
-    put_table(&store, 4);
-    until("the failure", || store.persist().is_err());
-    assert!(disk.used() < disk.capacity.load(Ordering::Relaxed) + MIB / 2);
-    drop(store);
-
-    let store = disk.open();
-    until("the postponement", || has_postponed(&store));
-    assert!(disk.used() < 6 * MIB, "unfinished tables are left");
+    let store = &disk.store;
+    disk.leave(KEPT + 3 * MIB);
+    store.write_table(table(4));
+    until("the postponement", || {
+        store.shared.writer.lock().merge_is_postponed
+    });
+    until("the unfinished tables to go", || disk.used() < 6 * MIB);
     store.persist().unwrap();
-    assert_eq!(count(&store), 5 * usize::from(KEYS));
+    assert_eq!(disk.count(), 5 * usize::from(KEYS));
+    assert!(store.activity().backlog_bytes > 4 * MIB);
 
-    disk.leave(6 * MIB);
-    until("the merge", || waiting(&store) == 0);
+    disk.leave(KEPT + 6 * MIB);
+    until("the merge", || store.runs() == 0);
     until("the old tables to go", || disk.used() < 6 * MIB);
-    drop(store);
-
-    disk.leave(100 * MIB);
-    let store = disk.open();
-    assert!(store.compactor.is_none());
-    assert_eq!(count(&store), 5 * usize::from(KEYS));
-    (5..9).for_each(|table| put_table(&store, table));
-    until("a merge by fjall", || waiting(&store) == 0);
+    assert_eq!(disk.count(), 5 * usize::from(KEYS));
 }
 
 #[test]
 fn a_merge_of_deleted_values_needs_room_only_for_the_rest() {
     let disk = Disk::new();
-    disk.leave(2 * MIB);
-    let store = disk.open();
+    disk.leave(KEPT + 2 * MIB);
     let mut batch = Batch::new();
     for key in 0..KEYS {
         (0..3).for_each(|table| batch.delete(vec![key, table]));
     }
-    write_table(&store, batch);
+    disk.store.write_table(batch);
     until("the space", || disk.used() < 2 * MIB);
-    assert_eq!(count(&store), usize::from(KEYS));
+    assert_eq!(disk.count(), usize::from(KEYS));
 }
 
 #[test]
 fn a_store_is_starved_before_postponed_merges_block_its_writes() {
     let disk = Disk::new();
-    disk.leave(0);
-    let store = disk.open();
-    while waiting(&store) < STARVED_TABLES {
+    let store = &disk.store;
+    disk.leave(KEPT);
+    while store.runs() < STARVED_RUNS {
         assert!(!store.is_starved());
-        let mut batch = Batch::new();
-        batch.put(vec![1], "small");
-        write_table(&store, batch);
+        store.write_table(put(vec![1], "small"));
     }
     until("the starvation", || store.is_starved());
-    disk.leave(6 * MIB);
+    disk.leave(KEPT + 6 * MIB);
     until("the merge", || !store.is_starved());
 }
 
 #[test]
-fn a_crash_while_the_settings_are_changed_leaves_a_store_that_merges() {
+fn a_flush_that_does_not_fit_waits_while_writes_go_on_until_the_store_is_starved() {
     let disk = Disk::new();
-    strategy::switch_off(disk.dir.path()).unwrap();
-    let store = disk.open();
-    put_table(&store, 4);
-    until("the merge", || waiting(&store) == 0);
-    // The settings of an open store are left alone.
-    strategy::switch_off(disk.dir.path()).unwrap();
-    drop(store);
-    assert!(disk.open().compactor.is_none());
+    let store = &disk.store;
+    disk.leave(MIB / 2);
+    store.write(table(4)).unwrap();
+    store.end_memtable();
+    until("the postponement", || {
+        store.shared.writer.lock().flush_is_postponed
+    });
+    assert!(!store.is_starved());
+    store.write(put(vec![1], vec![0; 9 << 20])).unwrap();
+    store.persist().unwrap();
+    assert!(store.is_starved());
+    disk.leave(2 * MIB);
+    until("the flush", || !store.is_starved());
+    assert_eq!(disk.count(), 5 * usize::from(KEYS) + 1);
+}
+
+#[test]
+fn a_merge_gives_way_to_the_removal_of_tables_and_begins_again() {
+    let disk = Disk::new();
+    let (store, shared) = (&disk.store, &disk.store.shared);
+    let merging = shared.merging.lock();
+    store.write_table(table(4));
+    shared.interruptions.fetch_add(1, Relaxed);
+    drop(merging);
+    assert_eq!(shared.merge(&mut 0).unwrap(), Some(Stop::Interrupted));
+    assert_eq!(store.runs(), 4);
+    shared.interruptions.fetch_sub(1, Relaxed);
+    until("the merge", || store.runs() == 0);
+    assert_eq!(disk.count(), 5 * usize::from(KEYS));
+}
+
+#[test]
+fn runs_are_merged_early_once_scans_have_paid_for_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LsmOptions {
+        least_memtable_bytes: 128 << 10,
+        ..LsmOptions::small()
+    };
+    let store = LsmStore::open(dir.path(), &options).unwrap();
+    store.write_table(table(0));
+    until("the move", || store.runs() == 0);
+    (0..8).for_each(|_| store.write_table(put(vec![1], "small")));
+    store.shared.merge(&mut 0).unwrap();
+    assert_eq!(store.runs(), 8);
+    until("the merge", || {
+        drop(store.view().scan(&(vec![0]..vec![255])));
+        store.runs() == 0
+    });
+}
+
+#[test]
+fn tables_without_compression_are_rewritten() {
+    let dir = tempfile::tempdir().unwrap();
+    let counter = SequenceNumberCounter::default;
+    let config = Config::new(dir.path().join("keyspaces/1"), counter(), counter());
+    let plain = config.data_block_compression_policy(CompressionPolicy::disabled());
+    let tree = plain.open().unwrap();
+    tree.insert("key", vec![7; 1 << 20], 5);
+    tree.flush_active_memtable(0).unwrap();
+    drop(tree);
+    let store = LsmStore::open(dir.path(), &LsmOptions::default()).unwrap();
+    until("the compression", || store.stats().disk_bytes < MIB / 4);
+    assert_eq!(store.get(b"key").unwrap().unwrap(), vec![7; 1 << 20]);
 }

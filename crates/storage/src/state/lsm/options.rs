@@ -1,0 +1,118 @@
+//! The limits of a store, and how it divides its memory.
+
+use std::time::Duration;
+
+/// A memtable takes at most this fraction of the disk, or `SMALL_DISK_MEMTABLE_BYTES`.
+const MEMTABLE_PART: u64 = 256;
+const SMALL_DISK_MEMTABLE_BYTES: u64 = 4 << 20;
+/// Compaction leaves this fraction of the disk free, but at most `MOST_KEPT_FREE` bytes.
+const KEPT_FREE_PART: u64 = 32;
+const MOST_KEPT_FREE: u64 = 64 << 20;
+
+/// Limits of an [`LsmStore`](super::LsmStore). All may change whenever a store is opened.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LsmOptions {
+    /// Memory for cached blocks, in bytes.
+    pub cache_bytes: u64,
+    /// Memory for the most recently used items, in bytes. If it is large, memtables take a part.
+    pub recent_bytes: u64,
+    /// Whether to cache all keys there, not only items. Tests use this, because their keys are not
+    /// items.
+    pub recent_everything: bool,
+    /// The memory of a memtable while memory or disk space is short, in bytes. The store has two:
+    /// one takes writes while the other is flushed.
+    pub least_memtable_bytes: u64,
+    /// The memory of a memtable at most. It limits the time to open the store.
+    pub most_memtable_bytes: u64,
+    /// Maximum number of open table files.
+    pub open_files: usize,
+    /// Compaction stops when no more than this many bytes are free on the disk.
+    pub keep_free_bytes: u64,
+    /// If a step of a scan takes this long, the store looks for a shortcut over the deleted keys and
+    /// old versions that it has passed. The default is the time for about 200 of them.
+    pub slow_step: Duration,
+}
+
+impl Default for LsmOptions {
+    fn default() -> Self {
+        Self {
+            cache_bytes: 8 << 20,
+            recent_bytes: 32 << 20,
+            recent_everything: false,
+            least_memtable_bytes: 16 << 20,
+            most_memtable_bytes: 320 << 20,
+            open_files: 256,
+            keep_free_bytes: 0,
+            slow_step: Duration::from_micros(50),
+        }
+    }
+}
+
+/// How [`LsmOptions::recent_bytes`] is divided.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Shares {
+    /// For the cache of items.
+    pub(super) items: u64,
+    /// For each of the two memtables.
+    pub(super) memtable: u64,
+}
+
+impl LsmOptions {
+    /// Small limits for tests: writes reach tables after a few hundred items.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn small() -> Self {
+        Self {
+            cache_bytes: 1 << 20,
+            recent_bytes: 32 << 10,
+            recent_everything: true,
+            least_memtable_bytes: 64 << 10,
+            ..Self::default()
+        }
+    }
+
+    /// Reduces the size of memtables for a small disk. Sets the space that compaction leaves free.
+    pub fn fit(&mut self, disk_bytes: u64) {
+        let most = (disk_bytes / MEMTABLE_PART).max(SMALL_DISK_MEMTABLE_BYTES);
+        self.least_memtable_bytes = self.least_memtable_bytes.min(most);
+        self.most_memtable_bytes = self.most_memtable_bytes.min(most);
+        self.keep_free_bytes = (disk_bytes / KEPT_FREE_PART).min(MOST_KEPT_FREE);
+    }
+
+    /// Divides the memory that is not lent. At most three quarters can be lent.
+    pub(super) fn shares(&self, lent: u64) -> Shares {
+        let own = self.recent_bytes.saturating_sub(lent);
+        let own = own.max(self.recent_bytes / 4);
+        let least = self.least_memtable_bytes;
+        let memtable = (own / 8 * 3).min(self.most_memtable_bytes).max(least);
+        Shares {
+            items: own - 2 * (memtable - least),
+            memtable,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memtables_grow_at_the_cost_of_items_and_never_of_lent_memory() {
+        for (recent, lent, items, memtable) in [
+            (32, 0, 32, 16),
+            (256, 0, 96, 96),
+            (256, 128, 64, 48),
+            (256, 999, 48, 24),
+            (4096, 0, 3488, 320),
+        ] {
+            let options = LsmOptions {
+                recent_bytes: recent << 20,
+                ..LsmOptions::default()
+            };
+            let shares = options.shares(lent << 20);
+            assert_eq!(
+                (shares.items, shares.memtable),
+                (items << 20, memtable << 20)
+            );
+        }
+    }
+}

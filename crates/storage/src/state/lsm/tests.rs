@@ -1,0 +1,281 @@
+use model::{ShardId, TableId};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::writer::BULK_RUNS;
+use super::*;
+use crate::keys;
+use crate::snapshot::destroy_shard;
+
+/// Bytes that compression can't shorten.
+pub(in crate::state) fn random_bytes(seed: u64, len: usize) -> Bytes {
+    let mut bytes = vec![0; len];
+    StdRng::seed_from_u64(seed).fill_bytes(&mut bytes);
+    bytes.into()
+}
+
+pub(super) fn until(what: &str, holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !holds() {
+        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+pub(super) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Batch {
+    let mut batch = Batch::new();
+    batch.put(key, value);
+    batch
+}
+
+impl LsmStore {
+    pub(super) fn end_memtable(&self) {
+        self.shared.writer.lock().target = 0;
+        self.shared.changed.notify_all();
+        until("the next memtable", || self.shared.writer.lock().bytes == 0);
+    }
+
+    /// Writes a batch, and flushes it.
+    pub(super) fn write_table(&self, batch: Batch) {
+        self.write(batch).unwrap();
+        self.end_memtable();
+        until("the flush", || self.shared.writer.lock().sealed_bytes == 0);
+    }
+
+    pub(super) fn runs(&self) -> usize {
+        self.shared.tree.l0_run_count()
+    }
+}
+
+fn open(dir: &Path) -> LsmStore {
+    LsmStore::open(dir, &LsmOptions::default()).unwrap()
+}
+
+/// A snapshot is read for minutes, while the node writes gigabytes.
+#[test]
+fn a_scan_keeps_its_own_state_but_nothing_that_is_written_later() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    store.write_table(put("key", vec![1]));
+    let scan = store.view().scan(&(vec![0]..vec![255]));
+    store.write_table(put("key", vec![2]));
+    let later = Arc::downgrade(&store.shared.tree.active_memtable());
+    (3..7).for_each(|value| store.write_table(put("key", vec![value])));
+    until("the merge", || store.activity().compacted_bytes > 0);
+    until("the memory", || later.strong_count() == 0);
+    let found: Vec<_> = scan.map(Result::unwrap).collect();
+    assert_eq!(found, [("key".into(), vec![1].into())]);
+    let files = || {
+        std::fs::read_dir(store.shared.tree_dir.join("tables"))
+            .unwrap()
+            .count()
+    };
+    until("the files", || files() == store.shared.tree.table_count());
+}
+
+#[test]
+fn memtables_end_at_different_sizes_and_shrink_with_the_space_and_beside_old_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LsmOptions {
+        recent_bytes: 8 << 20,
+        ..LsmOptions::small()
+    };
+    let store = LsmStore::open(dir.path(), &options).unwrap();
+    let next = |bytes| {
+        store.write_table(put("key", vec![0; bytes]));
+        let writer = store.shared.writer.lock();
+        (writer.target, writer.limit)
+    };
+    let sizes: Vec<_> = (0..8).map(|_| next(0)).collect();
+    assert!(sizes.iter().all(|it| (2 << 20..3 << 20).contains(&it.0)));
+    assert!(sizes.iter().any(|it| it.0.abs_diff(sizes[0].0) > 10_000));
+    let scan = store.view().scan(&(vec![0]..vec![255]));
+    next(2 << 20);
+    assert!(next(0).1 <= 2 << 20);
+    drop(scan);
+    store.write(put("key", vec![0; 1 << 20])).unwrap();
+    store.set_spare_space(0);
+    until("the flush", || store.stats().write_buffer_bytes == 0);
+    assert_eq!(next(0).1, options.least_memtable_bytes);
+}
+
+#[test]
+fn a_get_reads_little_although_the_filter_of_its_table_is_larger_than_the_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LsmOptions {
+        cache_bytes: 64 << 10,
+        recent_bytes: 0,
+        ..LsmOptions::default()
+    };
+    let store = LsmStore::open(dir.path(), &options).unwrap();
+    let key = |number: u32| number.reverse_bits().to_be_bytes().to_vec();
+    for table in 0..12 {
+        let mut batch = Batch::new();
+        (0..10_000).for_each(|number| batch.put(key(table * 10_000 + number), "value"));
+        store.write_table(batch);
+    }
+    until("the merge", || store.runs() < 4);
+    let bytes_read = || -> u64 {
+        let io = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+        io.split_whitespace().nth(1).unwrap().parse().unwrap()
+    };
+    let before = bytes_read();
+    for number in 0..100 {
+        assert!(store.get(&key(number)).unwrap().is_some());
+    }
+    let each = (bytes_read() - before) / 100;
+    assert!(each < 32 << 10, "{each} bytes for each get");
+}
+
+#[test]
+fn tables_are_compressed_and_keys_that_were_read_ahead_are_cached() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LsmOptions {
+        recent_everything: true,
+        ..LsmOptions::default()
+    };
+    let store = LsmStore::open(dir.path(), &options).unwrap();
+    let keys: Vec<Bytes> = (0..200).map(|it: u32| it.to_string().into()).collect();
+    let mut batch = Batch::cold();
+    for key in &keys {
+        batch.put(key.clone(), "the same words ".repeat(50));
+    }
+    store.write_table(batch);
+    assert_eq!(store.get_cached(&keys[0]), None);
+    store.read_ahead(keys.clone());
+    assert!(keys.iter().all(|key| store.get_cached(key).is_some()));
+    let activity = store.activity();
+    assert_eq!(
+        (activity.item_hits, activity.lookups.iter().sum()),
+        (200, 200)
+    );
+    assert_eq!(activity.flushed_plain_bytes, activity.received_bytes);
+    assert!(
+        activity.table_bytes < activity.received_bytes / 4,
+        "{activity:?}"
+    );
+}
+
+#[test]
+fn writers_slow_down_while_merges_are_behind_and_bulk_writers_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let merging = store.shared.merging.lock();
+    while store.runs() < BULK_RUNS {
+        assert!(!store.shared.writer.lock().is_behind());
+        store.write_table(put("key", "value"));
+    }
+    let begun = Instant::now();
+    store.wait_before_bulk(LEAST_RATE as usize / 10);
+    assert!(begun.elapsed() >= Duration::from_millis(100));
+    assert_eq!(store.activity().stalled, Duration::ZERO);
+    (0..9).for_each(|_| store.write_table(put("key", "value")));
+    let begun = Instant::now();
+    store
+        .write(put("key", vec![0; LEAST_RATE as usize / 10]))
+        .unwrap();
+    store.write(put("key", "value")).unwrap();
+    assert!(begun.elapsed() >= Duration::from_millis(90));
+    drop(merging);
+    until("the merge", || !store.shared.writer.lock().is_behind());
+}
+
+#[test]
+fn many_destroyed_shards_end_the_memtable() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    store.write(put("key", "value")).unwrap();
+    for _ in 0..DISCARDS_PER_MEMTABLE {
+        assert_ne!(store.stats().write_buffer_bytes, 0);
+        store.discard(&(vec![0]..vec![1])).unwrap();
+    }
+    until("the flush", || store.stats().write_buffer_bytes == 0);
+}
+
+#[test]
+fn a_write_that_waits_for_a_failed_flush_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
+    let full = || put("key", vec![0; 100 << 10]);
+    // The flush can't create its table, once it gets the lock.
+    std::fs::remove_dir(store.shared.tree_dir.join("tables")).unwrap();
+    let flushing = store.shared.tree.get_flush_lock();
+    (0..2).for_each(|_| store.write(full()).unwrap());
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| store.write(full()));
+        until("the wait", || !store.activity().stalled.is_zero());
+        drop(flushing);
+        assert!(matches!(writer.join().unwrap(), Err(StoreError::Failed(_))));
+    });
+}
+
+#[test]
+fn a_failed_persist_is_final() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    store.write(put("a", "1")).unwrap();
+    store.persist().unwrap();
+    let swap = |file| std::mem::replace(&mut store.shared.writer.lock().journal.file, file);
+    let good = swap(Arc::new(File::open(dir.path()).unwrap()));
+    store.write(put("b", "2")).unwrap();
+    assert!(matches!(store.persist(), Err(StoreError::Io { .. })));
+    swap(good);
+    assert!(matches!(store.persist(), Err(StoreError::Failed(_))));
+    assert!(matches!(
+        store.write(put("c", "3")),
+        Err(StoreError::Failed(_))
+    ));
+    assert!(store.get(b"a").unwrap().is_some(), "reads go on");
+    drop(store);
+    assert!(open(dir.path()).get(b"a").unwrap().is_some());
+}
+
+#[test]
+fn a_store_that_has_lost_its_manifest_is_damaged_and_not_empty() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    store.write_table(put("key", "value"));
+    let tree = store.shared.tree_dir.clone();
+    drop(store);
+    let is_damaged = || {
+        let opened = LsmStore::open(dir.path(), &LsmOptions::default());
+        matches!(opened, Err(StoreError::Damaged(_)))
+    };
+    std::fs::remove_file(tree.join("current")).unwrap();
+    assert!(is_damaged());
+    std::fs::remove_dir_all(tree).unwrap();
+    assert!(is_damaged());
+}
+
+#[test]
+fn a_destroyed_shard_gives_its_space_back_without_further_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
+    let shard = |number| ShardId {
+        table: TableId(1),
+        number,
+    };
+    let key =
+        |number, item: u32| [&keys::shard(shard(number)).start[..], &item.to_be_bytes()].concat();
+    for (index, len) in [(1, 10_000), (2, 10)] {
+        for number in 0..200 {
+            store
+                .write(put(key(index, number), random_bytes(number.into(), len)))
+                .unwrap();
+        }
+    }
+    store.write_table(put(key(2, 200), "last"));
+    let tables = || {
+        let stats = store.stats();
+        stats.disk_bytes - stats.journal_bytes
+    };
+    assert!(tables() > 1_900_000);
+    destroy_shard(&store, shard(1)).unwrap();
+    until("the space", || tables() < 1_000_000);
+    assert_eq!(store.get(&key(1, 100)).unwrap(), None);
+    assert_eq!(
+        store.get(&key(2, 100)).unwrap(),
+        Some(random_bytes(100, 10))
+    );
+    assert_eq!(store.view().scan(&keys::shard(shard(1))).count(), 0);
+}

@@ -1,0 +1,223 @@
+//! Writes batches to the journal and the memtable, and holds writers back while the work in the
+//! background is behind.
+//!
+//! | runs in the first level | writes |
+//! |---|---|
+//! | from [`BULK_RUNS`] | bulk writes slow down |
+//! | from [`SLOW_RUNS`] | all are limited to a rate, which halves with each further run |
+//! | from [`MOST_RUNS`] | all wait |
+//!
+//! Writes also wait while one memtable is full and the other one is not flushed yet.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use lsm_tree::{AbstractTree as _, AnyTree, Memtable, SeqNo};
+use parking_lot::{MutexGuard, RwLockUpgradableReadGuard};
+
+use super::Shared;
+use super::journal::Journal;
+use super::plan::MOST_DUE_RUNS;
+use crate::state::{Activity, Batch, StoreError};
+
+pub(super) const BULK_RUNS: usize = MOST_DUE_RUNS + 4;
+const SLOW_RUNS: usize = BULK_RUNS + 2;
+/// With this many runs and a merge that does not fit on the disk, the store is starved.
+pub(super) const STARVED_RUNS: usize = 28;
+const MOST_RUNS: usize = 40;
+/// The rate at `SLOW_RUNS`, in bytes a second.
+const FIRST_RATE: u32 = 64 << 20;
+/// No writer gets slower than this, so that its progress shows.
+pub(super) const LEAST_RATE: u32 = 512 << 10;
+/// A writer may be this far ahead of its rate.
+const BURST: Duration = Duration::from_millis(2);
+
+/// What an operation takes in a memtable besides its key and value: a node of the skip list, and
+/// the counters of its two buffers.
+const OPERATION_BYTES: u64 = 176;
+/// The journal is synced in parts of this size, so that the log never waits for a long sync.
+pub(super) const SYNC_BYTES: u64 = 1 << 20;
+
+/// The state that writers and the background threads share. Its lock is held while a batch is
+/// written.
+pub(super) struct Writer {
+    pub(super) journal: Journal,
+    pub(super) unsynced_bytes: u64,
+    /// The memory of the active memtable.
+    pub(super) bytes: u64,
+    /// At this size it is flushed. Writers wait at `limit`.
+    pub(super) target: u64,
+    pub(super) limit: u64,
+    /// The memory of the memtable that is being flushed.
+    pub(super) sealed_bytes: u64,
+    /// The runs in the first level.
+    pub(super) runs: usize,
+    /// Whether a flush, or a merge, waits for free space.
+    pub(super) flush_is_postponed: bool,
+    pub(super) merge_is_postponed: bool,
+    /// When the earlier batches have been paid for at the limited rate.
+    paid_at: Instant,
+    pub(super) activity: Activity,
+}
+
+impl Writer {
+    pub(super) fn new(journal: Journal, bytes: u64, runs: usize) -> Self {
+        Self {
+            journal,
+            unsynced_bytes: 0,
+            bytes,
+            target: u64::MAX,
+            limit: u64::MAX,
+            sealed_bytes: 0,
+            runs,
+            flush_is_postponed: false,
+            merge_is_postponed: false,
+            paid_at: Instant::now(),
+            activity: Activity::default(),
+        }
+    }
+
+    /// Whether the active memtable is due for its flush.
+    pub(super) fn is_due(&self) -> bool {
+        self.bytes > 0 && self.bytes >= self.target
+    }
+
+    /// Whether writers that can wait should.
+    pub(super) fn is_behind(&self) -> bool {
+        self.runs >= BULK_RUNS || self.sealed_bytes > 0 && self.bytes > self.limit / 2
+    }
+
+    pub(super) fn is_starved(&self) -> bool {
+        self.merge_is_postponed && self.runs >= STARVED_RUNS
+            || self.flush_is_postponed && self.bytes > self.limit / 2
+    }
+
+    /// The limit in bytes a second. It can't help a merge that waits for space, but deletions can.
+    fn rate(&self) -> Option<u32> {
+        let beyond = self.runs.checked_sub(SLOW_RUNS)?;
+        (!self.merge_is_postponed).then_some((FIRST_RATE >> beyond.min(31)).max(LEAST_RATE))
+    }
+}
+
+/// Adds an operation to the active memtable, and returns its memory.
+pub(super) fn insert(tree: &AnyTree, seqno: SeqNo, key: Bytes, value: Option<Bytes>) -> u64 {
+    let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+    match value {
+        Some(value) => tree.insert(key, value, seqno),
+        None => tree.remove(key, seqno),
+    };
+    bytes as u64 + OPERATION_BYTES
+}
+
+impl Shared {
+    pub(super) fn write(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
+        if batches.iter().all(Batch::is_empty) {
+            return self.failure.check();
+        }
+        let bytes = batches.iter().map(|it| it.bytes() as u64).sum();
+        let (mut cached, is_cold) = (Vec::new(), batches.iter().all(|it| it.is_cold));
+        let mut writer = self.admit(bytes)?;
+        let was_calling = (writer.is_due(), writer.unsynced_bytes >= SYNC_BYTES);
+        let seqno = self.seqno.next();
+        let journaled = writer.journal.append(seqno, &batches);
+        let journaled = journaled.map_err(|e| self.fail(StoreError::io("write", e)))?;
+        let mut shortcuts = self.shortcuts.upgradable_read();
+        for (key, value) in batches.into_iter().flatten() {
+            if self.recent.wants(&key) {
+                cached.push((key.clone(), value.clone().filter(|_| !is_cold)));
+            }
+            if value.is_some() && shortcuts.has_gap_at(&key) && !mutant!(GapSurvivesPut) {
+                RwLockUpgradableReadGuard::with_upgraded(&mut shortcuts, |it| it.put(&key));
+            }
+            writer.bytes += insert(&self.tree, seqno, key, value);
+        }
+        drop(shortcuts);
+        self.views.publish(seqno + 1);
+        self.recent.wrote(cached);
+        writer.unsynced_bytes += journaled;
+        writer.activity.received_bytes += bytes;
+        writer.activity.journaled_bytes += journaled;
+        if was_calling != (writer.is_due(), writer.unsynced_bytes >= SYNC_BYTES) {
+            self.changed.notify_all();
+        }
+        Ok(())
+    }
+
+    /// Waits until a batch of this size may be written.
+    fn admit(&self, bytes: u64) -> Result<MutexGuard<'_, Writer>, StoreError> {
+        let mut writer = self.writer.lock();
+        loop {
+            self.failure.check()?;
+            let is_full = writer.bytes >= writer.limit || writer.runs >= MOST_RUNS;
+            if !is_full && writer.rate().is_none() {
+                return Ok(writer);
+            }
+            let now = Instant::now();
+            if let Some(rate) = writer
+                .rate()
+                .filter(|_| !is_full && writer.paid_at <= now + BURST)
+            {
+                let cost = Duration::from_secs_f64(bytes as f64 / f64::from(rate));
+                writer.paid_at = writer.paid_at.max(now) + cost;
+                return Ok(writer);
+            }
+            // The time limit covers a failure that is noted without the lock.
+            let until = if is_full {
+                now + super::LOOK_EVERY
+            } else {
+                writer.paid_at
+            };
+            self.changed.wait_until(&mut writer, until);
+            writer.activity.stalled += now.elapsed();
+        }
+    }
+
+    /// Syncs everything that was written so far. Writers continue meanwhile.
+    pub(super) fn sync(&self) -> Result<(), StoreError> {
+        // The system reports a failed sync only once, so two must not overlap.
+        let _one_by_one = self.syncing.lock();
+        let file = self.write_out(&mut self.writer.lock())?;
+        self.sync_file(&file)
+    }
+
+    /// Ends the active memtable and its journal. Returns it, and the number of the next journal.
+    pub(super) fn seal(&self) -> Result<(Option<Arc<Memtable>>, u64), StoreError> {
+        let number = self.writer.lock().journal.number + 1;
+        let next = Journal::open(&self.dir, number);
+        let next = next.map_err(|e| StoreError::io("creating a journal", e))?;
+        // Writers then wait only for the small rest.
+        if !mutant!(JournalEndsUnsynced) {
+            self.sync()?;
+        }
+        let _one_by_one = self.syncing.lock();
+        let mut writer = self.writer.lock();
+        let file = self.write_out(&mut writer)?;
+        if !mutant!(JournalEndsUnsynced) {
+            self.sync_file(&file)?;
+        }
+        writer.journal = next;
+        writer.sealed_bytes = std::mem::take(&mut writer.bytes);
+        let sealed = self.tree.rotate_memtable();
+        self.retired
+            .lock()
+            .add_memtable(sealed.clone(), writer.sealed_bytes);
+        self.size_next_memtable(&mut writer);
+        Ok((sealed, number))
+    }
+
+    fn write_out(&self, writer: &mut Writer) -> Result<Arc<std::fs::File>, StoreError> {
+        self.failure.check()?;
+        writer.unsynced_bytes = 0;
+        let written = writer.journal.write_out();
+        written.map_err(|e| self.fail(StoreError::io("write", e)))?;
+        Ok(Arc::clone(&writer.journal.file))
+    }
+
+    fn sync_file(&self, file: &std::fs::File) -> Result<(), StoreError> {
+        file.sync_data().map_err(|error| {
+            let doing = format!("syncing the journal in {}", self.dir.display());
+            self.fail(StoreError::io(doing, error))
+        })
+    }
+}
