@@ -19,7 +19,7 @@
 //! | `tasks`, `quarantine`, `settings` | requests to [`node`] from the network, the replicas that it has quarantined, and the settings of its tables |
 //! | `splits` | what these parts share about the split of a shard |
 //! | `searches` | the threads and the memory of vector searches |
-//! | [`metrics`] | numbers for monitoring |
+//! | [`metrics`], [`disk_use`] | numbers for monitoring, and whether the disk limits the node |
 //! | [`service`], [`peers`], `senders`, [`forward`], [`snapshot`] | the network |
 //!
 //! In production all of this runs on several threads, in a simulation on one. Time, network and
@@ -33,6 +33,7 @@ mod mutant;
 pub mod admission;
 pub mod applier;
 pub mod device;
+pub mod disk_use;
 pub mod failure;
 pub mod forward;
 pub mod health;

@@ -65,6 +65,11 @@ impl LogWriter {
         }
         Ok(tickets)
     }
+
+    /// See [`Log::written_bytes`].
+    pub fn written_bytes(&self) -> u64 {
+        self.log.written_bytes()
+    }
 }
 
 #[cfg(test)]
@@ -111,5 +116,17 @@ mod tests {
         assert_eq!(tickets, [(0, 2)].into());
         drop(writer);
         assert!(open().1.is_empty(), "nothing is left of the group");
+    }
+
+    #[test]
+    fn a_small_batch_counts_as_a_whole_page() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, _) = Log::open(Arc::new(RealDisk), dir.path(), LogOptions::default()).unwrap();
+        let mut writer = LogWriter::new(log);
+        writer.run(vec![append(1, 1)]).unwrap();
+        let with_zeros = writer.written_bytes();
+        assert!(with_zeros > 4096);
+        writer.run(vec![append(2, 2)]).unwrap();
+        assert_eq!(writer.written_bytes(), with_zeros + 4096);
     }
 }

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::device::Storage;
+use crate::disk_use::DiskUse;
 use crate::quarantine::Quarantine;
 use crate::runtime::Workers;
 use crate::upkeep::Tables;
@@ -38,6 +39,8 @@ pub struct Metrics {
     pub unknown_messages: u64,
     /// The space of the disk with the data directory. `None` if the disk doesn't answer.
     pub disk: Option<Space>,
+    /// How the node uses that disk. `None` for a moment after its start.
+    pub disk_use: Option<DiskUse>,
     /// The age of the oldest change that a leader on this node has still to send to an index.
     pub index_lag: Duration,
     /// The size of the change logs, in bytes.
@@ -85,6 +88,7 @@ pub(crate) struct MetricsSource {
     pub(crate) unknown_messages: Arc<AtomicU64>,
     pub(crate) codes: Arc<shard::CodeMemory>,
     pub(crate) board: Arc<Board>,
+    pub(crate) disk_use: watch::Receiver<Option<DiskUse>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) storage: Arc<dyn Storage>,
     pub(crate) dir: PathBuf,
@@ -117,6 +121,7 @@ impl MetricsSource {
             snapshots_failed: self.snapshots.failed.load(Ordering::Relaxed),
             unknown_messages: self.unknown_messages.load(Ordering::Relaxed),
             disk: disk.ok().and_then(Result::ok).and_then(Result::ok),
+            disk_use: self.disk_use.borrow().clone(),
         }
     }
 }

@@ -13,6 +13,7 @@
 //! | `leftovers` | removes keys that no replica uses |
 //! | `catch_up` | finds out when the replicas have caught up after a start |
 //! | `space` | watches the free disk space |
+//! | `sampler` | measures how the node uses its disk |
 //! | `clock_check` | compares the wall clock with those of other nodes |
 
 mod assembly;
@@ -28,6 +29,7 @@ mod plan;
 mod reconciler;
 mod recovery;
 mod replicas;
+mod sampler;
 mod server;
 mod space;
 mod splitter;

@@ -63,6 +63,7 @@ pub use self::worker_stage::Transport;
 use self::worker_stage::WorkerStage;
 pub use self::workers::Workers;
 use crate::applier::Applier;
+use crate::disk_use::LogActivity;
 use crate::failure::Failed;
 use crate::log_writer::{LogJob, LogWriter};
 use crate::options::Probe;
@@ -74,6 +75,7 @@ pub struct Runtime {
     workers: Workers,
     log: Sender<Option<LogWork>>,
     running: Mutex<Stages>,
+    pub(crate) log_activity: Arc<Mutex<LogActivity>>,
 }
 
 /// In the order in which they are stopped.
@@ -119,9 +121,12 @@ impl Runtime {
             workers: workers.clone(),
             failed: failed.clone(),
         })?);
+        let log_activity = Arc::<Mutex<LogActivity>>::default();
         running.others.push(starter.start(LogWrite {
             writer: LogWriter::new(parts.log),
             queue: log_queue,
+            clock: parts.environment.clock.clone(),
+            activity: log_activity.clone(),
             workers: workers.clone(),
             failed: failed.clone(),
         })?);
@@ -178,6 +183,7 @@ impl Runtime {
             workers,
             log,
             running: Mutex::new(running),
+            log_activity,
         })
     }
 

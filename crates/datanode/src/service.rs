@@ -30,6 +30,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::admission::Admission;
 use crate::device::Place;
+use crate::disk_use::DiskUse;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::senders::{Senders, Sending};
@@ -57,6 +58,7 @@ pub struct Service {
     pub(crate) tasks: Tasks,
     pub(crate) links: Arc<Links>,
     pub(crate) disk: watch::Receiver<Option<Disk>>,
+    pub(crate) disk_use: watch::Receiver<Option<DiskUse>>,
     /// Counts the messages that this version can't read.
     pub(crate) unknown_messages: Arc<AtomicU64>,
     /// True once the node shuts down. Streams must then end, because they would never end by

@@ -5,7 +5,10 @@
  *
  * @typedef {{id: string, address: string, zone: string, live: boolean, reachable: boolean, replicas: number,
  *   leaders: number, items: number, bytes: number, trouble?: string, draining?: boolean, disk_size_bytes?: number,
- *   disk_free_bytes?: number}} DataNode
+ *   disk_free_bytes?: number, storage?: Storage}} DataNode
+ * @typedef {{received_bytes: number, written_bytes: number, flushed_bytes: number, flushed_plain_bytes: number,
+ *   compaction_backlog_bytes: number, recent_millis: number, recent_written_bytes: number, recent_cache_hits: number,
+ *   recent_cache_misses: number, recent_disk_reads: number, recent_disk_read_micros: number, limits: string[]}} Storage
  * @typedef {{cluster_id: string, tables: number, shards: number, nodes: DataNode[],
  *   routers: {address: string, controller: boolean, dynamodb_address?: string}[],
  *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,

@@ -419,6 +419,9 @@ pub struct DescribeResponse {
     /// that is not listed yet.
     #[prost(fixed64, repeated, tag = "31")]
     pub splitting_tables: ::prost::alloc::vec::Vec<u64>,
+    /// Absent if the node does not know.
+    #[prost(message, optional, tag = "32")]
+    pub storage: ::core::option::Option<super::super::v1::StorageStatus>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardName {

@@ -841,6 +841,46 @@ pub struct NodeStatus {
     /// The node's replicas are moving to other nodes, and it gets no new ones.
     #[prost(bool, tag = "14")]
     pub draining: bool,
+    /// Absent if the node does not answer, or runs a version that does not report it.
+    #[prost(message, optional, tag = "15")]
+    pub storage: ::core::option::Option<StorageStatus>,
+}
+/// How a data node uses its disk and its cache. The figures are up to a second old.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StorageStatus {
+    /// The keys and values that the node has stored since its start.
+    #[prost(uint64, tag = "1")]
+    pub received_bytes: u64,
+    /// What it has written to disk since then: the Raft log, the journal, flushes and compaction.
+    #[prost(uint64, tag = "2")]
+    pub written_bytes: u64,
+    /// What flushes have written since then, and the size of that data before compression.
+    #[prost(uint64, tag = "3")]
+    pub flushed_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub flushed_plain_bytes: u64,
+    /// The size of the flushed files that wait for compaction, or are being compacted.
+    #[prost(uint64, tag = "5")]
+    pub compaction_backlog_bytes: u64,
+    /// The period that the other `recent` fields cover: 10 s, or less after a start. It can be 0.
+    #[prost(uint64, tag = "6")]
+    pub recent_millis: u64,
+    #[prost(uint64, tag = "7")]
+    pub recent_written_bytes: u64,
+    /// Look-ups of single keys that the cache of items has answered, and all others.
+    #[prost(uint64, tag = "8")]
+    pub recent_cache_hits: u64,
+    #[prost(uint64, tag = "9")]
+    pub recent_cache_misses: u64,
+    /// The misses that have waited for the disk, judged by their duration.
+    #[prost(uint64, tag = "10")]
+    pub recent_disk_reads: u64,
+    /// Their estimated median duration. 0 if there were none.
+    #[prost(uint64, tag = "11")]
+    pub recent_disk_read_micros: u64,
+    /// Why the disk limits the node's speed, and what to do. Empty if it does not.
+    #[prost(string, repeated, tag = "12")]
+    pub limits: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardProblem {

@@ -20,12 +20,14 @@ use super::data_dir::DataDir;
 use super::leftovers::{Leftover, Sweeper};
 use super::reconciler::{LastKnown, Reconciler};
 use super::replicas::{Hands, Replicas, SharedReplicas};
+use super::sampler::Sampler;
 use super::server::serve;
 use super::space::{Limits, Watcher};
 use super::splitter::Splitter;
 use super::{Instance, Opened, StartError, parents};
 use crate::admission::Admission;
 use crate::device::{Storage, mark};
+use crate::disk_use::DiskUse;
 use crate::failure::Failed;
 use crate::forward::Forwarder;
 use crate::health::Health;
@@ -60,6 +62,7 @@ struct Common {
     forwarder: Forwarder,
     tasks: Tasks,
     health: watch::Sender<Health>,
+    disk_use: watch::Sender<Option<DiskUse>>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -98,6 +101,7 @@ impl Opened {
             options,
             tasks,
             health,
+            disk_use: watch::Sender::new(None),
             stopping: stopping.clone(),
         };
         let (log_reader, lock) = (self.log.reader(), self.data_dir.lock());
@@ -110,7 +114,13 @@ impl Opened {
             leftover.announce(&service.receiver, &metrics.board);
         }
         let offer = local.offer(node, common.advertised.clone(), service.clone());
-        common.start_background(watcher, &service, replicas.clone(), self.leftovers);
+        common.start_background(
+            watcher,
+            &runtime,
+            &service,
+            replicas.clone(),
+            self.leftovers,
+        );
 
         let reconciler = common.reconciler(self.data_dir, replicas, last_known, requests);
         let marking = keep_marked(common.options.storage, common.dir, environment.offload);
@@ -169,6 +179,7 @@ impl Common {
             unknown_messages: Arc::default(),
             codes: self.searches.memory.clone(),
             board: self.readers.board().clone(),
+            disk_use: self.disk_use.subscribe(),
             clock: environment.clock.clone(),
             storage: storage.clone(),
             dir: self.dir.clone(),
@@ -249,6 +260,7 @@ impl Common {
             place: self.options.storage.place(&self.dir),
             senders: Senders::default(),
             disk: watcher.disk.subscribe(),
+            disk_use: self.disk_use.subscribe(),
             unknown_messages: metrics.unknown_messages.clone(),
             clock: environment.clock.clone(),
             network: environment.network.clone(),
@@ -277,6 +289,7 @@ impl Common {
     fn start_background(
         &self,
         watcher: Watcher,
+        runtime: &Runtime,
         service: &Service,
         replicas: SharedReplicas,
         leftovers: Vec<Leftover>,
@@ -312,6 +325,13 @@ impl Common {
             given_up,
             resting: BTreeMap::new(),
         };
+        let sampler = Sampler {
+            store: self.store.clone(),
+            log: runtime.log_activity.clone(),
+            clock: links.clock.clone(),
+            offload: links.offload,
+            disk_use: self.disk_use.clone(),
+        };
         let sweeping = keep_swept(self.searches.clone(), self.store.clone(), links.clone());
         let mut until = self.stopping.clone();
         tokio::spawn(async move {
@@ -325,6 +345,7 @@ impl Common {
                 never = splitter.run() => match never {},
                 never = sweeper.run(leftovers, copies) => match never {},
                 never = sweeping => match never {},
+                never = sampler.run() => match never {},
             }
         });
     }

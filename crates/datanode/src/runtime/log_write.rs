@@ -1,12 +1,16 @@
 //! Runs the log writer, which writes all queued records with one sync.
 
+use std::sync::Arc;
 use std::sync::mpsc::Receiver;
+use std::time::Duration;
 
-use environment::{Stage, Step, Wait};
+use environment::{Clock, Stage, Step, Wait};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::queue::{Gathered, Next, gather, next};
 use super::workers::Workers;
+use crate::disk_use::LogActivity;
 use crate::failure::{Failed, Failure};
 use crate::log_writer::{LogJob, LogWriter};
 use crate::worker::Input;
@@ -27,6 +31,8 @@ pub(super) struct LogWrite {
     pub(super) workers: Workers,
     /// Notified if the log fails.
     pub(super) failed: Failed,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) activity: Arc<Mutex<LogActivity>>,
 }
 
 impl Stage for LogWrite {
@@ -53,8 +59,10 @@ impl LogWrite {
     fn write(&mut self, work: Vec<LogWork>) -> bool {
         let (jobs, done): (Vec<_>, Vec<_>) =
             work.into_iter().map(|work| (work.job, work.done)).unzip();
+        let started = self.clock.now().monotonic_millis;
         match self.writer.run(jobs) {
             Ok(tickets) => {
+                self.count_sync(started);
                 for (worker, ticket) in tickets {
                     self.workers.send_to(worker, Input::LogDurable { ticket });
                 }
@@ -69,5 +77,15 @@ impl LogWrite {
                 false
             }
         }
+    }
+
+    /// Most syncs are shorter than the clock's millisecond. The sum is still right, because the
+    /// clock advances during a matching share of them.
+    fn count_sync(&self, started_millis: u64) {
+        let millis = self.clock.now().monotonic_millis - started_millis;
+        let mut activity = self.activity.lock();
+        activity.written_bytes = self.writer.written_bytes();
+        activity.syncs += 1;
+        activity.sync_time += Duration::from_millis(millis);
     }
 }

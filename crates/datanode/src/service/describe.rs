@@ -14,6 +14,7 @@ use raft::Role;
 use shard::ReadHandle;
 
 use super::Service;
+use crate::disk_use::DiskUse;
 use crate::quarantine::KeptOut;
 use crate::splits::Copying;
 use crate::worker::{ReplicaStatus, ReplicaSummary};
@@ -90,6 +91,7 @@ impl Service {
                 .collect(),
             settings: self.tasks.settings.describe(table),
             disk: *self.disk.borrow(),
+            storage: self.disk_use.borrow().as_ref().map(DiskUse::encode),
             leader_count,
             items: replicas.iter().map(|replica| replica.items).sum(),
             bytes: replicas.iter().map(|replica| replica.bytes).sum(),

@@ -6,6 +6,7 @@ import { ask, toast } from "../dialogs.js";
 import { badge, button, empty, h, loading, patch } from "../dom.js";
 import { bytes, compare, count, number } from "../format.js";
 import { sample } from "../metrics.js";
+import { storageFigures } from "../storage.js";
 import { triggerList } from "../tables/triggers.js";
 
 /** @typedef {import("../api.js").Status} Status */
@@ -92,7 +93,15 @@ function state(node) {
   if (!node.reachable) return badge(node.live ? "unreachable" : "down", "bad");
   if (!node.live) return badge("not in ZooKeeper", "bad");
   if (node.trouble) return badge("in trouble", "warning");
-  return node.draining ? badge("draining", "warning") : badge("up", "good");
+  if (node.draining) return badge("draining", "warning");
+  return node.storage?.limits.length ? badge("limited by disk", "warning") : badge("up", "good");
+}
+
+/** @param {DataNode} node */
+function diskUse(node) {
+  if (!node.storage) return h("p", { class: "hint storage" }, `Disk and cache: ${node.reachable ? "not reported" : "not known"}`);
+  const figures = storageFigures(node.storage).map(([name, value, title]) => h("div", { title }, h("dt", {}, name), h("dd", {}, value)));
+  return h("dl", { class: "figures storage" }, figures);
 }
 
 /**
@@ -138,6 +147,7 @@ function tile(node, changed) {
       h("span", { class: "hint" }, size ? `Disk: ${bytes(free)} free of ${bytes(size)}` : "Disk: not known"),
       button(action, () => drain(node, changed), { class: "small", "aria-label": `${action} ${node.address}` }),
     ),
+    diskUse(node),
   );
 }
 

@@ -34,6 +34,7 @@ const FILES: &[(&str, &str)] = embed![
     "main.js",
     "metrics.js",
     "page.js",
+    "storage.js",
     "tables/backups.js",
     "tables/forms.js",
     "tables/map.js",

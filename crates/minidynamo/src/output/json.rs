@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::list;
 
 mod operators;
+mod storage;
 mod top;
 
 pub use operators::{drained, forgotten, nodes};
@@ -500,6 +501,8 @@ struct Node<'a> {
     disk_free_bytes: Option<u64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     draining: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    storage: Option<self::storage::Storage<'a>>,
 }
 
 impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
@@ -520,6 +523,7 @@ impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
             disk_size_bytes: has_disk.then_some(node.disk_size_bytes),
             disk_free_bytes: has_disk.then_some(node.disk_free_bytes),
             draining: node.draining,
+            storage: node.storage.as_ref().map(Into::into),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Most values are read when Prometheus asks. Only requests and snapshots are counted as they
 //! occur.
 
+mod disk_use;
 mod exposition;
 
 use std::sync::{Arc, OnceLock};
@@ -191,7 +192,7 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
         text.histogram(
             "minidynamo_request_seconds",
             "Duration of requests for items in the router.",
-            operation,
+            Some(operation),
             &request.durations,
             request.total,
         );
@@ -278,7 +279,7 @@ fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
         text.histogram(
             "minidynamo_table_request_seconds",
             "Duration of requests for a table's items, including the wait for their turn.",
-            table,
+            Some(table),
             &metrics.durations,
             metrics.total,
         );
@@ -417,9 +418,15 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
             space.total,
         );
     }
-    let Some(replicas) = &metrics.replicas else {
-        return;
-    };
+    if let Some(disk_use) = &metrics.disk_use {
+        disk_use::add(text, disk_use);
+    }
+    if let Some(replicas) = &metrics.replicas {
+        add_replicas(text, replicas);
+    }
+}
+
+fn add_replicas(text: &mut Exposition, replicas: &datanode::metrics::ReplicaMetrics) {
     for (state, count) in replicas.states {
         text.add(
             "minidynamo_replicas",

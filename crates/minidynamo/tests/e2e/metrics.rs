@@ -36,6 +36,22 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The node has stored some items.
+async fn assert_disk_use_is_counted(node: &Process) {
+    let counters = [
+        r#"minidynamo_disk_written_bytes_total{part="datanode",kind="log"}"#,
+        r#"minidynamo_log_syncs_total{part="datanode"}"#,
+        r#"minidynamo_store_received_bytes_total{part="datanode"}"#,
+        r#"minidynamo_store_lookup_seconds_count{part="datanode"}"#,
+    ];
+    eventually("the disk is used", Duration::from_secs(10), || async {
+        let metrics = metrics_of(node).await;
+        let zero = counters.iter().find(|it| value(&metrics, it) == 0);
+        zero.map_or(Ok(()), |counter| Err(*counter))
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_of_routers_and_data_nodes() {
     let mut cluster = ClusterOptions::new(3, 1).start().await;
@@ -105,6 +121,8 @@ async fn metrics_of_routers_and_data_nodes() {
     let free = value(node, r#"minidynamo_disk_free_bytes{part="datanode"}"#);
     let size = value(node, r#"minidynamo_disk_size_bytes{part="datanode"}"#);
     assert!(0 < free && free < size);
+
+    assert_disk_use_is_counted(&cluster.nodes[0]).await;
 
     let existing = router + node;
     // The test in `roles/sync.rs` compares the metrics of `sync` with the manual.

@@ -1,6 +1,7 @@
 //! An operator's view of the cluster, and the commands for data nodes. They need the
 //! [`Admin`](crate::core::admin::Admin), which the [gate](crate::core::database::gate) hands out.
 
+mod disks;
 pub(crate) mod drain_node;
 pub(crate) mod forget_node;
 pub(crate) mod list_nodes;

@@ -160,6 +160,7 @@ impl Recovery {
             synced: last_batch,
             collector: None,
             forwarded_bytes: 0,
+            written_bytes: 0,
             failed: false,
             damaged: BTreeMap::new(),
         }

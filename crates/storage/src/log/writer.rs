@@ -9,7 +9,7 @@ use model::ShardId;
 use parking_lot::RwLock;
 
 use super::admit::admit;
-use super::batch::{self, Builder};
+use super::batch::{self, Builder, PAGE};
 use super::files::{Active, Files};
 use super::forward::{Collector, Portion};
 use super::index::Index;
@@ -34,6 +34,7 @@ pub struct Log {
     /// The segment whose needed records are being copied.
     pub(super) collector: Option<Collector>,
     pub(super) forwarded_bytes: u64,
+    pub(super) written_bytes: u64,
     /// Whether a write or a sync has failed.
     pub(super) failed: bool,
     pub(super) damaged: BTreeMap<ShardId, String>,
@@ -76,10 +77,14 @@ impl Log {
             self.roll(self.builder.len())?;
         }
         let numbers = (self.next_batch, self.synced);
+        let (start, zeroed) = (self.active.end, self.active.written);
         append(&mut self.active, &mut self.builder, numbers, || {
             self.index.write()
         })?;
         self.next_batch += 1;
+        let end = self.active.end.next_multiple_of(PAGE);
+        let zeros = self.active.written.saturating_sub(zeroed.max(end));
+        self.written_bytes += end - start / PAGE * PAGE + zeros;
         Ok(())
     }
 
@@ -150,6 +155,12 @@ impl Log {
     /// description of the damage.
     pub fn damaged(&self) -> &BTreeMap<ShardId, String> {
         &self.damaged
+    }
+
+    /// The bytes written since the log was opened, including zeros. A batch counts with all pages
+    /// that it touches, because a sync writes whole pages.
+    pub fn written_bytes(&self) -> u64 {
+        self.written_bytes
     }
 
     /// The current sizes.

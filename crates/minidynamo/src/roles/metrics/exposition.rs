@@ -65,7 +65,7 @@ impl Exposition {
         &mut self,
         name: &'static str,
         help: &'static str,
-        label: Label<'_>,
+        label: Option<Label<'_>>,
         durations: &[(Duration, u64)],
         total: Duration,
     ) {
@@ -75,12 +75,19 @@ impl Exposition {
                 Duration::MAX => "+Inf".to_owned(),
                 limit => limit.as_secs_f64().to_string(),
             };
-            let labels = [label, ("le", &limit)];
+            let labels: Vec<_> = label.into_iter().chain([("le", &*limit)]).collect();
             self.sample(name, "_bucket", kind, help, &labels, count);
         }
         let count = durations.last().map_or(0, |(_, count)| *count);
-        self.sample(name, "_sum", kind, help, &[label], total.as_secs_f64());
-        self.sample(name, "_count", kind, help, &[label], count);
+        self.sample(
+            name,
+            "_sum",
+            kind,
+            help,
+            label.as_slice(),
+            total.as_secs_f64(),
+        );
+        self.sample(name, "_count", kind, help, label.as_slice(), count);
     }
 
     fn sample(
@@ -135,7 +142,7 @@ mod tests {
             let labels = [("operation", "get"), ("outcome", "ok")];
             text.add("requests_total", "counter", "Requests.", &labels, 7);
             let durations = [(millis(1), 2), (millis(2500), 6), (Duration::MAX, 7)];
-            let label = ("operation", "get");
+            let label = Some(("operation", "get"));
             text.histogram("seconds", "Time.", label, &durations, millis(4250));
         }
         let expected = r#"# HELP ready Whether it is ready.

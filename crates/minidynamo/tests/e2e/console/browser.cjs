@@ -324,6 +324,8 @@ async function seesANodeDie() {
   await page.waitForFunction(() => [".map .missing", ".map .leader"].every((it) => document.querySelectorAll(it).length === 6));
   await follow("Overview");
   await see("1 of 3 data nodes is down");
+  await page.locator(".tile.down").getByText("Disk and cache: not known").waitFor();
+  await page.locator(".tile:not(.down) .storage").getByText(/\d ×/).first().waitFor();
 }
 
 async function computesRatesAndPercentiles() {

@@ -68,4 +68,26 @@ async function streamsAreReadThroughSplitsWithinBounds(page) {
   assert.deepEqual(outcomes, [["abcd", false], ["ad", true], [`${"a".repeat(199)}d`, true], ["bc", false]]);
 }
 
-module.exports = { plainJsonLosesNothing, csvHasNoFormulas, streamsAreReadThroughSplitsWithinBounds };
+async function storageFiguresTellNothingFromZero(page) {
+  const busy = {
+    received_bytes: 100,
+    written_bytes: 450,
+    flushed_bytes: 40,
+    flushed_plain_bytes: 60,
+    compaction_backlog_bytes: 2048,
+    recent_millis: 10_000,
+    recent_written_bytes: 10 << 20,
+    recent_cache_hits: 300,
+    recent_cache_misses: 100,
+    recent_disk_reads: 50,
+    recent_disk_read_micros: 1250,
+  };
+  const started = Object.fromEntries(Object.keys(busy).map((name) => [name, 0]));
+  const shown = await page.evaluate(async (nodes) => {
+    const { storageFigures } = await import("/storage.js");
+    return nodes.map((node) => storageFigures(node).map(([, value]) => value).join(", "));
+  }, [busy, started]);
+  assert.deepEqual(shown, ["1 MiB/s, 4.5 ×, 1.5 ×, 75 %, 5/s, 1.25 ms, 2 KiB", "–, –, –, –, –, –, 0 B"]);
+}
+
+module.exports = { plainJsonLosesNothing, csvHasNoFormulas, streamsAreReadThroughSplitsWithinBounds, storageFiguresTellNothingFromZero };

@@ -10,6 +10,7 @@ use coordination::{Server, registry};
 use model::{ClusterId, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
 
+use super::disks;
 use super::list_nodes::NodeReport;
 use super::security;
 use super::shards::Shards;
@@ -107,6 +108,7 @@ pub(crate) async fn status(
         &cluster.members,
         &answers,
     ));
+    notices.extend(disks::notices(&cluster.members, &answers));
     notices.extend(held_back(&tables, &cluster));
     notices.extend(upgrade(&cluster));
     notices.extend(repairs(&placed));

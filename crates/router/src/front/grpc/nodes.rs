@@ -55,6 +55,7 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         trouble: answer.trouble.clone(),
         disk_size_bytes: answer.disk.map_or(0, |disk| disk.size_bytes),
         disk_free_bytes: answer.disk.map_or(0, |disk| disk.free_bytes),
+        storage: answer.storage.clone(),
         ..status
     }
 }
