@@ -15,8 +15,8 @@
 //!
 //! # Caveats
 //!
-//! * A crash here means that the process is killed and loses its own memory. Tests of each store's
-//!   files cover lost and torn writes of the disk.
+//! * A crash of [`LsmHost`] means that the process is killed and loses its own memory. The host in
+//!   `tests/storage/power` also loses what was not synced.
 
 // A test case fails by a panic.
 #![allow(

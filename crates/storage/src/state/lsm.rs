@@ -194,7 +194,12 @@ impl LsmStore {
 
     fn start(&mut self, name: &'static str, work: Work) -> Result<(), StoreError> {
         let shared = Arc::clone(&self.shared);
+        #[cfg(feature = "mutants")]
+        let mutant = mutants::active().map(mutants::Mutant::name);
         let run = move || {
+            // A mutant is active only on one thread, unless it is passed on.
+            #[cfg(feature = "mutants")]
+            let _ = mutants::activate(mutant);
             if let Err(error) = error::guard(name, || Ok(work(&shared))).flatten() {
                 shared.fail(error);
             }

@@ -1,0 +1,187 @@
+//! Runs the child process again and again on one disk, and checks crashes at random calls.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::files::Files;
+use super::image::Image;
+use super::trace::{self, Call};
+use super::workload::{self, Expected, HARNESS_WRITES};
+
+/// A disk, and what the store on it must contain.
+#[derive(Clone)]
+pub(super) struct Machine {
+    files: Files,
+    expected: Expected,
+}
+
+/// One life of the child process.
+pub(super) struct Run {
+    before: Machine,
+    seed: u64,
+    pub(super) calls: Vec<Call>,
+}
+
+impl Machine {
+    pub(super) fn new(image: &Image, expected: Expected) -> Self {
+        Self {
+            files: Files::new(image),
+            expected,
+        }
+    }
+
+    /// Lets the child open the store, write batches and close it. `fault` is from
+    /// [`Run::full_disk`].
+    pub(super) fn run(&self, random: &mut StdRng, batches: u64, fault: Option<&str>) -> Run {
+        let (mut before, seed) = (self.clone(), random.random::<u64>());
+        let root = before.files.mount();
+        let recording = tempfile::NamedTempFile::new().unwrap();
+        let mut command = trace::command("power::workload::child", recording.path(), fault);
+        command
+            .env(workload::ROOT, root.path())
+            .env(workload::SEED, seed.to_string())
+            .env(workload::BATCHES, batches.to_string());
+        #[cfg(feature = "mutants")]
+        command.envs(mutants::active().map(|it| (workload::MUTANT, it.name())));
+        let output = command.output().expect("these tests need strace");
+        let calls = trace::parse(&std::fs::read_to_string(recording).unwrap());
+        for mark in calls.iter().filter_map(Call::mark) {
+            let is_wrong =
+                mark.starts_with("panic") || mark.starts_with("error") && fault.is_none();
+            assert!(!is_wrong, "the child with the fault {fault:?}: {mark}");
+        }
+        assert!(output.status.success(), "{output:?}");
+        let run = Run {
+            before,
+            seed,
+            calls,
+        };
+        assert!(
+            run.end().files.seen() == Image::read(root.path()),
+            "the store has changed its files by a call that this test does not follow"
+        );
+        run
+    }
+
+    /// Keeps the files of a failure, because a seed does not fix the order of the store's threads.
+    fn check(&self, image: &Image) {
+        let root = image.write();
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.expected.check(root.path()))) {
+            #[cfg(feature = "mutants")]
+            if mutants::active().is_some() {
+                resume_unwind(panic);
+            }
+            println!("the files are in {}", image.write().keep().display());
+            resume_unwind(panic);
+        }
+    }
+
+    pub(super) fn check_loss_of_all_unsynced(&self) {
+        self.check(&self.files.durable());
+    }
+
+    /// Checks what a process finds, if the machine has stayed on.
+    pub(super) fn check_without_loss(&self) {
+        self.check(&self.files.seen());
+    }
+}
+
+impl Run {
+    fn follow(&self, machine: &mut Machine, calls: &[Call]) {
+        for call in calls {
+            match call.mark() {
+                Some(mark) => machine.expected.follow(self.seed, mark),
+                None => machine.files.follow(call),
+            }
+        }
+    }
+
+    /// The machine after the child has ended.
+    pub(super) fn end(&self) -> Machine {
+        self.kill(self.calls.len())
+    }
+
+    /// The machine if the child is killed after so many calls. A later loss of power can still undo
+    /// what it has not synced.
+    pub(super) fn kill(&self, moment: usize) -> Machine {
+        let mut machine = self.before.clone();
+        self.follow(&mut machine, &self.calls[..moment]);
+        machine
+    }
+
+    /// Chooses a number of calls after which the child stops. Most calls are writes, but most
+    /// mistakes show between syncs and changes of names.
+    fn moment(&self, random: &mut StdRng) -> usize {
+        loop {
+            let moment = random.random_range(0..self.calls.len());
+            let call = &self.calls[moment];
+            let weight = match call.name.as_str() {
+                _ if call.mark().is_some_and(|it| it.starts_with("persisted")) => 8,
+                "close" | "fcntl" | "read" | "lseek" | "readlinkat" => 0,
+                "openat" if !call.text(2).contains("O_CREAT") => 0,
+                "write" | "pwrite64" => 1,
+                "fsync" | "fdatasync" => 2,
+                _ => 8,
+            };
+            if random.random_ratio(weight, 8) {
+                return moment + 1;
+            }
+        }
+    }
+
+    /// Checks the store after a loss of power at each of so many moments.
+    pub(super) fn check_losses(&self, random: &mut StdRng, count: usize) {
+        let mut moments: Vec<_> = (0..count).map(|_| self.moment(random)).collect();
+        moments.sort_unstable();
+        let (mut machine, mut followed) = (self.before.clone(), 0);
+        for moment in moments {
+            self.follow(&mut machine, &self.calls[followed..moment]);
+            followed = moment;
+            machine.check(&machine.files.lose_power(random));
+        }
+    }
+
+    /// The machine after a kill or a loss of power at some moment.
+    pub(super) fn crash(&self, random: &mut StdRng) -> Machine {
+        let mut machine = self.kill(self.moment(random));
+        if random.random() {
+            machine.files = Files::new(&machine.files.lose_power(random));
+        }
+        machine
+    }
+
+    /// A fault for another run: one of the calls that need space fails, once or from then on.
+    pub(super) fn full_disk(&self, random: &mut StdRng) -> String {
+        let needs_space = |call: &Call| {
+            let names = ["write", "sync", "rename", "mkdir", "fallocate"];
+            call.result.is_some() && names.iter().any(|name| call.name.contains(name))
+        };
+        let all = 0..self.calls.len();
+        let choices: Vec<_> = all.filter(|it| needs_space(&self.calls[*it])).collect();
+        let chosen = *choices.choose(random).unwrap();
+        let Call { name, thread, .. } = &self.calls[chosen];
+        let is_alike = |it: &&Call| needs_space(it) && it.name == *name && it.thread == *thread;
+        let count = self.calls[..=chosen].iter().filter(is_alike).count();
+        let first = count.max(if name == "write" {
+            HARNESS_WRITES + 1
+        } else {
+            1
+        });
+        let lasting = if random.random() { "+" } else { "" };
+        format!("{name}:error=ENOSPC:when={first}{lasting}")
+    }
+}
+
+/// Calls a test with a generator for each seed of `POWER_SEEDS`, such as `100..200`.
+pub(super) fn for_each_seed(mut test: impl FnMut(&mut StdRng)) {
+    let seeds = std::env::var("POWER_SEEDS").unwrap_or_else(|_| "0..1".into());
+    let parse = |(from, to): (&str, &str)| Some(from.parse().ok()?..to.parse::<u64>().ok()?);
+    let seeds = seeds.split_once("..").and_then(parse);
+    for seed in seeds.expect("POWER_SEEDS needs a range, such as 100..200") {
+        println!("seed {seed}");
+        test(&mut StdRng::seed_from_u64(seed));
+    }
+}
