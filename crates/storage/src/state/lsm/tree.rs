@@ -60,8 +60,12 @@ pub(super) fn directory(dir: &Path) -> io::Result<PathBuf> {
             let what = format!("{} has no manifest", tree.display());
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }
+        RealDisk.create_dir_all(&tree)?;
+        // A killed process may have created the directories without syncing their names.
+        for parent in tree.ancestors().skip(1).take(3) {
+            RealDisk.sync_dir(parent)?;
+        }
     }
-    RealDisk.create_dir_all(&tree)?;
     // A killed process may have left a new manifest unsynced. The tree removes the older ones.
     RealDisk.sync_dir(&tree)?;
     Ok(tree)
