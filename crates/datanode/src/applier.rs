@@ -1,9 +1,10 @@
 //! The applier: applies committed entries to the state store, reads from the store, and answers
 //! both.
 //!
-//! It owns the [`StateMachine`]s of one worker's groups and runs its jobs in order. So a read that
-//! was confirmed after a write sees that write. The applier writes all queued entries to the store
-//! in one batch, across groups.
+//! It owns the [`StateMachine`]s of one worker's groups, and runs each group's jobs in order. So a
+//! read that was confirmed after a write sees that write. Groups with little work pass the others
+//! (`backlog`). The applier writes the entries of a round to the store in one batch, across groups.
+//! On a slow disk, it first reads all keys of the round in parallel.
 //!
 //! | what fails | what the applier does |
 //! |---|---|
@@ -13,6 +14,7 @@
 //! When it drops a job, the callers of writes get `OUTCOME_UNKNOWN`, and reads can go to another
 //! replica.
 
+mod backlog;
 mod gathered;
 
 use std::collections::HashMap;
@@ -27,6 +29,7 @@ use storage::meta::ReplicaRecord;
 use storage::snapshot::SnapshotError;
 use storage::state::{Batch, StateStore};
 
+use self::backlog::{Backlog, Round};
 use self::gathered::{Gathered, OfGroup, Replies};
 use crate::admission::overloaded;
 use crate::failure::{Failed, Failure};
@@ -39,18 +42,28 @@ use shard::{Broken, Staged, StateMachine, Summaries, Work};
 pub struct Applier {
     store: Arc<dyn StateStore>,
     readers: ReplicaReaders,
-    /// Only measures how long transactions have been undecided. Applying entries never depends on a
-    /// clock.
+    /// Only measures how long transactions have been undecided, and how long jobs wait. Applying
+    /// entries never depends on a clock.
     clock: Arc<dyn Clock>,
     machines: HashMap<ShardId, StateMachine>,
     summaries: Summaries,
     /// Groups whose state machine had to stop, with the reason. Jobs that are still queued for them
     /// must not run: a read behind a failed write would return the value from before that write.
     stopped: HashMap<ShardId, String>,
+    backlog: Backlog,
+    lap: Lap,
     gathered: Gathered,
     failed: Failed,
     /// The store has failed, so its content may lack entries that were applied.
     out_of_service: bool,
+}
+
+/// The work on the jobs that were waiting at one moment. The next lap begins when as much is done.
+#[derive(Default)]
+struct Lap {
+    /// The weight that is still to be done.
+    rest: usize,
+    millis: u64,
 }
 
 impl Applier {
@@ -68,6 +81,8 @@ impl Applier {
             machines: HashMap::new(),
             summaries: Summaries::default(),
             stopped: HashMap::new(),
+            backlog: Backlog::default(),
+            lap: Lap::default(),
             gathered: Gathered::default(),
             failed,
             out_of_service: false,
@@ -82,59 +97,111 @@ impl Applier {
             && !mutant!(ReadBlocksHeartbeats)
     }
 
-    /// Like [`Applier::run_and_tell`], but returns everything at the end.
+    /// Runs the jobs to their end, and returns the messages for the worker.
     pub fn run(&mut self, jobs: impl IntoIterator<Item = ApplyJob>) -> Vec<Input> {
         let mut inputs = Vec::new();
-        self.run_and_tell(jobs, &mut |input| inputs.push(input));
+        self.add(jobs);
+        while self.has_jobs() {
+            self.turn(&mut |input| inputs.push(input));
+        }
         inputs
     }
 
-    /// Runs jobs in order, and tells the worker about them. It hears of long work before everything
-    /// is done. Otherwise it would take that for a disk that hangs.
+    /// Queues jobs for the next turns.
+    pub fn add(&mut self, jobs: impl IntoIterator<Item = ApplyJob>) {
+        for job in jobs {
+            self.backlog.add(job);
+        }
+    }
+
+    /// Whether jobs wait for a turn.
+    pub fn has_jobs(&self) -> bool {
+        !self.backlog.is_empty()
+    }
+
+    /// Runs jobs for a millisecond or two. Reports progress during long work, so that the worker
+    /// does not suspect a hung disk.
     ///
-    /// Entries of all groups are gathered and written to the store together. A job that depends on
-    /// a group's gathered entries forces the write first.
-    pub fn run_and_tell(
-        &mut self,
-        jobs: impl IntoIterator<Item = ApplyJob>,
-        tell: &mut dyn FnMut(Input),
-    ) {
+    /// Returns for how many milliseconds the applier has worked on its present backlog. Reading
+    /// ahead does not count: with fewer requests it would take as long, and leave the disk idle.
+    pub fn turn(&mut self, tell: &mut dyn FnMut(Input)) -> u64 {
         let mut told = Told {
             inputs: Vec::new(),
             tell,
         };
-        for job in jobs {
-            match job {
-                other if self.out_of_service => drop_job(other),
-                ApplyJob::Entries {
-                    shard,
-                    entries,
-                    replies,
-                    leader,
-                } => {
-                    self.gathered.add(shard, entries, replies, leader);
-                    if self.gathered.is_full() {
-                        self.apply_gathered(&mut told);
+        let waiting = self.backlog.weight();
+        if self.lap.rest == 0 {
+            (self.lap.rest, self.lap.millis) = (waiting, 0);
+        }
+        for round in self.backlog.take_turn() {
+            if round.is_empty() {
+                continue;
+            }
+            self.read_ahead(&round);
+            let begun = self.clock.now().monotonic_millis;
+            self.run_round(round, &mut told);
+            told.send();
+            self.lap.millis += self.clock.now().monotonic_millis.saturating_sub(begun);
+        }
+        let done = waiting - self.backlog.weight();
+        self.lap.rest = self.lap.rest.saturating_sub(done);
+        self.lap.millis
+    }
+
+    /// Lets a slow disk read in parallel what the jobs will look up one by one.
+    fn read_ahead(&self, round: &Round) {
+        if !self.store.has_slow_reads() || self.out_of_service {
+            return;
+        }
+        let mut keys = Vec::new();
+        for job in round.iter().flatten() {
+            match (job, self.machines.get(&job.shard())) {
+                (ApplyJob::Entries { entries, .. }, Some(machine)) => {
+                    machine.keys_of_entries(entries, &mut keys);
+                }
+                (ApplyJob::Reads { reads, .. }, Some(machine)) => {
+                    for (read, _) in reads {
+                        machine.keys_of_read(read, &mut keys);
                     }
                 }
-                other => {
-                    if self.gathered.has(other.shard()) {
-                        self.apply_gathered(&mut told);
-                    }
+                _ => {}
+            }
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        if !keys.is_empty() {
+            self.store.read_ahead(keys);
+        }
+    }
+
+    /// Gathers entries of all groups, and writes them to the store together. A job behind its
+    /// group's gathered entries waits for that write, while the other groups go on gathering.
+    fn run_round(&mut self, mut round: Round, told: &mut Told<'_>) {
+        while !round.is_empty() {
+            for jobs in &mut round {
+                while jobs.front().is_some_and(|job| !self.must_wait(job))
+                    && let Some(job) = jobs.pop_front()
+                {
                     // A read must not return the state before a write that has failed.
                     if self.out_of_service {
-                        drop_job(other);
+                        drop_job(job);
                     } else {
-                        self.run_other(other, &mut told);
+                        self.run_job(job, told);
                     }
                 }
             }
+            self.apply_gathered(told);
+            round.retain(|jobs| !jobs.is_empty());
         }
-        self.apply_gathered(&mut told);
-        told.send();
     }
 
-    fn run_other(&mut self, job: ApplyJob, told: &mut Told<'_>) {
+    fn must_wait(&self, job: &ApplyJob) -> bool {
+        !matches!(job, ApplyJob::Entries { .. })
+            && self.gathered.has(job.shard())
+            && !mutant!(ReadPassesEntries)
+    }
+
+    fn run_job(&mut self, job: ApplyJob, told: &mut Told<'_>) {
         match job {
             ApplyJob::Open { mut machine } => {
                 machine.share(&self.summaries);
@@ -171,8 +238,12 @@ impl Applier {
                     told.inputs.extend(self.broke(shard, &broken));
                 }
             }
-            // `run` gathers these instead.
-            ApplyJob::Entries { .. } => {}
+            ApplyJob::Entries {
+                shard,
+                entries,
+                replies,
+                leader,
+            } => self.gathered.add(shard, entries, replies, leader),
         }
     }
 

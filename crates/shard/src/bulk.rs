@@ -8,6 +8,7 @@ use bytes::Bytes;
 use model::IndexWrite;
 use storage::keys;
 
+use super::ahead::read_ahead;
 use super::apply::Step;
 use super::error::Broken;
 use super::summary::Old;
@@ -26,6 +27,9 @@ impl Step<'_> {
         };
         let range = first.to_vec()..[&last[..], &[0]].concat();
         let are_new = self.store.view().scan(&range).next().transpose()?.is_none();
+        if !are_new {
+            read_ahead(self.store, stored.iter().cloned());
+        }
         self.batch.set_cold();
         self.is_bulk = true;
         for (at, write) in stored.into_iter().zip(writes) {

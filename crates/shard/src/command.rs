@@ -86,6 +86,14 @@ impl CommandBatch {
         Ok(batch)
     }
 
+    /// The number of commands that a payload claims to have. Reads only its head.
+    pub fn count(payload: &[u8]) -> usize {
+        // The clock and the number are varints: seven bits in each byte, the lowest first.
+        let mut numbers = (payload.get(1..).unwrap_or_default()).split_inclusive(|it| *it < 0x80);
+        let bytes = numbers.nth(1).unwrap_or_default().iter().take(3);
+        bytes.rfold(0, |count, byte| (count << 7) | usize::from(byte & 0x7f))
+    }
+
     /// The entry drops stored responses that are older than this, in milliseconds.
     pub fn response_millis(&self) -> u64 {
         if self.level < Level::WIDER_LIMITS {
@@ -149,6 +157,15 @@ mod tests {
             assert_eq!((older[0], older.slice(1..)), (format, newest.slice(1..)));
             assert_eq!(CommandBatch::decode(&older).unwrap().level, level);
         }
+    }
+
+    #[test]
+    fn the_head_tells_the_number_of_commands() {
+        for (now_millis, count) in [(0, 0), (1, 1), (300, 127), (1 << 41, 128), (u64::MAX, 1024)] {
+            let payload = CommandBatch::encode(now_millis, &vec![put("v").into(); count]);
+            assert_eq!(CommandBatch::count(&payload), count);
+        }
+        assert_eq!(CommandBatch::count(&[]), 0);
     }
 
     #[test]

@@ -20,15 +20,20 @@ use super::error::Broken;
 /// What DynamoDB adds to the size of each index entry, in bytes.
 const ENTRY_OVERHEAD: u64 = 100;
 
-impl Step<'_> {
+impl Configured {
     /// Whether writes must read the old item, for indexes, a stream or a backup on demand.
     pub(super) fn derives(&self) -> bool {
-        self.configured.as_ref().is_some_and(|configured| {
-            let features = &configured.schema.features;
-            features.indexes().next().is_some()
-                || features.stream().is_some()
-                || features.backups.on_demand().next().is_some()
-        })
+        let features = &self.schema.features;
+        features.indexes().next().is_some()
+            || features.stream().is_some()
+            || features.backups.on_demand().next().is_some()
+    }
+}
+
+impl Step<'_> {
+    /// See [`Configured::derives`].
+    pub(super) fn derives(&self) -> bool {
+        self.configured.as_ref().is_some_and(Configured::derives)
     }
 
     /// The visible item under a stored key.

@@ -35,6 +35,7 @@
 //! | `responses` | stores responses that contain items |
 //! | [`clock`] | sets the shard's clock back after leaders' clocks were far ahead |
 //! | [`summary`] | caches metadata of items, to avoid reading them |
+//! | `ahead` | names the keys that entries will look up, so that a slow disk reads them in parallel |
 //! | [`transact`] | the shard's part in transactions |
 //! | `tokens` | makes transactions safe to repeat |
 //! | [`outcome`] | the results of entries |
@@ -63,6 +64,7 @@
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;
 
+mod ahead;
 mod apply;
 mod archiving;
 mod bulk;

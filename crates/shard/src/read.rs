@@ -146,16 +146,21 @@ impl ReadHandle {
         Some(self.value(&stored))
     }
 
+    /// See [`StateStore::has_slow_reads`].
+    pub fn has_slow_reads(&self) -> bool {
+        self.shared.store.has_slow_reads()
+    }
+
     /// The current state of all items. Later writes don't change it. May read from disk.
     pub fn items(&self) -> Result<Items, ReadError> {
-        items_in(self.shared.store.view(), self.shared.shard)
+        self.shared.items_in(self.shared.store.view())
     }
 
     /// The same in two steps, only for the thread that applies the shard's entries. This call fixes
     /// the state and is cheap. The returned function may read from disk.
     pub fn items_later(&self) -> impl FnOnce() -> Result<Items, ReadError> + Send + use<> {
-        let (view, shard) = (self.shared.store.view(), self.shared.shard);
-        move || items_in(view, shard)
+        let (view, shared) = (self.shared.store.view(), Arc::clone(&self.shared));
+        move || shared.items_in(view)
     }
 
     /// The number of prepared, undecided transactions. Cheap.
@@ -351,12 +356,15 @@ impl StateMachine {
     }
 }
 
-/// The items of a shard's current generation in a view.
-fn items_in(view: Arc<dyn storage::state::StateView>, shard: ShardId) -> Result<Items, ReadError> {
-    let generation = current_generation(&*view, shard)?;
-    Ok(Items {
-        generation: generation.ok_or(ReadError::NotThere(shard))?,
-        view,
-        shard,
-    })
+impl Shared {
+    /// The items of the shard's current generation in a view.
+    fn items_in(&self, view: Arc<dyn storage::state::StateView>) -> Result<Items, ReadError> {
+        let generation = current_generation(&*view, self.shard)?;
+        Ok(Items {
+            generation: generation.ok_or(ReadError::NotThere(self.shard))?,
+            store: Arc::clone(&self.store),
+            view,
+            shard: self.shard,
+        })
+    }
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc)]
 
+mod cold;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +13,7 @@ use raft::{Entry, EntryKind, Index, Term};
 use storage::snapshot::{SnapshotSink, SnapshotSource};
 use storage::state::{MemoryStore, StateStore as _};
 
+pub use self::cold::ColdStore;
 use crate::CommandBatch;
 
 /// Creates an entry of term 1 with these commands.

@@ -1,5 +1,6 @@
 //! Scripted tests of the state machine, and their utilities.
 
+mod ahead;
 mod archives;
 mod attributes;
 mod broken;
@@ -31,7 +32,7 @@ use storage::keys;
 use storage::snapshot::{switch_generation, verify_shard};
 use storage::state::{Batch, MemoryStore, StateStore};
 
-use super::testing::{entry, put, transfer};
+use super::testing::{ColdStore, entry, put, transfer};
 use super::*;
 
 const SHARD: ShardId = ShardId {
@@ -198,7 +199,7 @@ impl Replica {
         let index = self.machine.meta().applied_index + 1;
         let entry = entry(index, self.now_millis, commands);
         self.log.push(entry.clone());
-        let mut applied = self.machine.apply(&[entry]).unwrap();
+        let mut applied = ahead::apply_cold(&mut self.machine, &[entry]);
         assert_eq!(applied.len(), 1);
         self.check();
         applied.remove(0).responses

@@ -40,6 +40,11 @@ pub(super) fn entry_hash(shard: ShardId, key: &Key, entry: EncodedItem) -> Conte
     )
 }
 
+/// Whether the writes of an [`Upkeep::Index`] are copies of a backfill.
+pub(super) fn is_backfill(writes: &[IndexWrite], last: u64) -> bool {
+    writes.first().is_some_and(|write| write.position > last)
+}
+
 impl Step<'_> {
     pub(super) fn upkeep(&mut self, upkeep: Upkeep) -> Result<Response, Broken> {
         // A deleted table's archive still gets the last writes.
@@ -274,8 +279,7 @@ impl Step<'_> {
             step.replace(at, old, new);
             Ok(())
         };
-        let is_backfill = writes.first().is_some_and(|write| write.position > last);
-        if is_backfill {
+        if is_backfill(&writes, last) {
             self.in_bulk(writes, apply)?;
         } else {
             for write in writes {

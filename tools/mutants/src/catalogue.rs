@@ -1494,6 +1494,12 @@ catalogue! {
         needs: "a change of leaders under load",
         caught_by: Test("datanode"),
     }
+    ReadPassesEntries "read-passes-entries" {
+        mistake: "The applier runs a read before the entries that are ahead of it in its shard's queue.",
+        violates: "consistent reads are linearizable",
+        needs: "entries and a consistent read of one shard in one round of the applier",
+        caught_by: Test("datanode"),
+    }
 
     // Shortcuts of the state store, which the simulation replaces.
     GapSurvivesPut "gap-survives-put" {

@@ -7,10 +7,6 @@ use raft::{Entry, Index};
 
 use crate::operation::Reply;
 
-/// Maximum size of the gathered entries, in bytes. It limits how long the callers of the first
-/// entry wait for the others.
-const MOST_BYTES: usize = 1 << 20;
-
 /// The callers that wait for the commands of each entry.
 pub(super) type Replies = Vec<(Index, Vec<Option<Reply>>)>;
 
@@ -18,7 +14,6 @@ pub(super) type Replies = Vec<(Index, Vec<Option<Reply>>)>;
 #[derive(Default)]
 pub(super) struct Gathered {
     groups: BTreeMap<ShardId, OfGroup>,
-    bytes: usize,
 }
 
 /// The entries that one group must apply.
@@ -52,8 +47,6 @@ impl Gathered {
         replies: Replies,
         leader: Option<NodeId>,
     ) {
-        let bytes = entries.iter().map(|entry| entry.payload.len());
-        self.bytes += bytes.sum::<usize>();
         let group = self.groups.entry(shard).or_default();
         group.entries.extend(entries);
         group.replies.extend(replies);
@@ -63,11 +56,6 @@ impl Gathered {
     /// Whether a group has gathered entries.
     pub(super) fn has(&self, shard: ShardId) -> bool {
         self.groups.contains_key(&shard)
-    }
-
-    /// Whether the gathered entries must be applied now.
-    pub(super) fn is_full(&self) -> bool {
-        self.bytes >= MOST_BYTES
     }
 
     /// Whether nothing has gathered.
@@ -82,7 +70,6 @@ impl Gathered {
 
     /// Takes all gathered entries.
     pub(super) fn take(&mut self) -> BTreeMap<ShardId, OfGroup> {
-        self.bytes = 0;
         std::mem::take(&mut self.groups)
     }
 }

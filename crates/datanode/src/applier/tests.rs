@@ -5,13 +5,14 @@ use model::{
     Action, Command, Condition, Consistency, Key, RequestId, TableId, VersionedValue, Write,
 };
 use parking_lot::Mutex;
-use shard::testing::{self, entry, transfer};
+use shard::testing::{self, ColdStore, entry, transfer};
 use storage::state::MemoryStore;
 
 use super::*;
 use crate::failure::FailureKind;
 use crate::operation::tests::Collected;
 use crate::operation::{ReplySink, ShardResult};
+use crate::testing::{ManualClock, SlowStore};
 
 const SHARD: ShardId = ShardId {
     table: TableId(1),
@@ -337,32 +338,133 @@ fn of_long_work_the_worker_hears_before_all_of_it_is_done() {
     let compare = [blob(), blob(), items::Op::Equal];
     let program = std::iter::repeat_n(compare, 200).flatten().collect();
     let condition = Condition::Holds(items::Program(program));
-    let job = |shard| {
-        let put = Write::new(key(), Action::Put(large.clone()), Condition::Always);
-        let mut entries = vec![write(1, put)];
-        entries.extend((2..=4).map(|index| {
-            let check = Write::new(key(), Action::Keep, condition.clone());
-            write(index, check)
-        }));
-        ApplyJob::Entries {
-            shard,
-            entries,
-            replies: Vec::new(),
-            leader: None,
-        }
+    let job = |shard, entries| ApplyJob::Entries {
+        shard,
+        entries,
+        replies: Vec::new(),
+        leader: None,
     };
+    let put = Write::new(key(), Action::Put(large), Condition::Always);
+    applier.run([first, second].map(|shard| job(shard, vec![write(1, put.clone())])));
+    let check = |index| write(index, Write::new(key(), Action::Keep, condition.clone()));
+    applier.add([first, second].map(|shard| job(shard, (2..=4).map(check).collect())));
     let mut told = Vec::new();
-    applier.run_and_tell([job(first), job(second)], &mut |input| {
-        told.push(applied(&[input]));
-    });
+    applier.turn(&mut |input| told.push(applied(&[input])));
     let rounds = [(0, 2), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4)];
     assert_eq!(told.concat(), rounds);
     assert_eq!(told.len(), rounds.len());
 }
 
+/// A job with a consistent get of each key. Their answers have the keys' numbers.
+fn gets(shard: ShardId, names: std::ops::Range<u64>, answers: &Arc<Collected>) -> ApplyJob {
+    let get = |name: u64| {
+        let read = Read::Get {
+            key: Key::new(name.to_string().into()).unwrap(),
+            consistency: Consistency::Strong,
+        };
+        (read, Reply::new(answers.clone(), name, false, None))
+    };
+    ApplyJob::Reads {
+        shard,
+        reads: names.map(get).collect(),
+        leader: None,
+    }
+}
+
+#[test]
+fn reads_between_entries_cost_a_write_for_all_groups_and_not_for_each() {
+    let memory = MemoryStore::new();
+    let (mut applier, shards) = with_shards(&memory);
+    let (before, answers) = (memory.unpersisted_batches(), Arc::default());
+    let mixed = |shard| {
+        [
+            put_in(shard, 1),
+            gets(shard, 0..1, &answers),
+            put_in(shard, 2),
+        ]
+    };
+    applier.run(shards.into_iter().flat_map(mixed));
+    assert_eq!(memory.unpersisted_batches(), before + 2);
+    assert_eq!(answers.0.lock().len(), 3);
+}
+
+#[test]
+fn a_light_group_is_answered_within_a_turn_and_a_heavy_one_in_order() {
+    let (mut applier, [heavy, light, _]) = with_shards(&MemoryStore::new());
+    let answers = Arc::new(Collected::default());
+    applier.add([gets(heavy, 1..1001, &answers), gets(light, 0..1, &answers)]);
+    applier.turn(&mut drop);
+    assert!((100..500).contains(&answers.0.lock().len()));
+    applier.run([]);
+    assert!(answers.0.lock().iter().map(|it| it.0).eq(0..1001));
+}
+
+#[test]
+fn only_a_slow_disk_gets_the_keys_of_a_round_and_in_one_call() {
+    for is_slow in [true, false] {
+        let cold = ColdStore::new(Arc::new(MemoryStore::new()));
+        cold.set_slow(is_slow);
+        let mut applier = applier(cold.clone());
+        let shards = [0, 1].map(|number| ShardId { number, ..SHARD });
+        for shard in shards {
+            let machine = StateMachine::create(cold.clone(), shard, vec![NodeId(1)]).unwrap();
+            let machine = Box::new(machine);
+            applier.run([ApplyJob::Open { machine }]);
+        }
+        cold.cool();
+        let answers = Arc::new(Collected::default());
+        let mixed = |shard| {
+            let keys = vec![(Key::new("other".into()).unwrap(), 0)];
+            let reply = Reply::new(answers.clone(), 9, false, None);
+            let transact_get = ApplyJob::Reads {
+                shard,
+                reads: vec![(Read::TransactGet { keys }, reply)],
+                leader: None,
+            };
+            let gets = gets(shard, 0..3, &answers);
+            [gets, put_in(shard, 1), transact_get, put_in(shard, 2)]
+        };
+        applier.run(shards.into_iter().flat_map(mixed));
+        let (ahead, missed) = cold.cool();
+        let calls: Vec<_> = ahead.iter().map(Vec::len).collect();
+        let missed = missed.iter().filter(|it| storage::keys::is_item(it));
+        let expected = if is_slow { (vec![10], 0) } else { (vec![], 10) };
+        assert_eq!((calls, missed.count()), expected);
+
+        // A thread that must not wait may run this read.
+        applier.run([put(3)]);
+        ask(&mut applier, &answers, [get()]);
+        assert!(cold.cool().0.is_empty(), "the item is in memory");
+    }
+}
+
+#[test]
+fn the_time_for_a_backlog_adds_up_over_its_turns() {
+    let (store, clock) = (
+        Arc::new(SlowStore::default()),
+        Arc::<ManualClock>::default(),
+    );
+    let (readers, failed) = (ReplicaReaders::default(), Failed::default());
+    let mut applier = Applier::new(store.clone(), readers, clock.clone(), failed);
+    let machine = Box::new(StateMachine::create(store.clone(), SHARD, vec![NodeId(1)]).unwrap());
+    applier.run([ApplyJob::Open { machine }]);
+    let answers = Arc::default();
+    let millis = [1000, 0, 0, 1].map(|count| {
+        let clock = clock.clone();
+        store.during_next_get(move || clock.advance(2));
+        applier.add([gets(SHARD, 0..count, &answers)]);
+        applier.turn(&mut drop)
+    });
+    assert_eq!(millis, [2, 4, 6, 2]);
+}
+
 #[cfg(feature = "mutants")]
 #[test]
-fn the_mutant_is_noticed() {
+fn the_mutants_are_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant::ReadPassesEntries,
+        a_read_sees_what_gathered_before_it_and_nothing_after_it
+    ));
     assert!(mutants::is_noticed(
         mutants::Mutant::LongWorkUntold,
         of_long_work_the_worker_hears_before_all_of_it_is_done

@@ -12,8 +12,8 @@ use crate::worker::ApplyJob;
 /// If more keys than this are to be read, the applier's own thread reads them. The submitting
 /// threads have other work.
 const READS_AT_ONCE: usize = 32;
-/// A longer turn holds up other shards so much that floods must slow down.
-const LONG_TURN_MILLIS: u64 = 5;
+/// If the applier needs longer for the jobs that wait, floods must slow down.
+const LONG_BACKLOG_MILLIS: u64 = 5;
 
 /// See the [module](self).
 pub(super) struct Apply {
@@ -26,24 +26,26 @@ pub(super) struct Apply {
 
 /// An item contains the jobs from one turn of the worker.
 impl Work<Vec<ApplyJob>> for Apply {
+    /// The applier must see all jobs, to find those of light shards. It limits its turns itself.
     fn most_items(&self) -> usize {
-        256
+        usize::MAX
     }
 
     fn turn(&mut self, jobs: Vec<Vec<ApplyJob>>) -> Turned {
-        if jobs.is_empty() {
+        self.applier.add(jobs.into_iter().flatten());
+        if !self.applier.has_jobs() {
             return Turned::Idle;
         }
         let (number, workers) = (self.number, &self.workers);
-        let jobs = jobs.into_iter().flatten();
-        let now = || self.environment.clock.now().monotonic_millis;
-        let begun = now();
-        self.applier
-            .run_and_tell(jobs, &mut |input| workers.send_to(number, input));
-        if now() > begun + LONG_TURN_MILLIS {
+        let mut tell = |input| workers.send_to(number, input);
+        if self.applier.turn(&mut tell) > LONG_BACKLOG_MILLIS {
             self.environment.scheduler.note_delay();
         }
         Turned::Worked
+    }
+
+    fn has_rest(&self) -> bool {
+        self.applier.has_jobs()
     }
 
     fn due_in(&self) -> Option<Duration> {

@@ -5,7 +5,7 @@
 //! time. So a thread that submits work to an idle stage runs it itself (*flat combining*, Hendler
 //! and others, 2010). It runs only one turn. If more work was queued by then, it wakes the stage's
 //! dedicated thread, which continues until the queue is empty. Two threads never run the same stage
-//! at once, and items are always handled in the order of their submission.
+//! at once, and items are always handed to the work in the order of their submission.
 //!
 //! A submitting thread must not hold a lock that the work needs. In two cases only the dedicated
 //! thread runs the work: if the environment runs its stages one by one
@@ -28,6 +28,11 @@ pub(super) trait Work<T>: Send + 'static {
 
     /// Handles the items, and everything that is due by now.
     fn turn(&mut self, items: Vec<T>) -> Turned;
+
+    /// Whether earlier turns have left a part of their items. The dedicated thread then continues.
+    fn has_rest(&self) -> bool {
+        false
+    }
 
     /// The time until there is something to do even without new items.
     fn due_in(&self) -> Option<Duration>;
@@ -245,7 +250,8 @@ impl<T: 'static> Combining<T> {
                     }
                 }
                 Place::Free(work) => {
-                    if wait == Wait::Never || state.ending || !state.queued.is_empty() {
+                    let has_work = !state.queued.is_empty() || work.has_rest();
+                    if wait == Wait::Never || state.ending || has_work {
                         break;
                     }
                     match work.due_in() {
@@ -271,6 +277,10 @@ impl<T: 'static> Combining<T> {
         }
     }
 
+    fn has_rest(&self) -> bool {
+        matches!(&self.state.lock().place, Place::Free(work) if work.has_rest())
+    }
+
     /// Drops the work. If a thread is running it, that thread drops it.
     fn close(&self) {
         let mut state = self.state.lock();
@@ -287,7 +297,7 @@ enum Next<T> {
     Turn {
         work: Box<dyn Work<T>>,
         items: Vec<T>,
-        /// Whether this is the last turn.
+        /// Whether no more items will come.
         last: bool,
     },
     Ended,
@@ -316,8 +326,8 @@ impl<T: 'static> Drop for Taken<'_, T> {
             drop(work);
             return;
         }
+        let more = !state.queued.is_empty() || state.ending || work.has_rest();
         state.place = Place::Free(work);
-        let more = !state.queued.is_empty() || state.ending;
         if more {
             self.of.call(&mut state);
         } else if state.thread == Thread::Awaiting {
@@ -342,7 +352,7 @@ impl<T: Send + 'static> Stage for Attendant<T> {
             Next::Ended => Step::Ended,
             Next::Turn { work, items, last } => {
                 let worked = self.at.run(work, items);
-                match last {
+                match last && !self.at.has_rest() {
                     true => Step::Ended,
                     false if worked => Step::Worked,
                     false => Step::Idle,

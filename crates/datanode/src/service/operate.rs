@@ -272,7 +272,13 @@ impl Intake {
     fn read_later(&self, admitted: &mut Admitted) {
         for (correlation, reader, key) in admitted.disk_reads.drain(..) {
             let reply = Reply::new(self.sink.clone(), correlation, false, None);
-            reply.answer_later(None, move || replica_readers::get(&reader, &key));
+            let backlog = Arc::clone(&self.backlog);
+            reply.answer_later(None, move || {
+                if backlog.is_full() {
+                    return Err(overloaded("too many answers wait to be sent"));
+                }
+                replica_readers::get(&reader, &key)
+            });
         }
     }
 
@@ -281,8 +287,12 @@ impl Intake {
         for (slot, requests) in std::mem::take(&mut admitted.requests) {
             self.workers.send_to(slot, Input::Requests(requests));
         }
-        if admitted.disk_reads.is_empty() {
+        let Some((_, reader, _)) = admitted.disk_reads.first() else {
             return;
+        };
+        // The reads must not wait for each other, nor the stream for them.
+        if reader.has_slow_reads() {
+            return self.read_later(admitted);
         }
         // Another thread takes over the heartbeats. That is not free, so do it once for all reads.
         let read = self.offload.try_in_place(|| {
@@ -420,6 +430,8 @@ fn result_bytes(result: &OperationResult) -> usize {
 mod tests {
     use futures::FutureExt;
     use model::{Response, VersionedValue};
+    use shard::testing::ColdStore;
+    use storage::state::StateStore;
 
     use super::*;
     use crate::testing::{ManualClock, SlowStore};
@@ -514,12 +526,11 @@ mod tests {
         assert!(!room.await, "the caller is gone");
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn other_tasks_run_while_an_eventual_read_waits_for_the_disk() {
-        let store = Arc::new(SlowStore::default());
+    /// A stream of a node with one empty shard in this store, and its answers.
+    fn reading(store: Arc<dyn StateStore>) -> (Intake, mpsc::UnboundedReceiver<OperationResult>) {
         let (clock, shard) = (Arc::new(ManualClock::default()), ShardId::new(1, 0));
-        let machine = shard::StateMachine::create(store.clone(), shard, vec![NodeId(1)]).unwrap();
-        let (sender, mut results) = mpsc::unbounded_channel();
+        let machine = shard::StateMachine::create(store, shard, vec![NodeId(1)]).unwrap();
+        let (sender, results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
         let intake = Intake {
             scheduler: Scheduler::default(),
@@ -536,18 +547,50 @@ mod tests {
             backlog,
         };
         intake.readers.serve(machine.reader());
+        (intake, results)
+    }
+
+    /// A frame with this many eventual gets of that shard.
+    fn gets(count: u64) -> OperationBatch {
         let read = Read::Get {
             key: model::Key::new("key".into()).unwrap(),
             consistency: Consistency::Any,
         };
-        let frame = OperationBatch {
-            operations: vec![internal::Operation {
-                table: shard.table.0,
-                kind: Some(Operation::Read(read).into()),
-                ..internal::Operation::default()
-            }],
-            cancelled: Vec::new(),
+        let get = |correlation| internal::Operation {
+            correlation,
+            table: 1,
+            kind: Some(Operation::Read(read.clone()).into()),
+            ..internal::Operation::default()
         };
+        OperationBatch {
+            operations: (0..count).map(get).collect(),
+            cancelled: Vec::new(),
+        }
+    }
+
+    #[tokio::test]
+    async fn on_a_slow_disk_a_read_holds_up_neither_the_stream_nor_other_reads() {
+        let store = Arc::new(SlowStore::default());
+        let (intake, mut results) = reading(ColdStore::new(store.clone()));
+        let (release, disk) = std::sync::mpsc::channel();
+        store.during_next_get(move || {
+            let released = disk.recv_timeout(std::time::Duration::from_secs(20));
+            released.unwrap();
+        });
+        assert!(intake.take(gets(3)).await);
+        for waits in [false, false, true] {
+            if waits {
+                release.send(()).unwrap();
+            }
+            let answer = results.recv().await.unwrap();
+            assert!(matches!(answer.kind, Some(Kind::Response(_))));
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_while_an_eventual_read_waits_for_the_disk() {
+        let store = Arc::new(SlowStore::default());
+        let ((intake, mut results), frame) = (reading(store.clone()), gets(1));
         let (report, mut reported) = tokio::sync::oneshot::channel();
         store.during_next_get(move || {
             let (heartbeat, heard) = std::sync::mpsc::channel();

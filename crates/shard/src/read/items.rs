@@ -11,8 +11,9 @@ use model::{
 };
 use storage::keys::{self, Derived, KeyRange, Ordered};
 use storage::meta::ContentHash;
-use storage::state::{self, StateView, StoreError};
+use storage::state::{self, StateStore, StateView, StoreError};
 
+use crate::ahead::{CHUNK, reading_ahead};
 use crate::configured::{self, Configured};
 use crate::error::{ReadError, damaged};
 use crate::split::Lineage;
@@ -27,6 +28,8 @@ const MAX_COMMITS: usize = 500;
 /// One state of a shard's items, for reading pages while the state machine continues. Drop it soon,
 /// see [`StateView`].
 pub struct Items {
+    /// Only for reading ahead.
+    pub(crate) store: Arc<dyn StateStore>,
     pub(crate) view: Arc<dyn StateView>,
     pub(crate) shard: ShardId,
     pub(crate) generation: u32,
@@ -118,7 +121,7 @@ impl Items {
         let index = index.ok_or(ReadError::NoIndex)?;
         let projection = index.projection(&schema.keys).filter(|_| !whole_items);
         let entries = self.scan(&Ordered::local_entries(shard, generation, number), scan);
-        let items = entries.map(|entry| {
+        let entries = entries.map(|entry| {
             let Ok(keys::Key::Derived {
                 record: Derived::LocalEntry(_, entry),
                 ..
@@ -127,7 +130,15 @@ impl Items {
                 return Err(out_of_place(shard));
             };
             let key = index.item_key(&entry).ok_or_else(|| out_of_place(shard))?;
-            let stored = self.view.get(&keys::item(shard, generation, &key))?;
+            Ok((entry, keys::item(shard, generation, &key)))
+        });
+        let chunk = CHUNK.min(scan.limit as usize);
+        let entries = reading_ahead(&*self.store, chunk, entries, |found| {
+            found.as_ref().ok().map(|(_, at)| at.clone())
+        });
+        let items = entries.map(|found| {
+            let (entry, at) = found?;
+            let stored = self.view.get(&at)?;
             let stored = stored.ok_or_else(|| damaged(shard, &"an index entry has no item"))?;
             let mut item = decode(shard, &stored)?;
             item.value = item.value.map(|value| {

@@ -13,6 +13,7 @@ use vectors::{Best, Codes, Margin, Query};
 
 use super::bounds::BoundCheck;
 use super::{Searcher, vector_of};
+use crate::ahead::{CHUNK, reading_ahead};
 use crate::error::ReadError;
 
 /// Further candidates stay out of the cache of items. A search has so many if vectors are equal.
@@ -119,7 +120,12 @@ impl Searching {
         let ranking = &mut self.ranking;
         let candidates = codes.candidates(&ranking.query, ranking.search.filter.as_ref(), margin);
         let (mut at, mut check) = (entries.start.clone(), BoundCheck::new(margin));
-        for candidate in candidates {
+        let range = &self.range;
+        let candidates = reading_ahead(&**store, CHUNK, candidates.enumerate(), |(rank, it)| {
+            let at = [&entries.start[..], it.key].concat();
+            (*rank < CACHED_CANDIDATES && range.contains(&at)).then(|| at.into())
+        });
+        for (_, candidate) in candidates {
             if !ranking.best.wants(candidate.bound) && !check.take_probe() {
                 break;
             }

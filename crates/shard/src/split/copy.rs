@@ -18,6 +18,7 @@ use storage::meta::ShardMeta;
 use storage::state::{Batch, Scan, StoreError};
 
 use super::children::Children;
+use crate::ahead::read_ahead;
 use crate::{Broken, StateMachine};
 
 /// The most that a step reads in addition, to outrun the writers.
@@ -155,6 +156,9 @@ impl StateMachine {
         let Some(copy) = &mut self.copy else {
             return Ok(());
         };
+        let changed = batch.iter().map(|(key, _)| key.clone());
+        let copied = changed.take_while(|key| key[..] < copy.rest.start[..]);
+        read_ahead(&*self.store, copied);
         for (key, new) in batch.clone() {
             if key[..] >= copy.rest.start[..] {
                 copy.noted_bytes += key.len() + new.map_or(0, |it| it.len());

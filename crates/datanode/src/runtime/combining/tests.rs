@@ -228,3 +228,50 @@ fn a_panic_ends_it_whoever_was_at_it() {
     harness.work.bring(Order::Note(1));
     assert!(harness.done.try_iter().all(|(number, _)| number == DUE));
 }
+
+/// Work that handles one item in each turn, and keeps the others.
+struct OneByOne {
+    rest: Vec<u32>,
+    done: Sender<u32>,
+}
+
+impl Work<Vec<u32>> for OneByOne {
+    fn most_items(&self) -> usize {
+        usize::MAX
+    }
+
+    fn turn(&mut self, items: Vec<Vec<u32>>) -> Turned {
+        self.rest.extend(items.into_iter().flatten());
+        if self.has_rest() {
+            self.done.send(self.rest.remove(0)).unwrap();
+        }
+        Turned::Worked
+    }
+
+    fn has_rest(&self) -> bool {
+        !self.rest.is_empty()
+    }
+
+    fn due_in(&self) -> Option<Duration> {
+        None
+    }
+
+    fn is_for_thread(&mut self, _: &[Vec<u32>]) -> bool {
+        false
+    }
+}
+
+#[test]
+fn the_thread_finishes_what_a_turn_has_left_also_at_the_end() {
+    let (combining, (done, handled)) = (Arc::new(Combining::default()), channel());
+    let rest = Vec::new();
+    let work = OneByOne { rest, done };
+    let stage = combining.start("test".to_owned(), work, true, Failed::default());
+    let running = SystemThreads.start(Box::new(stage)).unwrap();
+    combining.bring(vec![1, 2, 3]);
+    assert_eq!(handled.iter().take(3).collect::<Vec<_>>(), [1, 2, 3]);
+    combining.leave(vec![4, 5, 6]);
+    combining.end();
+    running.join();
+    assert_eq!(handled.try_iter().collect::<Vec<_>>(), [4, 5, 6]);
+}
