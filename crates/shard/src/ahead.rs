@@ -11,6 +11,7 @@
 //! | old items of `bulk` work | a scan first shows whether there are any; `in_bulk` then reads ahead |
 //! | old values for the copy of a split | they follow from the batch; `repeat_in_copy` reads ahead |
 //! | the stored response of a repeated write | rare, and written moments ago |
+//! | an item whose summary is evicted before its write | rare, because few of the summaries change |
 //! | the few records that a new schema or a split replaces | rare |
 //! | what only a new schema makes later entries of the same list read | rare |
 //!

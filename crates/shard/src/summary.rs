@@ -180,6 +180,15 @@ impl Life {
         *self = self.summaries.begin_life();
     }
 
+    /// Changes how many items the cache holds, and returns the previous number.
+    #[cfg(test)]
+    pub(super) fn resize(&self, items: u64) -> u64 {
+        let kept = &mut self.summaries.0.lock().kept;
+        let before = kept.capacity();
+        kept.set_capacity(items);
+        before
+    }
+
     /// Locks the cache while a group of entries is applied.
     pub(super) fn lock(&self) -> Known<'_> {
         Known {

@@ -1,6 +1,6 @@
 //! What a slow disk is asked for in advance.
 
-use model::{Features, HashRange, IndexSource, Scan, Select, Upkeep};
+use model::{Features, HashRange, IndexSource, RoundId, Scan, Select, Upkeep};
 use proptest::prelude::*;
 
 use super::determinism::any_log;
@@ -13,8 +13,11 @@ pub(super) fn apply_cold(machine: &mut StateMachine, entries: &[Entry]) -> Vec<A
     let store = Arc::clone(&machine.store);
     let cold = ColdStore::new(Arc::clone(&store));
     machine.store = cold.clone();
+    // The list can't foresee that the entries evict a summary that they need.
+    let capacity = machine.life.resize(1 << 20);
     cold.read_ahead(listed(machine, entries));
     let applied = machine.apply(entries).unwrap();
+    machine.life.resize(capacity);
     machine.store = store;
     let missed = cold.cool().1.into_iter();
     let missed: Vec<_> = missed
@@ -62,6 +65,21 @@ fn a_summary_spares_the_read_unless_the_write_needs_the_item() {
     }
     replica.restart();
     assert!(listed(&replica.machine, &replica.log).is_empty(), "applied");
+}
+
+#[test]
+fn the_rounds_of_an_archive_are_read_ahead() {
+    let round = RoundId {
+        number: 1,
+        writer: 1,
+    };
+    let close = Upkeep::CloseRound {
+        archive: 1,
+        time: at(NOW, 0),
+        round,
+    };
+    let response = Replica::new().upkeep(close);
+    assert!(matches!(response, Response::RoundClosed(..)));
 }
 
 #[test]
