@@ -240,16 +240,20 @@ mod tests {
 
     #[test]
     fn only_slow_lookups_that_read_a_file_are_reads_from_disk() {
-        for (lookups, block_misses, expected) in [
-            ([0, 0, 0, 0, 0, 0, 0, 0, 0], 50, (0, 0)),
-            ([900, 0, 0, 0, 0, 0, 0, 0, 0], 900, (0, 0)),
+        for (counts, block_misses, expected) in [
+            (&[][..], 50, (0, 0)),
+            (&[(10, 900)], 900, (0, 0)),
             // The processor was busy.
-            ([9000, 0, 0, 0, 0, 20, 0, 0, 0], 9000, (0, 0)),
-            ([90, 0, 0, 0, 0, 20, 0, 0, 0], 0, (0, 0)),
-            ([900, 0, 0, 10, 40, 0, 0, 0, 0], 900, (50, 1562)),
-            ([0, 1, 0, 0, 0, 0, 0, 0, 0], 1, (1, 175)),
-            ([0, 1, 0, 0, 0, 0, 0, 0, 2], 3, (3, 100_000)),
+            (&[(10, 9000), (4000, 20)], 9000, (0, 0)),
+            (&[(10, 90), (4000, 20)], 0, (0, 0)),
+            (&[(10, 900), (900, 10), (1100, 40)], 900, (50, 1187)),
+            (&[(200, 1)], 1, (1, 175)),
+            (&[(200, 1), (500_000, 2)], 3, (3, 100_000)),
         ] {
+            let mut lookups = Period::default().lookups;
+            for &(micros, count) in counts {
+                lookups[LOOKUP_BOUNDS_MICROS.partition_point(|it| *it < micros)] = count;
+            }
             let period = Period {
                 block_misses,
                 lookups,

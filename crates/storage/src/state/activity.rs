@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 /// The upper bounds of [`Activity::lookups`]. A look-up in memory takes less than the first one.
-pub const LOOKUP_BOUNDS_MICROS: [u64; 8] = [100, 250, 500, 1_000, 2_500, 5_000, 20_000, 100_000];
+pub const LOOKUP_BOUNDS_MICROS: [u64; 12] = [
+    100, 250, 500, 1_000, 1_500, 2_500, 5_000, 10_000, 15_000, 25_000, 50_000, 100_000,
+];
 
 /// Counts since the store was opened, and its present backlog. Sizes are in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

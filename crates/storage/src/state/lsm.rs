@@ -232,13 +232,17 @@ impl Shared {
         error
     }
 
-    /// Waits for a condition. Returns false if the store closes or has failed.
+    /// Whether the store closes or has failed.
+    fn is_over(&self) -> bool {
+        self.is_closing.load(Relaxed) || self.failure.check().is_err()
+    }
+
+    /// Waits for a condition. Returns false if the store is over.
     fn wait_until(&self, holds: impl Fn(&Writer) -> bool) -> bool {
-        let is_over = || self.is_closing.load(Relaxed) || self.failure.check().is_err();
         let mut writer = self.writer.lock();
         self.changed
-            .wait_while(&mut writer, |it| !is_over() && !holds(it));
-        !is_over()
+            .wait_while(&mut writer, |it| !self.is_over() && !holds(it));
+        !self.is_over()
     }
 
     /// The bytes that merges may still take.
@@ -317,7 +321,7 @@ impl StateStore for LsmStore {
         let shared = &self.shared;
         shared.failure.check()?;
         if (self.discards.fetch_add(1, Relaxed) + 1).is_multiple_of(DISCARDS_PER_MEMTABLE) {
-            shared.writer.lock().target = 0;
+            shared.writer.lock().end_memtable();
             shared.changed.notify_all();
         }
         if shared.remove_tables(range)? {
@@ -336,7 +340,9 @@ impl StateStore for LsmStore {
 
     fn set_spare_space(&self, bytes: u64) {
         self.shared.spare_bytes.store(bytes, Relaxed);
-        self.shared.fit_memtable();
+        if let Some(mut writer) = self.shared.writer.try_lock_for(LOOK_EVERY) {
+            self.shared.fit_memtable(&mut writer);
+        }
     }
 
     fn lend_cache(&self, bytes: u64) {
@@ -361,7 +367,7 @@ impl StateStore for LsmStore {
         let (version, writer) = (tree.current_version(), self.shared.writer.lock());
         let is_due = writer.runs >= self.shared.due_runs.load(Relaxed);
         let mut activity = Activity {
-            table_bytes: version.iter_levels().map(|it| it.size()).sum(),
+            table_bytes: version.iter_tables().map(|it| it.metadata.file_size).sum(),
             memtable_bytes: writer.bytes + self.shared.retired.lock().memtable_bytes(),
             backlog_bytes: if is_due { version.l0().size() } else { 0 },
             item_hits: self.shared.recent.hits(),

@@ -26,7 +26,7 @@ const CHECK_EVERY: usize = 256 << 10;
 pub(super) enum Stop {
     #[error("a compaction would take the disk's last space")]
     NoRoom,
-    #[error("the store closes, or removes tables")]
+    #[error("the store closes, has failed, or removes tables")]
     Interrupted,
 }
 
@@ -64,9 +64,14 @@ impl Brake {
         if self.unchecked < CHECK_EVERY {
             return Ok(());
         }
+        self.check()
+    }
+
+    /// After a failure, the manifest on disk may be newer than the tree's, and must not be replaced.
+    pub(super) fn check(&mut self) -> io::Result<()> {
         self.unchecked = 0;
         let shared = self.shared.upgrade();
-        let Some(shared) = shared.filter(|it| !it.is_closing.load(Relaxed)) else {
+        let Some(shared) = shared.filter(|it| !it.is_over()) else {
             return Err(io::Error::other(Stop::Interrupted));
         };
         if self.is_merge && shared.interruptions.load(Relaxed) > 0 {

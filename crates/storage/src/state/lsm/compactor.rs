@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use lsm_tree::{AbstractTree as _, CompressionType, Table};
+use lsm_tree::{AbstractTree as _, CompressionType, SeqNo, Table};
 
 use super::brake::Stop;
-use super::plan::{LARGE_TABLE_BYTES, LEAST_DUE_RUNS, MOST_REWRITTEN_BYTES, Shape};
+use super::plan::{LARGE_TABLE_BYTES, LEAST_DUE_RUNS, Plan, Shape};
 use super::writer::BULK_RUNS;
 use super::{LOOK_EVERY, Shared, error};
 use crate::keys::KeyRange;
@@ -25,6 +25,8 @@ const INTERRUPTED_PAUSE: Duration = Duration::from_millis(250);
 const MORE_ROOM: u64 = 1 << 20;
 /// A seek in a run takes as long as merging this many bytes of the first level into the next.
 const SEEK_BYTES: u64 = 512;
+/// Enough to widen the smallest plan beyond any level.
+const MOST_WIDENINGS: usize = 24;
 
 /// The circumstances of an attempt to merge.
 #[derive(Clone, Copy)]
@@ -78,6 +80,7 @@ impl Shared {
     }
 
     /// Does the next merge, if one is due. `seeks` counts those that an early merge would have saved.
+    #[allow(clippy::redundant_closure_for_method_calls)] // The type of levels is private.
     fn merge(&self, seeks: &mut u64) -> Result<Option<Stop>, StoreError> {
         let _no_discards = self.merging.lock();
         let (tree, before) = (&self.tree, self.tree.current_version());
@@ -108,13 +111,13 @@ impl Shared {
         // Format 2 has no compression. A large store gets it as merges reach its tables.
         let is_plain = |it: &Table| it.metadata.data_block_compression == CompressionType::None;
         let compresses_all = before.iter_tables().any(is_plain)
-            && sizes.iter().sum::<u64>() < MOST_REWRITTEN_BYTES.min(shape.spare_bytes / 2);
+            && sizes.iter().sum::<u64>() < shape.most_rewritten_bytes();
         let (first_new, oldest_view) = (tree.next_table_id(), self.views.oldest());
         let stop = error::guard("compaction", || {
             let merged = if compresses_all {
                 tree.major_compact(LARGE_TABLE_BYTES, oldest_view)
             } else {
-                tree.compact(Arc::new(plan.strategy()), oldest_view)
+                self.compact(plan, runs >= plan.due_runs, oldest_view)
             };
             match merged {
                 Err(lsm_tree::Error::Io(error)) if Stop::of(&error).is_some() => {
@@ -136,6 +139,20 @@ impl Shared {
             self.publish(before);
         }
         Ok(stop)
+    }
+
+    /// The tree's strategy does nothing if the fullest level has no table that it can merge with at
+    /// most 50 tables of the planned size. A due first level must not wait behind that.
+    fn compact(&self, mut plan: Plan, is_due: bool, oldest_view: SeqNo) -> lsm_tree::Result<()> {
+        let version = self.tree.current_version().id();
+        for _ in 0..MOST_WIDENINGS {
+            self.tree.compact(Arc::new(plan.strategy()), oldest_view)?;
+            if !is_due || self.tree.current_version().id() != version {
+                break;
+            }
+            plan = plan.widened();
+        }
+        Ok(())
     }
 
     /// Deletes the files of tables from this id on that are not part of the tree.

@@ -29,31 +29,25 @@ impl Shared {
 
     /// Replicas get the same writes. With equal sizes, they would all flush at once (decision 37).
     pub(super) fn size_next_memtable(&self, writer: &mut Writer) {
-        let kept = self
-            .retired
-            .lock()
-            .memtable_bytes()
-            .saturating_sub(writer.sealed_bytes);
-        let limit = self.memtable_bytes().saturating_sub(kept / 2);
-        writer.limit = limit.max(self.options.least_memtable_bytes);
-        writer.target = writer.limit / 100 * rand::random_range(75..=95);
-        self.changed.notify_all();
+        (writer.limit, writer.percent) = (0, rand::random_range(75..=95));
+        self.fit_memtable(writer);
     }
 
-    /// Shrinks the active memtable if memory or space has become shorter. Its flush makes room, so
-    /// writers may fill it as far as before.
-    pub(super) fn fit_memtable(&self) {
-        let most = self.memtable_bytes();
-        if let Some(mut writer) = self.writer.try_lock_for(LOOK_EVERY)
-            && most < writer.target
-        {
-            writer.target = most;
+    /// Adapts the active memtable to the present memory and space. Its limit does not shrink,
+    /// because writers would then wait for the flush that makes room.
+    pub(super) fn fit_memtable(&self, writer: &mut Writer) {
+        let (bytes, sealed) = (self.memtable_bytes(), self.retired.lock().memtable_bytes());
+        let left = bytes.min((2 * bytes).saturating_sub(sealed));
+        let left = left.max(self.options.least_memtable_bytes);
+        let sizes = (writer.limit.max(left), left / 100 * writer.percent);
+        if sizes != (writer.limit, writer.target) {
+            (writer.limit, writer.target) = sizes;
             self.changed.notify_all();
         }
     }
 
     pub(super) fn run_flushes(self: &Arc<Self>) -> Result<(), StoreError> {
-        while self.wait_until(|writer| writer.is_due()) {
+        while self.wait_until(Writer::is_due) {
             let (sealed, next_journal) = self.seal()?;
             let remove = || {
                 let removed = journal::remove_before(&self.dir, next_journal);
@@ -75,7 +69,7 @@ impl Shared {
         Ok(())
     }
 
-    /// A flush that fails would fail again after each start. Returns false if the store closes.
+    /// A flush that fails would fail again after each start. Returns false if the store is over.
     fn wait_for_space(&self, memtable: &Memtable) -> bool {
         let size = |it: InternalValue| (it.key.user_key.len() + it.value.len()) as u64;
         // The memtable counts more than that for each key, and also counts replaced values.
@@ -84,18 +78,19 @@ impl Shared {
             let sizes = newest(memtable).map(|it| size(it) + TABLE_BYTES_PER_KEY);
             needed = sizes.sum::<u64>() + TABLE_BYTES;
         }
-        self.flush_needs.store(needed, Relaxed);
-        while (self.free)() < needed && !self.is_closing.load(Relaxed) {
+        while (self.free)() < needed && !self.is_over() {
             if !std::mem::replace(&mut self.writer.lock().flush_is_postponed, true) {
                 tracing::warn!("a flush does not fit on the disk, and waits for free space");
             }
             self.changed.wait_for(&mut self.writer.lock(), LOOK_EVERY);
         }
+        // Not earlier, because a merge may free the space.
+        self.flush_needs.store(needed, Relaxed);
         self.writer.lock().flush_is_postponed = false;
-        !self.is_closing.load(Relaxed)
+        !self.is_over()
     }
 
-    /// Returns false if the store closes.
+    /// Returns false if the store is over.
     fn flush(self: &Arc<Self>, memtable: &Memtable) -> Result<bool, StoreError> {
         let (mut brake, mut plain_bytes) = (Brake::of_flush(self), 0);
         let entries = newest(memtable).map(|it| {
@@ -107,13 +102,14 @@ impl Shared {
         let _no_files_are_removed = self.tree.get_flush_lock();
         let tables = error::guard("flush", || {
             let (tables, _) = self.tree.flush_to_tables(entries)?.unwrap_or_default();
+            Brake::of_flush(self).check()?;
             // With 0, the tree drops nothing while it holds its lock.
             self.tree
                 .register_tables(&tables, None, None, &[memtable.id()], 0)?;
             Ok(tables)
         });
         self.flush_needs.store(0, Relaxed);
-        if tables.is_err() && self.is_closing.load(Relaxed) {
+        if tables.is_err() && self.is_over() {
             return Ok(false);
         }
         // While the lock is held, so that no merge takes these tables for unfinished ones.

@@ -74,12 +74,15 @@ struct State {
     idle: usize,
 }
 
+/// Looks a key up, and returns the memory that this has filled.
+type Read = Box<dyn Fn(&[u8]) -> u64 + Send + Sync>;
+
 struct Round {
     keys: Vec<Bytes>,
     next: AtomicUsize,
     /// The memory that the round may still fill.
     bytes_left: AtomicU64,
-    read: Box<dyn Fn(&[u8]) -> u64 + Send + Sync>,
+    read: Read,
 }
 
 impl Round {

@@ -18,7 +18,7 @@ const FIRST_RATIO: f64 = 4.0;
 /// Beyond this ratio between further levels, the tree adds a level.
 const MOST_RATIO: f64 = 8.0;
 /// No merge rewrites more than this of the second level, because it needs the space and the time.
-pub(super) const MOST_REWRITTEN_BYTES: u64 = 8 << 30;
+const MOST_REWRITTEN_BYTES: u64 = 8 << 30;
 /// A store has about this many tables at most, until they reach `LARGE_TABLE_BYTES`.
 const MANY_TABLES: u64 = 512;
 pub(super) const LARGE_TABLE_BYTES: u64 = 64 << 20;
@@ -51,6 +51,13 @@ pub(super) struct Plan {
 }
 
 impl Shape {
+    /// A store up to this size can be rewritten at once, before writers must slow down for it.
+    pub(super) fn most_rewritten_bytes(self) -> u64 {
+        (32 * self.memtable_bytes)
+            .min(self.spare_bytes / 2)
+            .min(MOST_REWRITTEN_BYTES)
+    }
+
     pub(super) fn plan(self) -> Plan {
         // A memtable has overhead, and its table is compressed.
         let run = (self.memtable_bytes / 2).max(1);
@@ -61,7 +68,11 @@ impl Shape {
                 .unwrap_or(usize::MAX)
                 .clamp(LEAST_DUE_RUNS, MOST_DUE_RUNS),
         };
-        let tables = (due_runs * self.first_tables).div_ceil(self.runs.max(1));
+        let tables = match self.runs {
+            // A flush cuts its tables at this size.
+            0 => due_runs * run.div_ceil(LARGE_TABLE_BYTES) as usize,
+            runs => (due_runs * self.first_tables).div_ceil(runs),
+        };
         let due_tables = u8::try_from(tables.max(due_runs)).unwrap_or(u8::MAX);
 
         let (first, last) = (run * due_runs as u64, self.last_bytes as f64);
@@ -88,6 +99,14 @@ impl Shape {
 }
 
 impl Plan {
+    /// With larger tables, and so with larger merges and levels.
+    pub(super) fn widened(self) -> Self {
+        Self {
+            table_bytes: 2 * self.table_bytes,
+            ..self
+        }
+    }
+
     pub(super) fn strategy(self) -> Leveled {
         Leveled::default()
             .with_l0_threshold(self.due_tables)

@@ -30,7 +30,7 @@ pub(super) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Batch {
 
 impl LsmStore {
     pub(super) fn end_memtable(&self) {
-        self.shared.writer.lock().target = 0;
+        self.shared.writer.lock().end_memtable();
         self.shared.changed.notify_all();
         until("the next memtable", || self.shared.writer.lock().bytes == 0);
     }
@@ -89,10 +89,14 @@ fn memtables_end_at_different_sizes_and_shrink_with_the_space_and_beside_old_one
     let sizes: Vec<_> = (0..8).map(|_| next(0)).collect();
     assert!(sizes.iter().all(|it| (2 << 20..3 << 20).contains(&it.0)));
     assert!(sizes.iter().any(|it| it.0.abs_diff(sizes[0].0) > 10_000));
-    let scan = store.view().scan(&(vec![0]..vec![255]));
-    next(2 << 20);
+    let scans = [(); 2].map(|()| {
+        let scan = store.view().scan(&(vec![0]..vec![255]));
+        next(2 << 20);
+        scan
+    });
     assert!(next(0).1 <= 2 << 20);
-    drop(scan);
+    drop(scans);
+    until("the memory", || store.shared.writer.lock().limit > 2 << 20);
     store.write(put("key", vec![0; 1 << 20])).unwrap();
     store.set_spare_space(0);
     until("the flush", || store.stats().write_buffer_bytes == 0);

@@ -79,15 +79,14 @@ pub(super) fn open(
 ) -> Result<AnyTree, StoreError> {
     let bits = |bits| FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(bits));
     // A table's filter and index can each be larger than what the cache keeps. Unless they are split
-    // into blocks, every get then reads them again. Those of the first level stay in memory.
-    let partitioned = || PinningPolicy::new([false, true]);
+    // into blocks, every get then reads them again. The first level's filters stay in memory.
     // The store itself decides what views see, so the tree gets a counter that nobody reads.
     let config = Config::new(dir, seqno, SequenceNumberCounter::default())
         .use_cache(Arc::new(Cache::with_capacity_bytes(options.cache_bytes)))
         .use_descriptor_table(Some(Arc::new(DescriptorTable::new(options.open_files))))
         .with_compaction_filter_factory(Some(brakes))
-        .filter_block_partitioning_policy(partitioned())
-        .index_block_partitioning_policy(partitioned())
+        .filter_block_partitioning_policy(PinningPolicy::new([false, true]))
+        .index_block_partitioning_policy(PinningPolicy::all(true))
         // A get asks the filter of each run in the first level.
         .filter_policy(FilterPolicy::new([bits(14.0), bits(10.0)]))
         .data_block_size_policy(BlockSizePolicy::all(BLOCK_BYTES))

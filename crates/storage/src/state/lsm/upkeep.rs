@@ -95,12 +95,16 @@ impl Shared {
             .memtables
             .extract_if(.., is_free)
             .collect();
+        if memtables.is_empty() {
+            return Ok(());
+        }
         let mut stint = Stint::begin();
         for memtable in memtables.into_iter().filter_map(|it| Arc::into_inner(it.0)) {
             for _ in memtable.items.into_iter().step_by(16) {
                 stint.give_way();
             }
         }
+        self.fit_memtable(&mut self.writer.lock());
         Ok(())
     }
 }

@@ -49,6 +49,8 @@ pub(super) struct Writer {
     /// At this size it is flushed. Writers wait at `limit`.
     pub(super) target: u64,
     pub(super) limit: u64,
+    /// The part of its memory that it may fill.
+    pub(super) percent: u64,
     /// The memory of the memtable that is being flushed.
     pub(super) sealed_bytes: u64,
     /// The runs in the first level.
@@ -67,8 +69,9 @@ impl Writer {
             journal,
             unsynced_bytes: 0,
             bytes,
-            target: u64::MAX,
-            limit: u64::MAX,
+            target: 0,
+            limit: 0,
+            percent: 0,
             sealed_bytes: 0,
             runs,
             flush_is_postponed: false,
@@ -81,6 +84,11 @@ impl Writer {
     /// Whether the active memtable is due for its flush.
     pub(super) fn is_due(&self) -> bool {
         self.bytes > 0 && self.bytes >= self.target
+    }
+
+    /// Has the active memtable flushed as soon as it has a batch.
+    pub(super) fn end_memtable(&mut self) {
+        (self.target, self.percent) = (0, 0);
     }
 
     /// Whether writers that can wait should.

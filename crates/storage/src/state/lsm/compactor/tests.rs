@@ -2,6 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
+use lsm_tree::compaction::MoveDown;
 use lsm_tree::config::CompressionPolicy;
 use lsm_tree::{Config, SequenceNumberCounter};
 use tempfile::TempDir;
@@ -171,6 +172,32 @@ fn runs_are_merged_early_once_scans_have_paid_for_it() {
         drop(store.view().scan(&(vec![0]..vec![255])));
         store.runs() == 0
     });
+}
+
+#[test]
+fn merges_go_on_although_the_space_has_shrunk_below_the_size_of_the_tables() {
+    let dir = tempfile::tempdir().unwrap();
+    let counter = SequenceNumberCounter::default();
+    let path = dir.path().join("keyspaces/1");
+    let compressed = CompressionPolicy::all(CompressionType::Lz4);
+    let config = Config::new(path, counter.clone(), SequenceNumberCounter::default());
+    let tree = config
+        .data_block_compression_policy(compressed)
+        .open()
+        .unwrap();
+    // One table in each of the last two levels. Each has the size of 64 planned ones.
+    for level in [6, 5] {
+        for (key, value) in [table(0), table(1)].into_iter().flatten() {
+            tree.insert(key, value.unwrap(), counter.next());
+        }
+        tree.flush_active_memtable(0).unwrap();
+        tree.compact(Arc::new(MoveDown(0, level)), 0).unwrap();
+    }
+    drop(tree);
+    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
+    store.set_spare_space(0);
+    (0..4).for_each(|_| store.write_table(put(vec![1], "small")));
+    until("the merge", || store.runs() == 0);
 }
 
 #[test]
