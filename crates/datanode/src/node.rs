@@ -162,6 +162,8 @@ impl Instance {
             detail: format!("can't read the free space of its disk: {source}"),
             fault: Fault::of(&source),
         })?;
+        // Only now, because a full disk has no space for it until the reserve is deleted.
+        data_dir.raise_format()?;
         let promised = take_over_promises(&mut data_dir, options.tuning.promise_millis()).await?;
         let address = options.listen;
         let (network, offload) = (

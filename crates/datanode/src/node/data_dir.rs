@@ -82,7 +82,7 @@ impl DataDir {
         if !moved && storage.is_copied(path) {
             return Err(DataDirError::Copied(path.to_owned()));
         }
-        let mut identity = match read(&*disk, &path.join(IDENTITY)) {
+        let identity = match read(&*disk, &path.join(IDENTITY)) {
             Ok(json) => Identity::parse(path, &json)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if exists(&*disk, &path.join("log")) || exists(&*disk, &path.join("store")) {
@@ -106,13 +106,6 @@ impl DataDir {
             }
             Err(source) => return Err(io("can't read identity.json")(source)),
         };
-        // Before the store opens, because an older release would take its files for damaged or empty.
-        if identity.format < FORMAT {
-            identity.format = FORMAT;
-            identity
-                .write(&*disk, path)
-                .map_err(io("can't write identity.json"))?;
-        }
         // The node can start on a full disk. The old mark then stays.
         if let Err(error) = storage.mark(path) {
             tracing::warn!(
@@ -147,6 +140,18 @@ impl DataDir {
 
     pub(super) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Call it before the store opens, because an older release would take the store's new files
+    /// for damaged or empty.
+    pub(super) fn raise_format(&mut self) -> Result<(), DataDirError> {
+        if self.identity.format == FORMAT {
+            return Ok(());
+        }
+        self.replace(Identity {
+            format: FORMAT,
+            ..self.identity.clone()
+        })
     }
 
     /// Joins a cluster permanently. If the node has already joined one, checks that it is the same.
@@ -429,14 +434,14 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_the_older_format_gets_the_present_one_when_it_opens() {
+    fn a_directory_of_the_older_format_opens_and_gets_the_present_one() {
         let dir = tempfile::tempdir().unwrap();
         let mut identity = open(dir.path(), 1).unwrap().identity;
         identity.format = OLDEST_FORMAT;
         identity
             .write(&storage::disk::RealDisk, dir.path())
             .unwrap();
-        assert_eq!(open(dir.path(), 2).unwrap().node(), NodeId(1));
+        open(dir.path(), 2).unwrap().raise_format().unwrap();
         let stored = std::fs::read(dir.path().join(IDENTITY)).unwrap();
         assert_eq!(Identity::parse(dir.path(), &stored).unwrap().format, FORMAT);
     }
