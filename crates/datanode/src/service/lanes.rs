@@ -15,7 +15,7 @@ const MOST_THREADS: usize = 32;
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// The queue needs no limit, because a caller's operations in flight have one.
+/// The queue needs no limit, because the node's operations in flight have one.
 pub(super) struct Lanes {
     offload: Offload,
     runtime: Handle,

@@ -271,7 +271,14 @@ impl Intake {
     /// Leaves the reads that need the disk to other threads.
     fn read_later(&self, admitted: &mut Admitted) {
         for (correlation, reader, key) in admitted.disk_reads.drain(..) {
-            let reply = Reply::new(self.sink.clone(), correlation, false, None);
+            let permit = match self.admission.admit(key.bytes()) {
+                Ok(permit) => permit,
+                Err(error) => {
+                    self.sink.answer(correlation, None, Err(error));
+                    continue;
+                }
+            };
+            let reply = Reply::new(self.sink.clone(), correlation, false, Some(permit));
             let backlog = Arc::clone(&self.backlog);
             reply.answer_later(None, move || {
                 if backlog.is_full() {
@@ -585,6 +592,17 @@ mod tests {
             let answer = results.recv().await.unwrap();
             assert!(matches!(answer.kind, Some(Kind::Response(_))));
         }
+    }
+
+    #[tokio::test]
+    async fn reads_that_wait_for_a_slow_disk_count_against_the_nodes_limit() {
+        let (intake, mut results) = reading(ColdStore::new(Arc::new(SlowStore::default())));
+        let _in_flight: Vec<_> = (0..10)
+            .map(|_| intake.admission.admit(0).unwrap())
+            .collect();
+        assert!(intake.take(gets(1)).await);
+        let answer = results.recv().await.unwrap();
+        assert!(matches!(answer.kind, Some(Kind::Error(_))));
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
