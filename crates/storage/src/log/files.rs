@@ -17,7 +17,10 @@ use crate::disk::Disk;
 const ZERO_AHEAD: usize = 1 << 20;
 /// Zeros double the bytes that are written. From batches of this size on, that costs more than the
 /// metadata.
-const LARGE_BATCH: u64 = 64 << 10;
+const LARGE_BATCH: u64 = 16 << 10;
+/// Linux caches a large write as one large page, and counts all of it as written whenever a batch
+/// changes a part. So zeros are written in pieces.
+const ZERO_PIECE: usize = 16 << 10;
 /// If there is no space for a full segment, a smaller one gets room for the current batch, plus the
 /// normal size divided by this.
 const SMALL: u64 = 16;
@@ -53,8 +56,11 @@ impl Active {
             };
             let until = (page_end + ahead as u64).min(self.segment.capacity);
             let zeros = &ZEROS[..until.saturating_sub(page_end) as usize];
-            if !zeros.is_empty() {
-                file.write_all_at(zeros, page_end)
+            for (at, piece) in (page_end..)
+                .step_by(ZERO_PIECE)
+                .zip(zeros.chunks(ZERO_PIECE))
+            {
+                file.write_all_at(piece, at)
                     .map_err(self.segment.context("write to"))?;
             }
             self.written = until;
