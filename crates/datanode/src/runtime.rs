@@ -128,6 +128,7 @@ impl Runtime {
             clock: parts.environment.clock.clone(),
             activity: log_activity.clone(),
             workers: workers.clone(),
+            scheduler: parts.environment.scheduler.clone(),
             failed: failed.clone(),
         })?);
         running.others.push(starter.start(StoreSync {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use environment::{Clock, Stage, Step, Wait};
+use environment::{Clock, Scheduler, Stage, Step, Wait};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -17,6 +17,10 @@ use crate::worker::Input;
 
 /// Approximate maximum of bytes per sync. The log accepts at most 1 GiB at once.
 const SYNC_BYTES: usize = 64 << 20;
+/// A sync of so many bytes that takes longer holds up other shards so much that floods must slow
+/// down. A smaller one would not get quicker by that.
+const LONG_SYNC_BYTES: usize = 512 << 10;
+const LONG_SYNC_MILLIS: u64 = 5;
 
 pub(super) struct LogWork {
     pub(super) job: LogJob,
@@ -32,6 +36,7 @@ pub(super) struct LogWrite {
     /// Notified if the log fails.
     pub(super) failed: Failed,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) scheduler: Scheduler,
     pub(super) activity: Arc<Mutex<LogActivity>>,
 }
 
@@ -59,10 +64,15 @@ impl LogWrite {
     fn write(&mut self, work: Vec<LogWork>) -> bool {
         let (jobs, done): (Vec<_>, Vec<_>) =
             work.into_iter().map(|work| (work.job, work.done)).unzip();
+        let bytes: usize = jobs.iter().map(LogJob::bytes).sum();
         let started = self.clock.now().monotonic_millis;
         match self.writer.run(jobs) {
             Ok(tickets) => {
-                self.count_sync(started);
+                let millis = self.clock.now().monotonic_millis.saturating_sub(started);
+                self.count_sync(millis);
+                if bytes >= LONG_SYNC_BYTES && millis > LONG_SYNC_MILLIS {
+                    self.scheduler.note_delay();
+                }
                 for (worker, ticket) in tickets {
                     self.workers.send_to(worker, Input::LogDurable { ticket });
                 }
@@ -81,8 +91,7 @@ impl LogWrite {
 
     /// Most syncs are shorter than the clock's millisecond. The sum is still right, because the
     /// clock advances during a matching share of them.
-    fn count_sync(&self, started_millis: u64) {
-        let millis = self.clock.now().monotonic_millis - started_millis;
+    fn count_sync(&self, millis: u64) {
         let mut activity = self.activity.lock();
         activity.written_bytes = self.writer.written_bytes();
         activity.syncs += 1;

@@ -5,8 +5,8 @@
 //!
 //! | clients | window | background work |
 //! |---|---|---|
-//! | none | | no limit |
-//! | one flood | at least [`LONE_WAVES`]; for scans [`USUAL_WAVES`], for bulk writes the widest | a small share |
+//! | none | | [`IDLE_STEPS`] steps for each core |
+//! | one flood | at least what ends within [`HOLD`]; for scans [`USUAL_WAVES`] | a small share |
 //! | several floods | at least [`USUAL_WAVES`] | a small share |
 //! | floods and light clients | at least one wave | a small share, in small steps |
 //! | light clients | at least [`USUAL_WAVES`] | up to half of the cores, in small steps |
@@ -31,10 +31,18 @@ const HEARD_PERIODS: usize = 10;
 const CALM: Duration = Duration::from_secs(1);
 /// Room for the bursts of light clients.
 const USUAL_WAVES: u64 = 8;
-/// Enough to keep a machine full. A client that arrives has to wait behind this much.
-const LONE_WAVES: u64 = 36;
+/// A lone flood may have this much work under way on a full machine. A client that arrives waits
+/// behind it.
+const HOLD: Duration = Duration::from_millis(25);
+/// Its window does not grow for this long after the machine was full. Later it does, because its
+/// requests may be slow for another reason, such as the network.
+const HOLD_AFTER_FULL: Duration = Duration::from_millis(200);
+/// A narrower window would leave cores idle.
+const LEAST_LONE_WAVES: u64 = 4;
+/// Without clients, so many steps of background work run for each core.
+const IDLE_STEPS: usize = 4;
 const LEAST_SHARE: u32 = WHOLE / 8;
-/// The size of a step of background work beside light clients, and beside floods.
+/// The size of a step of background work beside light clients, and otherwise.
 const SMALL_STEP: usize = 32 << 10;
 const LARGE_STEP: usize = 256 << 10;
 
@@ -118,8 +126,8 @@ pub(super) struct Policy<R, B> {
 impl<R: Waiter, B: Waiter> Policy<R, B> {
     pub(super) fn new(limits: Limits) -> Self {
         Self {
-            queues: Queues::new(limits.wave, limits.window.min(LONE_WAVES * limits.wave)),
-            slices: Slices::new(),
+            queues: Queues::new(limits.wave, limits.window.min(USUAL_WAVES * limits.wave)),
+            slices: Slices::new(IDLE_STEPS * limits.cores.max(2)),
             limits,
             own: Demand::NONE,
             of_routers: Heard::default(),
@@ -144,9 +152,9 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             self.last_full = Some(now);
             for_routers = for_routers | Demand::FULL;
         }
-        let is_calm = self.last_full.is_none_or(|at| now >= at + CALM);
+        let since_full = self.last_full.map_or(CALM, |at| now - at);
         let passed = self.last_tick.replace(now).map_or(TICK, |at| now - at);
-        self.adapt_window(observed.is_full, is_calm, passed.clamp(TICK, 2 * TICK));
+        self.adapt_window(observed.is_full, since_full, passed.clamp(TICK, 2 * TICK));
         self.adapt_share(observed.is_full);
         let is_busy = self.all.floods() > 0 || self.queues.has_waiters() || self.slices.is_active();
         Told {
@@ -156,20 +164,21 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         }
     }
 
-    fn adapt_window(&mut self, is_full: bool, is_calm: bool, passed: Duration) {
+    fn adapt_window(&mut self, is_full: bool, since_full: Duration, passed: Duration) {
         let Limits {
             wave,
             window: widest,
             ..
         } = self.limits;
-        let usual = USUAL_WAVES * wave;
+        let (usual, is_calm) = (USUAL_WAVES * wave, since_full >= CALM);
         let is_alone = !self.all.has_light_clients() && self.all.floods() <= 1;
         let least = match (self.all.has_light_clients(), self.own.floods()) {
             (true, 1..) => wave,
-            // They get quicker with every further item in an entry.
-            _ if is_alone && self.queues.flooded.contains(&Lane::BulkWrite) => widest,
-            // A few pages of a scan fill a machine. Searches are shorter, and need the room.
-            _ if is_alone && !self.queues.flooded.contains(&Lane::Scan) => LONE_WAVES * wave,
+            // A few pages of a scan fill a machine.
+            (_, 1) if is_alone && !self.queues.flooded.contains(&Lane::Scan) => {
+                let held = self.queues.usually_finished as f64 * HOLD.div_duration_f64(PERIOD);
+                (held as u64).max(LEAST_LONE_WAVES * wave)
+            }
             _ => usual,
         };
         let (window, peak) = (self.queues.window, self.queues.take_peak());
@@ -180,6 +189,8 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             window.min(usual.max(2 * peak))
         } else if is_calm {
             window + window / 4
+        } else if is_alone && since_full < HOLD_AFTER_FULL {
+            window
         } else {
             window + window / 32
         };
@@ -206,15 +217,15 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
     }
 
     pub(super) fn slice_bytes(&self) -> usize {
-        match self.all {
-            all if all.has_light_clients() => SMALL_STEP,
-            all if all.has_clients() => LARGE_STEP,
-            _ => usize::MAX,
+        if self.all.has_light_clients() {
+            SMALL_STEP
+        } else {
+            LARGE_STEP
         }
     }
 
     /// Whether ticks would change nothing.
     pub(super) fn is_idle(&self) -> bool {
-        self.all == Demand::NONE && self.queues.is_idle()
+        self.all == Demand::NONE && self.queues.is_idle() && !self.slices.has_waiters()
     }
 }

@@ -194,6 +194,9 @@ pub(super) struct Queues<W> {
     pub(super) window: u64,
     /// The lanes of the last period's floods.
     pub(super) flooded: BTreeSet<Lane>,
+    /// The cost that ends in a period: in this one so far, and on a moving average.
+    finished: u64,
+    pub(super) usually_finished: u64,
     allowance: Allowance,
     pub(super) wave: u64,
     flows: BTreeMap<Flow, Queue<W>>,
@@ -215,6 +218,8 @@ impl<W: Waiter> Queues<W> {
         Self {
             window,
             flooded: BTreeSet::new(),
+            finished: 0,
+            usually_finished: 0,
             allowance: Allowance::default(),
             resting: Vec::new(),
             wave: wave.max(1),
@@ -321,6 +326,7 @@ impl<W: Waiter> Queues<W> {
 
     pub(super) fn finish(&mut self, ticket: &Ticket) {
         let age = (self.period - ticket.period) as usize;
+        self.finished += ticket.held;
         if let Some(cost) = self.account(ticket.way).0.get_mut(age) {
             *cost -= ticket.held;
         }
@@ -340,6 +346,9 @@ impl<W: Waiter> Queues<W> {
     pub(super) fn end_period(&mut self) -> Demand {
         let (period, wave, mut demand) = (self.period, self.wave, Demand::NONE);
         self.flooded.clear();
+        self.usually_finished = self
+            .usually_finished
+            .midpoint(std::mem::take(&mut self.finished));
         self.flows.retain(|flow, queue| {
             let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
             if std::mem::take(&mut queue.asked).max(backlog) > FLOOD * wave {

@@ -30,8 +30,9 @@ pub enum Priority {
 
 /// See the [module](self).
 pub(super) struct Slices<W> {
-    /// `None`: no limit.
+    /// `None` without clients. Then `most_steps` run, so that a client that arrives finds short queues.
     pub(super) share: Option<u32>,
+    most_steps: usize,
     repairs: VecDeque<W>,
     others: VecDeque<W>,
     repairs_in_a_row: u32,
@@ -42,9 +43,10 @@ pub(super) struct Slices<W> {
 }
 
 impl<W: Waiter> Slices<W> {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(most_steps: usize) -> Self {
         Self {
             share: None,
+            most_steps,
             repairs: VecDeque::new(),
             others: VecDeque::new(),
             repairs_in_a_row: 0,
@@ -65,7 +67,7 @@ impl<W: Waiter> Slices<W> {
     pub(super) fn release(&mut self, now: Instant) -> Vec<(W, u64)> {
         self.running.retain(|_, (_, begun)| now < *begun + LAPSE);
         let (most, rests) = match self.share {
-            None => (usize::MAX, false),
+            None => (self.most_steps, false),
             Some(_) if mutant!(BackgroundStarves) => (0, true),
             Some(share) => (
                 share.div_ceil(WHOLE) as usize,
@@ -110,6 +112,10 @@ impl<W: Waiter> Slices<W> {
     }
 
     pub(super) fn is_active(&self) -> bool {
-        !(self.running.is_empty() && self.repairs.is_empty() && self.others.is_empty())
+        !self.running.is_empty() || self.has_waiters()
+    }
+
+    pub(super) fn has_waiters(&self) -> bool {
+        !(self.repairs.is_empty() && self.others.is_empty())
     }
 }

@@ -149,7 +149,7 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
     assert_eq!(here.scheduler.counts().window, WAVE);
     drop(there);
     sleep(4 * SECOND).await;
-    assert_eq!(here.scheduler.counts().window, 36 * WAVE);
+    assert!(here.scheduler.counts().window >= 50 * 500);
     let router = here.scheduler.clone();
     drop(here);
     sleep(5 * SECOND).await;
@@ -157,21 +157,38 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_lone_bulk_load_gets_the_widest_window_of_a_full_machine() {
-    for (lane, waves) in [(Lane::Scan, 8), (Lane::Write, 36), (Lane::BulkWrite, 256)] {
-        let mut rig = Rig::full();
-        rig.repeat(300, move |scheduler| async move {
-            let (flow, deadline) = (Flow { tenant: 1, lane }, Instant::now() + 10 * SECOND);
-            let cost = Cost::Known(WAVE);
-            let _turn = match scheduler.try_turn(flow, cost) {
-                None => scheduler.turn(flow, cost, 0, deadline).await,
-                passed => passed,
-            };
-            sleep(50 * MILLI).await;
+async fn a_lone_flood_on_a_full_machine_queues_behind_the_router_for_a_fixed_time() {
+    // The machine needs a millisecond for each of these waves.
+    for waves in [1, 4] {
+        let (mut rig, machine) = (Rig::full(), Arc::new(Semaphore::new(waves)));
+        let done = rig.repeat(500, move |scheduler| {
+            let machine = machine.clone();
+            async move {
+                let _turn = turn(&scheduler, 1, WAVE, 0).await;
+                let _core = machine.acquire().await;
+                sleep(MILLI).await;
+            }
         });
         sleep(SECOND).await;
-        assert_eq!(rig.scheduler.counts().window, waves * WAVE);
+        assert_eq!(rates([&done]).await, [1000 * waves as u64]);
+        let millis = rig.scheduler.counts().window / WAVE / waves as u64;
+        assert!((22..=28).contains(&millis), "{millis}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_flood_over_a_slow_network_gets_its_room_if_the_machine_is_rarely_full() {
+    let mut rig = Rig::new();
+    rig.repeat(1, |scheduler| async move {
+        scheduler.note_delay();
+        sleep(SECOND * 3 / 4).await;
+    });
+    let done = rig.repeat(50, |scheduler| async move {
+        let _turn = turn(&scheduler, 1, WAVE, 0).await;
+        sleep(50 * MILLI).await;
+    });
+    let [done] = rates([&done]).await;
+    assert!(done >= 600, "{done} of 1000");
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,9 +241,9 @@ async fn a_wave_goes_to_one_place_and_the_places_take_turns() {
 #[tokio::test(start_paused = true)]
 async fn background_work_takes_what_is_left_and_repair_comes_first() {
     let mut rig = Rig::full();
-    let jobs = rig.jobs(8, Priority::Normal);
-    assert_eq!(rates([&jobs]).await, [800]);
-    assert_eq!(rig.scheduler.slice_bytes(1 << 20), 1 << 20);
+    let jobs = rig.jobs(20, Priority::Normal);
+    assert_eq!(rates([&jobs]).await, [800], "also without clients");
+    assert_eq!(rig.scheduler.slice_bytes(1 << 20), 256 << 10);
     rig.clients(1, 20, (100, 100));
     let [alone] = rates([&jobs]).await;
     assert!((11..=14).contains(&alone), "{alone}");
@@ -243,6 +260,17 @@ async fn a_step_that_hangs_does_not_stop_the_others() {
     sleep(SECOND).await;
     let _hanging = rig.scheduler.background(Priority::Repair).await;
     assert_eq!(rates([&rig.jobs(1, Priority::Normal)]).await, [100]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn steps_that_hang_do_not_stop_the_others_without_clients() {
+    let scheduler = Rig::new().scheduler;
+    let steps = (0..20).map(|_| scheduler.background(Priority::Repair));
+    assert!(
+        timeout(5 * SECOND, futures::future::join_all(steps))
+            .await
+            .is_ok()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
