@@ -46,7 +46,7 @@
 //! # Caveats
 //!
 //! * Instructions take no time. Slow disks, slow stages and pauses imitate a slow machine.
-//! * fjall and the ZooKeeper client have their own threads, so models replace them. The models pass
+//! * The state store and the ZooKeeper client have their own threads, so models replace them. The models pass
 //!   the same conformance suites as the originals.
 //! * One process does one run, because some libraries keep counters in statics ([`system`]).
 

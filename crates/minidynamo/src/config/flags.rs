@@ -62,7 +62,7 @@ macro_rules! settings {
         change_log_space: crate::size::Size
     }};
     (@shared cache_memory $state:tt) => { settings! { @add $state
-        /// Memory for cached items, blocks and vector codes [default: 40MiB, and an eighth of the
+        /// Memory for cached items, blocks, write buffers and vector codes [default: 40MiB, and an eighth of the
         /// machine's memory above 1GiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_CACHE_MEMORY")]
         cache_memory: crate::size::Size
