@@ -40,6 +40,8 @@ class Flood(NamedTuple):
     # For records: the file in which batches note their keys, and from which the other kinds take them.
     keys: str = os.devnull
     servers: int = len(DYNAMODB_OF_SERVERS)
+    # The size of a record.
+    kilobytes: int = 1
 
     def __str__(self) -> str:
         return f"{self.kind} of {self.clients} clients"
@@ -72,7 +74,7 @@ def flooding(flood: Flood) -> Iterator[Served]:
     with ExitStack() as processes:
         for address in DYNAMODB_OF_SERVERS[: flood.servers]:
             arguments = [f"http://{address}", "--", flood.kind, flood.table, str(random.getrandbits(31)), flood.bodies]
-            arguments += [str(flood.rate / flood.servers), flood.keys]
+            arguments += [str(flood.rate / flood.servers), flood.keys, str(flood.kilobytes)]
             senders.append(processes.enter_context(started(command + arguments)))
         yield served
         for sender in senders:

@@ -23,18 +23,21 @@ local function batch_of(nth_item)
   return ('{"RequestItems":{"%s":[%s]}}'):format(table_name, table.concat(writes, ","))
 end
 
--- A record is an item of 1 KB that compresses like real data: random text, and attributes that all records share.
-local RECORD_TEXT_BYTES, RECORD_KEYS = 569, 1e9
+-- A record is an item that compresses like real data: random text, and attributes that all records share. Each KB
+-- beyond the first adds both, so that all sizes compress about equally well.
+local FIRST_TEXT_BYTES, FURTHER_TEXT_BYTES, RECORD_KEYS = 569, 730, 1e9
+local record_text_bytes
 local STATES = { "waiting", "sent", "loaded", "arrived", "cancelled", "accepted", "delayed", "complete" }
 -- A batch writes the 25 keys after a random number, and appends that number to the file of keys.
 local attribute_lists, batch_starts, keys_file = {}, {}, nil
 
-local function prepare_records(keys_path, is_loading)
-  letters = prepared[1]
+local function prepare_records(keys_path, kilobytes, is_loading)
+  letters, record_text_bytes = prepared[1], FIRST_TEXT_BYTES + (kilobytes - 1) * FURTHER_TEXT_BYTES
+  local padding = (" "):rep((kilobytes - 1) * (1000 - FURTHER_TEXT_BYTES))
   for number = 1, 4096 do
     local each = {}
     for leg = 1, 12 do
-      each[leg] = ('"status_of_the_delivery_leg_%d":{"S":"%s"}'):format(leg, STATES[math.random(#STATES)])
+      each[leg] = ('"status_of_the_delivery_leg_%d":{"S":"%s%s"}'):format(leg, STATES[math.random(#STATES)], leg == 1 and padding or "")
     end
     attribute_lists[number] = table.concat(each, ",")
   end
@@ -48,8 +51,8 @@ local function prepare_records(keys_path, is_loading)
 end
 
 local function record(key)
-  local from = math.random(#letters - RECORD_TEXT_BYTES)
-  local text = letters:sub(from, from + RECORD_TEXT_BYTES - 1)
+  local from = math.random(#letters - record_text_bytes)
+  local text = letters:sub(from, from + record_text_bytes - 1)
   return ('{"id":{"S":"k%d"},"t":{"S":"%s"},%s}'):format(key, text, attribute_lists[math.random(#attribute_lists)])
 end
 
@@ -108,7 +111,7 @@ function init(arguments)
   local count = arguments[1] == "large puts" and LARGE_BYTES + 50000 or 50000
   for number = 1, count do each[number] = string.char(96 + math.random(26)) end
   letters = table.concat(each)
-  if arguments[1]:find("^record") then prepare_records(arguments[6], make_body == record_batch) end
+  if arguments[1]:find("^record") then prepare_records(arguments[6], tonumber(arguments[7]), make_body == record_batch) end
   wrk.method = "POST"
   wrk.headers["Content-Type"] = "application/x-amz-json-1.0"
   wrk.headers["X-Amz-Target"] = "DynamoDB_20120810." .. kind[1]

@@ -24,7 +24,7 @@ const INTERRUPTED_PAUSE: Duration = Duration::from_millis(250);
 /// A postponed merge is tried again if the room has grown by an eighth and this many bytes.
 const MORE_ROOM: u64 = 1 << 20;
 /// A seek in a run takes as long as merging this many bytes of the first level into the next.
-const SEEK_BYTES: u64 = 512;
+const SEEK_BYTES: u64 = 2 << 10;
 /// Enough to widen the smallest plan beyond any level.
 const MOST_WIDENINGS: usize = 24;
 
