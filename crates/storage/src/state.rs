@@ -197,6 +197,8 @@ pub struct Batch {
     operations: BTreeMap<Bytes, Option<Bytes>>,
     bytes: usize,
     is_cold: bool,
+    /// The size of the values that it removes, if its author has read them.
+    removed_bytes: u64,
 }
 
 impl Batch {

@@ -602,7 +602,7 @@ mod tests {
             .collect();
         assert!(intake.take(gets(1)).await);
         let answer = results.recv().await.unwrap();
-        assert!(matches!(answer.kind, Some(Kind::Error(_))));
+        assert!(matches!(answer.kind, Some(Kind::Failure(_))));
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

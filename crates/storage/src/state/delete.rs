@@ -45,10 +45,14 @@ impl RangeDeletion {
         if self.done {
             return Ok(false);
         }
+        let mut batch = Batch::new();
         let keys = store
             .view()
             .scan(&self.rest)
             .take(self.chunk)
+            .inspect(|entry| {
+                batch.removed_bytes += entry.as_ref().map_or(0, |it| it.1.len() as u64)
+            })
             // Copy the key: it may be a slice of a block that also contains its value, and the
             // store keeps removed keys in memory until it writes a table.
             .map(|entry| entry.map(|(key, _)| Bytes::copy_from_slice(&key)))
@@ -61,7 +65,6 @@ impl RangeDeletion {
         // The smallest key above it.
         after.push(0);
         let count = keys.len();
-        let mut batch = Batch::new();
         for key in keys {
             batch.delete(key);
         }

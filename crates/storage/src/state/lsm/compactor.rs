@@ -12,7 +12,7 @@ use lsm_tree::{AbstractTree as _, CompressionType, SeqNo, Table};
 
 use super::brake::Stop;
 use super::plan::{LARGE_TABLE_BYTES, LEAST_DUE_RUNS, Plan, Shape};
-use super::writer::BULK_RUNS;
+use super::writer::{BULK_RUNS, Writer};
 use super::{LOOK_EVERY, Shared, error};
 use crate::keys::KeyRange;
 use crate::state::StoreError;
@@ -25,6 +25,11 @@ const INTERRUPTED_PAUSE: Duration = Duration::from_millis(250);
 const MORE_ROOM: u64 = 1 << 20;
 /// A seek in a run takes as long as merging this many bytes of the first level into the next.
 const SEEK_BYTES: u64 = 2 << 10;
+/// All tables are merged once deleted ranges amount to this fraction of them, and to these bytes.
+const REMOVED_PART: u64 = 3;
+const LEAST_REMOVED: u64 = 1 << 20;
+/// That merge is put off if the flush before it takes longer.
+const LONGEST_FLUSH: Duration = Duration::from_secs(5);
 /// Enough to widen the smallest plan beyond any level.
 const MOST_WIDENINGS: usize = 24;
 
@@ -108,13 +113,17 @@ impl Shared {
         };
         let plan = shape.plan();
         self.due_runs.store(plan.due_runs, Relaxed);
+        let bytes: u64 = sizes.iter().sum();
         // Format 2 has no compression. A large store gets it as merges reach its tables.
         let is_plain = |it: &Table| it.metadata.data_block_compression == CompressionType::None;
-        let compresses_all = before.iter_tables().any(is_plain)
-            && sizes.iter().sum::<u64>() < shape.most_rewritten_bytes();
+        let merges_all = bytes < shape.most_rewritten_bytes()
+            && (before.iter_tables().any(is_plain) || self.flush_removals(bytes));
+        if merges_all {
+            tracing::info!(bytes, "the state store rewrites its files to free space");
+        }
         let (first_new, oldest_view) = (tree.next_table_id(), self.views.oldest());
         let stop = error::guard("compaction", || {
-            let merged = if compresses_all {
+            let merged = if merges_all {
                 tree.major_compact(LARGE_TABLE_BYTES, oldest_view)
             } else {
                 self.compact(plan, runs >= plan.due_runs, oldest_view)
@@ -128,6 +137,9 @@ impl Shared {
                 other => other.map(|()| None),
             }
         })?;
+        if merges_all && stop.is_none() {
+            self.writer.lock().removed_bytes = 0;
+        }
         let after = tree.current_version();
         if after.id() != before.id() {
             let merged = after.iter_levels().skip(1).flat_map(|level| level.iter());
@@ -139,6 +151,36 @@ impl Shared {
             self.publish(before);
         }
         Ok(stop)
+    }
+
+    /// Tables that several shards share keep the items of a destroyed one until a merge, which may
+    /// never come. Returns whether these are a large part, and their deletions are in tables.
+    fn flush_removals(&self, table_bytes: u64) -> bool {
+        let mut writer = self.writer.lock();
+        let removed = writer.removed_bytes;
+        if removed < (table_bytes / REMOVED_PART).max(LEAST_REMOVED) || writer.runs >= BULK_RUNS {
+            return false;
+        }
+        let is_quiet = |it: &mut Writer| {
+            it.removed_bytes == removed && self.interruptions.load(Relaxed) == 0 && !self.is_over()
+        };
+        self.changed
+            .wait_while_for(&mut writer, is_quiet, IDLE_LOOK);
+        if !is_quiet(&mut writer) {
+            return false;
+        }
+        let journal = writer.journal.number + u64::from(writer.bytes > 0);
+        if writer.bytes > 0 {
+            writer.end_memtable();
+            self.changed.notify_all();
+        }
+        let is_due = |it: &mut Writer| {
+            (it.journal.number < journal || it.sealed_bytes > 0) && !self.is_over()
+        };
+        !self
+            .changed
+            .wait_while_for(&mut writer, is_due, LONGEST_FLUSH)
+            .timed_out()
     }
 
     /// The tree's strategy does nothing if the fullest level has no table that it can merge with at
@@ -188,6 +230,7 @@ impl Shared {
         // A merge may take minutes. It gives way, unless writers would soon have to wait for it.
         let interrupts = usize::from(self.writer.lock().runs < BULK_RUNS);
         self.interruptions.fetch_add(interrupts, Relaxed);
+        self.changed.notify_all();
         let _no_merge = self.merging.lock();
         self.interruptions.fetch_sub(interrupts, Relaxed);
         self.failure.check()?;

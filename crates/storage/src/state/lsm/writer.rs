@@ -53,6 +53,8 @@ pub(super) struct Writer {
     pub(super) percent: u64,
     /// The memory of the memtable that is being flushed.
     pub(super) sealed_bytes: u64,
+    /// What deletions of ranges have removed since all tables were last merged.
+    pub(super) removed_bytes: u64,
     /// The runs in the first level.
     pub(super) runs: usize,
     /// Whether a flush, or a merge, waits for free space.
@@ -73,6 +75,7 @@ impl Writer {
             limit: 0,
             percent: 0,
             sealed_bytes: 0,
+            removed_bytes: 0,
             runs,
             flush_is_postponed: false,
             merge_is_postponed: false,
@@ -130,6 +133,7 @@ impl Shared {
         let seqno = self.seqno.next();
         let journaled = writer.journal.append(seqno, &batches);
         let journaled = journaled.map_err(|e| self.fail(StoreError::io("write", e)))?;
+        writer.removed_bytes += batches.iter().map(|it| it.removed_bytes).sum::<u64>();
         let mut shortcuts = self.shortcuts.upgradable_read();
         for (key, value) in batches.into_iter().flatten() {
             if self.recent.wants(&key) {

@@ -11,7 +11,7 @@ use super::super::disk_use;
 use super::super::tests::{put, random_bytes, until};
 use super::super::writer::STARVED_RUNS;
 use super::*;
-use crate::state::{Batch, LsmOptions, LsmStore, StateStore};
+use crate::state::{Batch, LsmOptions, LsmStore, StateStore, delete_range};
 
 const MIB: u64 = 1 << 20;
 /// Each of these keys has a value of 16 KiB.
@@ -198,6 +198,14 @@ fn merges_go_on_although_the_space_has_shrunk_below_the_size_of_the_tables() {
     store.set_spare_space(0);
     (0..4).for_each(|_| store.write_table(put(vec![1], "small")));
     until("the merge", || store.runs() == 0);
+}
+
+#[test]
+fn a_deleted_range_frees_its_part_of_shared_tables_without_further_writes() {
+    let disk = Disk::new();
+    delete_range(&disk.store, vec![8]..vec![KEYS], 10).unwrap();
+    until("the space", || disk.used() < MIB);
+    assert_eq!(disk.count(), 4 * 8);
 }
 
 #[test]
