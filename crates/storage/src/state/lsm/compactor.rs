@@ -12,7 +12,7 @@ use lsm_tree::{AbstractTree as _, CompressionType, SeqNo, Table};
 
 use super::brake::Stop;
 use super::plan::{LARGE_TABLE_BYTES, LEAST_DUE_RUNS, Plan, Shape};
-use super::writer::{BULK_RUNS, Writer};
+use super::writer::Writer;
 use super::{LOOK_EVERY, Shared, error};
 use crate::keys::KeyRange;
 use crate::state::StoreError;
@@ -158,7 +158,7 @@ impl Shared {
     fn flush_removals(&self, table_bytes: u64) -> bool {
         let mut writer = self.writer.lock();
         let removed = writer.removed_bytes;
-        if removed < (table_bytes / REMOVED_PART).max(LEAST_REMOVED) || writer.runs >= BULK_RUNS {
+        if removed < (table_bytes / REMOVED_PART).max(LEAST_REMOVED) || writer.has_many_runs() {
             return false;
         }
         let is_quiet = |it: &mut Writer| {
@@ -228,7 +228,7 @@ impl Shared {
             return Ok(false);
         }
         // A merge may take minutes. It gives way, unless writers would soon have to wait for it.
-        let interrupts = usize::from(self.writer.lock().runs < BULK_RUNS);
+        let interrupts = usize::from(!self.writer.lock().has_many_runs());
         self.interruptions.fetch_add(interrupts, Relaxed);
         self.changed.notify_all();
         let _no_merge = self.merging.lock();

@@ -37,6 +37,7 @@ impl Shared {
     /// because writers would then wait for the flush that makes room.
     pub(super) fn fit_memtable(&self, writer: &mut Writer) {
         let (bytes, sealed) = (self.memtable_bytes(), self.retired.lock().memtable_bytes());
+        writer.fit_runs(self.spare_bytes.load(Relaxed) / bytes.max(1));
         let left = bytes.min((2 * bytes).saturating_sub(sealed));
         let left = left.max(self.options.least_memtable_bytes);
         let sizes = (writer.limit.max(left), left / 100 * writer.percent);

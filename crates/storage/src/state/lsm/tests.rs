@@ -166,7 +166,10 @@ fn writers_slow_down_while_merges_are_behind_and_bulk_writers_first() {
     let store = open(dir.path());
     let merging = store.shared.merging.lock();
     while store.runs() < BULK_RUNS {
-        assert!(!store.shared.writer.lock().is_behind());
+        for (spare_bytes, is_behind) in [(0, store.runs() >= 6), (u64::MAX, false)] {
+            store.set_spare_space(spare_bytes);
+            assert_eq!(store.shared.writer.lock().is_behind(), is_behind);
+        }
         store.write_table(put("key", "value"));
     }
     let begun = Instant::now();

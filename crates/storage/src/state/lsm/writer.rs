@@ -7,6 +7,8 @@
 //! | from [`SLOW_RUNS`] | all are limited to a rate, which halves with each further run |
 //! | from [`MOST_RUNS`] | all wait |
 //!
+//! The first two numbers shrink with the spare space, because one merge must fit all runs.
+//!
 //! Writes also wait while one memtable is full and the other one is not flushed yet.
 
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use crate::state::{Activity, Batch, StoreError};
 
 pub(super) const BULK_RUNS: usize = MOST_DUE_RUNS + 4;
 const SLOW_RUNS: usize = BULK_RUNS + 2;
+const LEAST_SLOW_RUNS: usize = 8;
 /// With this many runs and a merge that does not fit on the disk, the store is starved.
 pub(super) const STARVED_RUNS: usize = 28;
 const MOST_RUNS: usize = 40;
@@ -57,6 +60,7 @@ pub(super) struct Writer {
     pub(super) removed_bytes: u64,
     /// The runs in the first level.
     pub(super) runs: usize,
+    slow_runs: usize,
     /// Whether a flush, or a merge, waits for free space.
     pub(super) flush_is_postponed: bool,
     pub(super) merge_is_postponed: bool,
@@ -77,6 +81,7 @@ impl Writer {
             sealed_bytes: 0,
             removed_bytes: 0,
             runs,
+            slow_runs: SLOW_RUNS,
             flush_is_postponed: false,
             merge_is_postponed: false,
             paid_at: Instant::now(),
@@ -94,9 +99,20 @@ impl Writer {
         (self.target, self.percent) = (0, 0);
     }
 
+    /// Slows writers down before the runs take more than a quarter of this many memtables.
+    pub(super) fn fit_runs(&mut self, spare_memtables: u64) {
+        let runs = usize::try_from(spare_memtables / 4).unwrap_or(usize::MAX);
+        self.slow_runs = runs.clamp(LEAST_SLOW_RUNS, SLOW_RUNS);
+    }
+
+    /// Whether all writers will soon slow down.
+    pub(super) fn has_many_runs(&self) -> bool {
+        self.runs + (SLOW_RUNS - BULK_RUNS) >= self.slow_runs
+    }
+
     /// Whether writers that can wait should.
     pub(super) fn is_behind(&self) -> bool {
-        self.runs >= BULK_RUNS || self.sealed_bytes > 0 && self.bytes > self.limit / 2
+        self.has_many_runs() || self.sealed_bytes > 0 && self.bytes > self.limit / 2
     }
 
     pub(super) fn is_starved(&self) -> bool {
@@ -106,7 +122,7 @@ impl Writer {
 
     /// The limit in bytes a second. It can't help a merge that waits for space, but deletions can.
     fn rate(&self) -> Option<u32> {
-        let beyond = self.runs.checked_sub(SLOW_RUNS)?;
+        let beyond = self.runs.checked_sub(self.slow_runs)?;
         (!self.merge_is_postponed).then_some((FIRST_RATE >> beyond.min(31)).max(LEAST_RATE))
     }
 }

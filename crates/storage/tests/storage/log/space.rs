@@ -213,6 +213,6 @@ fn only_small_batches_have_zeros_written_ahead() {
         }
         disk.changes() - before
     };
-    assert_eq!(writes(100_000), 100);
-    assert!(writes(30_000) > 100);
+    assert_eq!(writes(30_000), 100);
+    assert!(writes(5_000) > 100);
 }
