@@ -399,7 +399,9 @@ impl Cluster {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let answer = client.split(request).await.unwrap().into_inner();
-            if answer.done.is_some() || !answer.refusal.is_empty() {
+            // A new replica can lead before its applier has opened it.
+            let is_refused = !["", "a replica of it does not run"].contains(&&*answer.refusal);
+            if answer.done.is_some() || is_refused {
                 return answer.done.ok_or(answer.refusal);
             }
             assert!(Instant::now() < deadline, "{step:?} does not end");

@@ -51,7 +51,7 @@ impl RangeDeletion {
             .scan(&self.rest)
             .take(self.chunk)
             .inspect(|entry| {
-                batch.removed_bytes += entry.as_ref().map_or(0, |it| it.1.len() as u64)
+                batch.removed_bytes += entry.as_ref().map_or(0, |it| it.1.len() as u64);
             })
             // Copy the key: it may be a slice of a block that also contains its value, and the
             // store keeps removed keys in memory until it writes a table.
