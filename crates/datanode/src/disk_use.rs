@@ -1,6 +1,6 @@
 //! How a node uses its disk, and whether the disk limits its speed.
 //!
-//! The log and the state store only count. A [`Meter`] gets their counts once a second, and keeps
+//! The log and the state store only count. A `Meter` gets their counts once a second, and keeps
 //! the last few. The difference between the oldest and the newest says what happens at present.
 
 mod limit;
