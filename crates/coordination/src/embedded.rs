@@ -112,7 +112,7 @@ impl Embedded {
                 shared,
                 requests: Some(requests),
                 thread: Some(thread),
-                _lock: lock,
+                lock,
             }),
         })
     }

@@ -3,7 +3,7 @@
 pub(crate) mod mark;
 
 use std::any::Any;
-use std::fs::{File, TryLockError};
+use std::fs::TryLockError;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use model::ClusterId;
 use storage::Fault;
-use storage::disk::{Disk, MemoryDisk, RealDisk, Space};
+use storage::disk::{DirectoryLock, Disk, MemoryDisk, RealDisk, Space};
 use storage::state::{LsmOptions, LsmStore, MemoryStore, StateStore, StoreError};
 
 /// A lock on a directory. The directory stays locked until all clones are dropped, so every part
@@ -171,23 +171,14 @@ impl Storage for RealStorage {
     }
 
     fn lock(&self, dir: &Path) -> Result<Lock, DataDirError> {
-        let io = |context| {
-            move |source| DataDirError::Io {
-                path: dir.to_owned(),
-                context,
-                source,
-            }
-        };
-        let lock = File::options()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(dir.join("lock"))
-            .map_err(io("can't open its lock file"))?;
-        match lock.try_lock() {
-            Ok(()) => Ok(Arc::new(lock)),
+        match DirectoryLock::take(dir) {
+            Ok(lock) => Ok(Arc::new(lock)),
             Err(TryLockError::WouldBlock) => Err(DataDirError::InUse(dir.to_owned())),
-            Err(TryLockError::Error(source)) => Err(io("can't lock it")(source)),
+            Err(TryLockError::Error(source)) => Err(DataDirError::Io {
+                path: dir.to_owned(),
+                context: "can't lock it",
+                source,
+            }),
         }
     }
 

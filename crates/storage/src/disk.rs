@@ -19,6 +19,7 @@
 //! reached the disk, and the next sync then succeeds without writing them. So a caller must never
 //! retry a failed sync, and must not treat anything written before it as durable.
 
+mod lock;
 mod memory;
 mod real;
 #[cfg(any(test, feature = "testing"))]
@@ -28,6 +29,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use lock::DirectoryLock;
 pub use memory::MemoryDisk;
 pub use real::RealDisk;
 #[cfg(any(test, feature = "testing"))]

@@ -67,8 +67,7 @@ pub(super) struct Core {
     /// `None` only during `drop`.
     pub(super) requests: Option<Sender<Request>>,
     pub(super) thread: Option<JoinHandle<()>>,
-    /// Declared last, so that the lock is released after the thread has ended.
-    pub(super) _lock: Option<File>,
+    pub(super) lock: Option<File>,
 }
 
 impl Core {
@@ -86,6 +85,10 @@ impl Drop for Core {
         drop(self.requests.take());
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
+        }
+        // Closing is not enough, because a child process that is starting has a copy of the file.
+        if let Some(lock) = &self.lock {
+            let _ = lock.unlock();
         }
     }
 }

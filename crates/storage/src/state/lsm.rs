@@ -32,7 +32,6 @@ mod upkeep;
 mod views;
 mod writer;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -56,7 +55,7 @@ use self::upkeep::Retired;
 use self::views::Views;
 use self::writer::{LEAST_RATE, Writer};
 use super::{Activity, Batch, StateStore, StateView, StoreError, StoreStats};
-use crate::disk::{Disk as _, RealDisk};
+use crate::disk::{DirectoryLock, Disk as _, RealDisk};
 use crate::keys::KeyRange;
 
 /// How often a thread that waits for space looks at it.
@@ -117,7 +116,7 @@ struct Shared {
     failure: Failure,
     is_closing: AtomicBool,
     /// Dropped last, because dropping the tree removes files.
-    _lock: File,
+    _lock: DirectoryLock,
 }
 
 impl LsmStore {

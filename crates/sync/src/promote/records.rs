@@ -73,7 +73,7 @@ pub(super) async fn apply(
             return Ok(());
         }
     }
-    // With the lock, nobody adds a table or a record after this look.
+    // With the lock, no process adds a table or a record after this look.
     let waiting = waiting(target, &Directory::inspect(path, target.context().offload)?).await?;
     let applied = unless_stalled(&shared, &waiting, apply_all(&shared, &waiting)).await?;
     applied.ok_or_else(|| {

@@ -57,9 +57,9 @@ impl Shared {
                 version: version(),
                 room: self.room(),
             };
-            let mut pause = LOOK_EVERY;
+            let (mut stop, mut pause) = (None, LOOK_EVERY);
             if postponed.is_none_or(|last| attempt.is_promising(last)) {
-                let stop = self.merge(&mut seeks)?;
+                (stop, pause) = (self.merge(&mut seeks)?, IDLE_LOOK);
                 if stop == Some(Stop::NoRoom) && postponed.is_none() {
                     tracing::warn!(
                         "a compaction does not fit on the disk, and waits for free space"
@@ -67,17 +67,13 @@ impl Shared {
                 }
                 postponed = (stop == Some(Stop::NoRoom)).then_some(attempt);
                 self.writer.lock().merge_is_postponed = postponed.is_some();
-                pause = if stop.is_some() {
-                    INTERRUPTED_PAUSE
-                } else {
-                    IDLE_LOOK
-                };
             }
             let mut writer = self.writer.lock();
-            if pause == INTERRUPTED_PAUSE {
+            let is_open = || !self.is_closing.load(Relaxed);
+            if stop.is_some() {
                 self.changed
-                    .wait_while_for(&mut writer, |_| !self.is_closing.load(Relaxed), pause);
-            } else if version() == attempt.version && !self.is_closing.load(Relaxed) {
+                    .wait_while_for(&mut writer, |_| is_open(), INTERRUPTED_PAUSE);
+            } else if version() == attempt.version && is_open() {
                 self.changed.wait_for(&mut writer, pause);
             }
         }

@@ -4,7 +4,7 @@
 //! levels of a skip list, and each step loads another cache line. This cache replaces the search
 //! with one lookup, which makes reads faster. A Put gains nothing: storing its item here costs as
 //! much as the faster lookup of the old item saves (decision 36). So writes add items only while the
-//! cache is nearly empty, and the memory stays free until somebody reads.
+//! cache is nearly empty, and the memory stays free until a client reads.
 //!
 //! The cache never returns a value that a completed write has replaced:
 //!

@@ -8,7 +8,7 @@
 //!
 //! A store from format 2 also has `version` and `keyspaces/0/`, which nothing reads.
 
-use std::fs::{File, TryLockError};
+use std::fs::TryLockError;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,26 +21,20 @@ use lsm_tree::{AnyTree, Cache, CompressionType, Config, DescriptorTable, Sequenc
 
 use super::brake::Brakes;
 use super::{LsmOptions, error, journal};
-use crate::disk::{Disk as _, RealDisk};
+use crate::disk::{DirectoryLock, Disk as _, RealDisk};
 use crate::state::StoreError;
 
 /// Larger blocks are compressed better, but a get decompresses a whole one.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
 /// Creates the directory if necessary, and locks it.
-pub(super) fn lock(dir: &Path) -> Result<File, StoreError> {
+pub(super) fn lock(dir: &Path) -> Result<DirectoryLock, StoreError> {
     let failed = |e| StoreError::io(format!("opening {}", dir.display()), e);
     RealDisk.create_dir_all(dir).map_err(failed)?;
-    let file = File::options()
-        .create(true)
-        .append(true)
-        .open(dir.join("lock"));
-    let file = file.map_err(failed)?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(StoreError::Locked(dir.to_owned())),
-        Err(TryLockError::Error(error)) => Err(failed(error)),
-    }
+    DirectoryLock::take(dir).map_err(|error| match error {
+        TryLockError::WouldBlock => StoreError::Locked(dir.to_owned()),
+        TryLockError::Error(error) => failed(error),
+    })
 }
 
 /// Finds or creates the tree's directory.
@@ -80,7 +74,7 @@ pub(super) fn open(
     let bits = |bits| FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(bits));
     // A table's filter and index can each be larger than what the cache keeps. Unless they are split
     // into blocks, every get then reads them again. The first level's filters stay in memory.
-    // The store itself decides what views see, so the tree gets a counter that nobody reads.
+    // The store itself decides what views see, so the tree gets an unused counter.
     let config = Config::new(dir, seqno, SequenceNumberCounter::default())
         .use_cache(Arc::new(Cache::with_capacity_bytes(options.cache_bytes)))
         .use_descriptor_table(Some(Arc::new(DescriptorTable::new(options.open_files))))

@@ -18,7 +18,7 @@ use crate::state::StoreError;
 /// How often the thread checks whether views and scans have ended.
 const RELEASE_EVERY: Duration = Duration::from_millis(20);
 
-/// What is freed once nobody reads it.
+/// What is freed after its last reader has ended.
 #[derive(Default)]
 pub(super) struct Retired {
     /// Versions of the tree, each with the first view that does not need it.
