@@ -23,6 +23,7 @@ mod yaml;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -100,6 +101,10 @@ pub struct Trigger {
     pub table: String,
     /// The function's name at AWS, then its name in the template.
     pub function_names: Vec<String>,
+    /// The function's logical id, if a template defines it. Serverless's functions have none.
+    pub logical_id: Option<String>,
+    /// How long the template lets the function run.
+    pub timeout: Option<Duration>,
     /// The members of `CreateEventSourceMapping`, without the stream and the function.
     pub settings: Value,
 }

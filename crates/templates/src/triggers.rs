@@ -1,5 +1,7 @@
 //! Translates the three ways to write a trigger to the members of `CreateEventSourceMapping`.
 
+use std::time::Duration;
+
 use serde_json::{Map, Value, json};
 
 use crate::node::Node;
@@ -144,15 +146,39 @@ impl Stack<'_> {
             .map_or(function, |it| it.1);
         let name = name.split_once(':').map_or(name, |it| it.0);
         let mut function_names = vec![name.to_owned()];
-        function_names.extend(self.function_keys.borrow().get(name).cloned());
+        let key = self.function_keys.borrow().get(name).cloned();
+        let defined = self
+            .resources
+            .values()
+            .find(|it| Some(&it.key) == key.as_ref());
+        function_names.extend(key);
         function_names.dedup();
         self.spend(at, function_names.iter().map(String::len).sum())?;
         Ok(Trigger {
             at: at.at.clone(),
             table,
             function_names,
+            logical_id: defined
+                .filter(|it| it.kind != SERVERLESS_FUNCTION)
+                .map(|it| it.key.clone()),
+            timeout: defined.and_then(|it| self.timeout(it)),
             settings,
         })
+    }
+
+    /// A time-out that can't be resolved counts as none.
+    fn timeout(&self, function: &Resource) -> Option<Duration> {
+        let (own, common) = if function.kind == SERVERLESS_FUNCTION {
+            (
+                function.node.get("timeout"),
+                self.own("provider.timeout").ok()?,
+            )
+        } else {
+            let globals = self.root.get("Globals").get("Function");
+            (function.properties().get("Timeout"), globals.get("Timeout"))
+        };
+        let seconds = self.text(&own.present().unwrap_or(common)).ok()?;
+        seconds.parse().ok().map(Duration::from_secs)
     }
 
     fn lambda_settings(&self, properties: &Node) -> Result<Value> {

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::Value;
 use templates::{MAX_BYTES, Template};
@@ -32,6 +33,10 @@ pub struct Trigger {
     pub table: String,
     /// The names under which the function may have an address, the best one first.
     pub function_names: Vec<String>,
+    /// The function's logical id, if a template defines it. Serverless's functions have none.
+    pub logical_id: Option<String>,
+    /// How long the template lets the function run.
+    pub timeout: Option<Duration>,
     /// The members of `CreateEventSourceMapping`, without the stream and the function.
     pub settings: Value,
     /// Where it is defined.
@@ -174,6 +179,8 @@ impl Receiver<'_> {
                 application.triggers.push(Trigger {
                     table,
                     function_names: trigger.function_names,
+                    logical_id: trigger.logical_id,
+                    timeout: trigger.timeout,
                     settings: trigger.settings,
                     at: place(&trigger.at),
                 });
