@@ -64,6 +64,11 @@ export function hasReason(error, ...reasons) {
 /** @type {Record<string, string>} */
 let key = {};
 
+/** Each includes those before it. */
+const RIGHTS = ["read", "write", "admin", "operator"];
+/** @type {{id: string, right: string} | undefined} */
+let holder;
+
 /**
  * Uses this access key from now on. Fails if the router does not accept it.
  * @param {string} id
@@ -73,7 +78,7 @@ export async function signIn(id, secret) {
   const bytes = new TextEncoder().encode(`${id}:${secret}`);
   key = { authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
   try {
-    await dynamodb("DescribeLimits", {});
+    holder = { id, right: (await call("whoami")).right };
   } catch (error) {
     signOut();
     throw error;
@@ -81,7 +86,20 @@ export async function signIn(id, secret) {
 }
 
 export function signOut() {
-  key = {};
+  [key, holder] = [{}, undefined];
+}
+
+/** The id and the right of the key in use. */
+export function keyHolder() {
+  return holder;
+}
+
+/**
+ * Whether to offer what needs this right. The router checks each call itself. Without access keys, it allows everything.
+ * @param {"write" | "admin" | "operator"} right
+ */
+export function may(right) {
+  return !holder || RIGHTS.indexOf(holder.right) >= RIGHTS.indexOf(right);
 }
 
 export function isSignedIn() {

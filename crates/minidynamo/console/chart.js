@@ -1,14 +1,15 @@
-// A small line chart of the last minutes.
+// A small line chart of up to the last hour.
 
 import { h, svg } from "./dom.js";
 import { short } from "./format.js";
-import { SPAN } from "./metrics.js";
 
 /** @typedef {import("./metrics.js").Point} Point */
 
 const [WIDTH, HEIGHT] = [300, 100];
-/** The least time on the axis, in milliseconds. It grows to `SPAN` as points arrive. */
+/** The least time on the axis, in milliseconds. It grows as points arrive. */
 const LEAST_SPAN = 30_000;
+/** Points that are further apart leave a gap in the lines. */
+const GAP = 10_000;
 
 /**
  * The next of 1, 2, 5, 10, 20 and so on.
@@ -23,25 +24,27 @@ function roundUp(value) {
  * @param {string} title
  * @param {string} unit
  * @param {Point[]} points
- * @param {[keyof Point, string][]} series What to draw, each with the class of its colour.
+ * @param {[import("./metrics.js").Figure, string][]} series What to draw, each with the class of its colour.
  */
 export function chart(title, unit, points, series) {
   const last = points.at(-1);
   const now = last?.time ?? 0;
-  const span = Math.min(Math.max(now - (points[0]?.time ?? 0), LEAST_SPAN), SPAN);
+  const span = Math.max(now - (points[0]?.time ?? 0), LEAST_SPAN);
+  const ago = (/** @type {number} */ millis) => (millis < 200_000 ? `${Math.round(millis / 1000)} s ago` : `${Math.round(millis / 60_000)} min ago`);
   const top = roundUp(Math.max(1, ...series.flatMap(([name]) => points.map((point) => point[name] || 0))));
   const lines = series.map(([name, colour]) => {
     const steps = points.map((point, position) => {
-      if (Number.isNaN(point[name])) return "";
-      const place = `${(WIDTH * (1 - (now - point.time) / span)).toFixed(1)} ${(HEIGHT * (1 - point[name] / top)).toFixed(1)}`;
+      const [value, previous] = [point[name], points[position - 1]];
+      if (value === null) return "";
+      const place = `${(WIDTH * (1 - (now - point.time) / span)).toFixed(1)} ${(HEIGHT * (1 - value / top)).toFixed(1)}`;
       // A point between two gaps becomes a dot.
-      return Number.isNaN(points[position - 1]?.[name] ?? NaN) ? `M${place}h0` : `L${place}`;
+      return !previous || previous[name] === null || point.time - previous.time > GAP ? `M${place}h0` : `L${place}`;
     });
     return svg("path", { class: `line ${colour}`, d: steps.join("") });
   });
   const legend = series.map(([name, colour]) => {
-    const value = last && !Number.isNaN(last[name]) ? short(last[name]) : "–";
-    return h("span", { class: `key ${colour}` }, h("strong", {}, value), ` ${name}`);
+    const value = last?.[name] ?? null;
+    return h("span", { class: `key ${colour}` }, h("strong", {}, value === null ? "–" : short(value)), ` ${name}`);
   });
   const grid = svg("path", { class: "grid", d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join("") });
   const picture = svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none" }, grid, lines.reverse());
@@ -56,7 +59,7 @@ export function chart(title, unit, points, series) {
       { class: "plot", "aria-hidden": "true" },
       axis("values", [top, top / 2, 0].map(short)),
       picture,
-      axis("times", [`${Math.round(span / 1000)} s ago`, "now"]),
+      axis("times", [ago(span), ago(span / 2), "now"]),
     ),
   );
 }

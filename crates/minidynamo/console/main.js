@@ -1,8 +1,8 @@
 // Starts the console, and shows the view that the address names.
 
-import { isSignedIn, request, signOut } from "./api.js";
+import { isSignedIn, keyHolder, may, request, signOut } from "./api.js";
 import { ask } from "./dialogs.js";
-import { empty, failed, h, show } from "./dom.js";
+import { badge, empty, failed, h, show } from "./dom.js";
 import { itemView } from "./items/editor.js";
 import { Page } from "./page.js";
 import { backupsView } from "./views/backups.js";
@@ -42,17 +42,25 @@ let page = new Page(new URLSearchParams());
 /** @param {Page} page */
 function notFound(page) {
   page.title("No such page");
-  page.root.append(empty("This address names no view.", h("a", { href: "#/" }, "Go to the overview")));
+  page.root.append(empty("This address names no view.", h("a", { href: "#/" }, may("operator") ? "Go to the overview" : "Go to the tables")));
+}
+
+function showKey() {
+  const holder = keyHolder();
+  find("#sign-out").hidden = find("#holder").hidden = !holder;
+  show(find("#holder"), holder && [h("span", { title: `Signed in with the key ${holder.id}` }, holder.id), badge(holder.right, "first")]);
+  find('#sections [href="#/"]').hidden = !may("operator");
 }
 
 async function route() {
+  if (!may("operator") && /^#?\/?(\?|$)/.test(location.hash)) history.replaceState(null, "", "#/tables");
   const [, path, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
   const isLocked = needsKey && !isSignedIn();
   page.isOpen = false;
   const current = (page = new Page(new URLSearchParams(query)));
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   find("#sections").hidden = isLocked;
-  find("#sign-out").hidden = !isSignedIn();
+  showKey();
   for (const link of find("#sections").querySelectorAll("a")) {
     link.ariaCurrent = link.hash === `#/${path.split("/")[1] ?? ""}` ? "page" : null;
   }

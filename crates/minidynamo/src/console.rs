@@ -12,12 +12,13 @@
 
 mod calls;
 mod files;
+mod history;
 
 use std::sync::Arc;
 
 use api::{Error, Reason};
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
@@ -26,8 +27,10 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use environment::Connection;
-use router::{InProcess, Sources};
+use router::{InProcess, RequestMetrics, Sources};
 use serde_json::json;
+
+use self::history::History;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                       img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
@@ -50,10 +53,22 @@ const ONLY_TLS: &str = "the console takes secrets from other machines only over 
                         which needs --certs, or a tunnel such as `ssh -L`";
 
 /// The console's routes. Each request must have its [`Connection`] among its extensions.
-pub(crate) fn routes(router: InProcess, has_keys: bool) -> Router {
+///
+/// This begins to record the [history] of `requests`. It needs no key, like `/metrics`, which has
+/// the same counters.
+pub(crate) fn routes(
+    router: InProcess,
+    has_keys: bool,
+    requests: impl Fn() -> Vec<RequestMetrics> + Send + 'static,
+) -> Router {
+    let history = History::start(requests);
+    let points = async move |Path(after): Path<u64>| {
+        document(json!({"points": history.after(after)}).to_string())
+    };
     let about = json!({"keys": has_keys, "version": env!("CARGO_PKG_VERSION")}).to_string();
     files::routes()
         .route("/about.json", get(async move || document(about)))
+        .route("/history/{after}", get(points))
         .nest("/api", calls::routes(router))
         .route_layer(from_fn_with_state(has_keys, guard))
 }

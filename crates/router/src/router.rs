@@ -17,7 +17,7 @@ use tracing::{info, warn};
 use crate::core::access::keyring::Keyring;
 use crate::core::database::Database;
 use crate::core::health::{self, Health};
-use crate::core::metrics::Metrics;
+use crate::core::metrics::{Metrics, RequestMetrics};
 use crate::core::options::{DynamoDb, Options, StartError};
 use crate::front::dynamodb;
 use crate::front::grpc::Services;
@@ -298,6 +298,12 @@ impl RouterService {
     pub fn metrics(&self) -> impl Fn() -> Metrics + Send + Sync + 'static {
         let database = Arc::clone(&self.database);
         move || database.metrics()
+    }
+
+    /// Returns a function that reads only [`Metrics::requests`].
+    pub fn requests(&self) -> impl Fn() -> Vec<RequestMetrics> + Send + Sync + 'static {
+        let database = Arc::clone(&self.database);
+        move || database.requests.show()
     }
 
     /// Returns a function that counts the operations that wait for data nodes' answers.

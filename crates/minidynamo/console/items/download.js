@@ -28,19 +28,29 @@ function cell(value) {
  * @param {string[]} keys
  */
 export function toCsv(items, keys) {
+  // Excel needs the byte order mark to read UTF-8.
+  return `\uFEFF${toCells(items, keys, ",")}`;
+}
+
+/**
+ * A header, and a line for each item.
+ * @param {Item[]} items
+ * @param {string[]} keys
+ * @param {string} delimiter
+ */
+export function toCells(items, keys, delimiter) {
   const names = columnsOf(items, keys).map((column) => column.name);
   if (names.length * items.length > MOST_CHARACTERS) throw new Error("These items have too many different attributes for CSV. Choose JSON.");
-  const header = names.map((S) => cell({ S })).join(",");
-  const rows = items.map((item) => names.map((name) => cell(attribute(item, name))).join(","));
-  // Excel needs the byte order mark to read UTF-8.
-  return `\uFEFF${[header, ...rows].join("\r\n")}\r\n`;
+  const header = names.map((S) => cell({ S })).join(delimiter);
+  const rows = items.map((item) => names.map((name) => cell(attribute(item, name))).join(delimiter));
+  return `${[header, ...rows].join("\r\n")}\r\n`;
 }
 
 /**
  * The form of a scan's response.
  * @param {Item[]} items
  */
-function toJson(items) {
+export function toJson(items) {
   return `{"Items": [\n${items.map((item) => JSON.stringify(item)).join(",\n")}\n]}\n`;
 }
 

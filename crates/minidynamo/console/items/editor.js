@@ -1,6 +1,6 @@
 // Creates, edits and deletes one item, in a form or as JSON.
 
-import { describeTable, expiryAttribute } from "../api.js";
+import { describeTable, expiryAttribute, may } from "../api.js";
 import { ask, form, toast } from "../dialogs.js";
 import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
 import { address, go } from "../page.js";
@@ -28,15 +28,15 @@ export const lastLists = new Map();
  */
 function attributeRow(name, value, { isKey, isFixed, isExpiry }) {
   const label = name ? preview({ S: name }, 40) : "the new attribute";
-  const nameField = input({ value: name, readonly: isKey, required: true, placeholder: "name", "aria-label": `Name of ${label}` });
+  const nameField = input({ value: name, readonly: isKey || !may("write"), required: true, placeholder: "name", "aria-label": `Name of ${label}` });
   const types = Object.entries(TYPES).map(([type, [text]]) => /** @type {[string, string]} */ ([type, text]));
-  const type = select(types, typeOf(value), { disabled: isKey, "aria-label": `Type of ${label}` });
+  const type = select(types, typeOf(value), { disabled: isKey || !may("write"), "aria-label": `Type of ${label}` });
   const original = toText(value);
   const rows = Math.min(Math.max(original.slice(0, 1000).split("\n").length, Math.ceil(original.length / 80)), 8);
   // Fields change line ends. So what the user has not touched is kept as it was, and only JSON can edit a carriage return.
   const hasReturn = original.includes("\r");
-  const text = textarea(original, { rows, class: original.length < 2000 && "short", readonly: isFixed || hasReturn, "aria-label": `Value of ${label}` });
-  const content = h("div", { class: "content" }, text, hasReturn && h("p", { class: "hint" }, "This text has carriage returns. Edit it as JSON."));
+  const text = textarea(original, { rows, class: original.length < 2000 && "short", readonly: isFixed || hasReturn || !may("write"), "aria-label": `Value of ${label}` });
+  const content = h("div", { class: "content" }, text, hasReturn && may("write") && h("p", { class: "hint" }, "This text has carriage returns. Edit it as JSON."));
   const date = content.appendChild(h("p", { class: "hint" }));
   const showDate = () => {
     const expiry = isExpiry && expiryDate({ [type.value]: text.value });
@@ -51,7 +51,7 @@ function attributeRow(name, value, { isKey, isFixed, isExpiry }) {
   };
   type.dispatchEvent(new Event("change"));
   const remove = button("Remove", () => removeRow(element), { class: "small", "aria-label": `Remove ${label}` });
-  const element = h("div", { class: "attribute" }, nameField, type, content, isKey ? h("span", { class: "hint" }, "key") : remove);
+  const element = h("div", { class: "attribute" }, nameField, type, content, isKey ? h("span", { class: "hint" }, "key") : may("write") ? remove : h("span"));
   const read = () => {
     const isUntouched = type.value === typeOf(value) && text.value === shownText;
     const current = nameField.value === shownName ? name : nameField.value;
@@ -82,7 +82,7 @@ function formEditor(item, { keys, expiry, isNew }) {
     if (twice) throw new Error(`Two attributes have the name "${twice[0]}". Rename or remove one.`);
     return Object.fromEntries(entries);
   };
-  return { element: h("div", { class: "stack" }, list, h("div", {}, button("Add attribute", add, { class: "small" }))), read };
+  return { element: h("div", { class: "stack" }, list, h("div", {}, may("write") && button("Add attribute", add, { class: "small" }))), read };
 }
 
 /**
@@ -91,7 +91,7 @@ function formEditor(item, { keys, expiry, isNew }) {
  * @returns {Editor}
  */
 function jsonEditor(item, kind) {
-  const text = textarea(JSON_FORMS[kind](item), { rows: 18, "aria-label": "The item as JSON" });
+  const text = textarea(JSON_FORMS[kind](item), { rows: 18, readonly: !may("write"), "aria-label": "The item as JSON" });
   const tags = h("code", {}, '{"$SS": ["a"]}, {"$NS": [1]}, {"$B": "aGk="}, {"$BS": ["aGk="]}');
   const hint = kind === "JSON" && h("p", { class: "hint" }, "Numbers keep all their digits. Sets and binary values have a tag: ", tags);
   return { element: h("div", { class: "stack" }, text, hint), read: () => parseItem(text.value) };
@@ -142,6 +142,7 @@ export async function itemView(page, name) {
   page.root.append(content);
   const [table, expiry] = await Promise.all([describeTable(name), expiryAttribute(name).catch(() => "")]);
   const [key, keys] = [page.parameters.get("key"), keysOf(table)];
+  if (key === null && !may("write")) return show(content, empty("Your key may only read", h("a", { href: list }, "Back to the items")));
   const old = key === null ? undefined : await getItem(table, parseItem(key));
   if (key !== null && !old) return show(content, empty("There is no such item", "It may have been deleted. ", h("a", { href: list }, "Back to the items")));
 
@@ -162,11 +163,11 @@ export async function itemView(page, name) {
   };
   const hasVector = old && table.VectorIndexes?.some((index) => vectorOf(old, index));
   const buttons = [
-    old && button("Delete", () => remove(old), { class: "destroys apart" }),
+    old && may("write") && button("Delete", () => remove(old), { class: "destroys apart" }),
     hasVector && button("Find similar items", () => go(address(["tables", name, "similar"], { key: key ?? "" }))),
     old && button("Reload", () => go(location.hash)),
-    button("Cancel", () => go(list)),
-    h("button", { class: "primary" }, "Save"),
+    button(may("write") ? "Cancel" : "Back", () => go(list)),
+    may("write") && h("button", { class: "primary" }, "Save"),
   ];
   const save = async () => {
     await (old ? updateItem(table, old, read()) : createItem(table, read()));

@@ -1,8 +1,11 @@
 // Shows items as a table or as JSON.
 
 import { button, dataTable, h, show } from "../dom.js";
+import { number } from "../format.js";
 import { chooseColumns, columnsOf, shownColumns } from "./columns.js";
 import { download } from "./download.js";
+import { withOverflow } from "./overflow.js";
+import { Selection } from "./selection.js";
 import { JSON_FORMS, TYPES, attribute, expiryDate, keysFirst, preview, typeOf } from "./values.js";
 
 /** @typedef {import("./values.js").Item} Item */
@@ -15,11 +18,12 @@ import { JSON_FORMS, TYPES, attribute, expiryDate, keysFirst, preview, typeOf } 
  * @property {(item: Item) => string} [link] The address of an item's editor.
  * @property {import("./search.js").Source} [source] Reads all results, if they have several pages.
  * @property {Ranking} [ranking]
+ * @property {import("./selection.js").Stored} [stored] Lets the user delete rows.
  */
 /**
  * @typedef {object} Ranking What a vector search adds to its items.
  * @property {string} title What the scores are.
- * @property {number[]} scores One for each item.
+ * @property {Map<Item, number>} scores
  * @property {(item: Item) => string} similar The address of the search for items like this one.
  */
 
@@ -64,9 +68,10 @@ function asTable(items, columns, { keys, expiry, link, ranking }) {
   const titles = columns.map((name) => preview({ S: name }, 40));
   if (!ranking) return dataTable("Items", titles, rows);
   const afterKeys = columns.filter((name) => keys.includes(name)).length;
-  ranking.scores.forEach((score, position) => {
+  items.forEach((item, position) => {
+    const score = ranking.scores.get(item) ?? NaN;
     rows[position].splice(afterKeys, 0, h("span", { title: score }, score.toFixed(4)));
-    rows[position].push(h("a", { href: ranking.similar(items[position]) }, "Find similar"));
+    rows[position].push(h("a", { href: ranking.similar(item) }, "Find similar"));
   });
   return dataTable("Items", [...titles.slice(0, afterKeys), { number: ranking.title }, ...titles.slice(afterKeys), ""], rows);
 }
@@ -92,17 +97,30 @@ function asJson(items, { keys, link }) {
  */
 export function itemGrid(items, summary, origin) {
   const content = h("div", { class: "stack items" });
-  const [columns, scope] = [columnsOf(items, origin.keys), origin.scope ?? origin.table];
-  const choose = button("Columns", () => chooseColumns(scope, columns, items.length, () => render(format)), { class: "small" });
+  const status = h("p", { role: "status", class: "apart" }, summary);
+  const [columns, scope, total] = [columnsOf(items, origin.keys), origin.scope ?? origin.table, items.length];
+  // The rows are not read again, because an index may still have them.
+  const selection = new Selection(origin, (deleted) => {
+    if (deleted.length === 0) return;
+    items = items.filter((item) => !deleted.includes(item));
+    show(status, `${summary}, ${number(total - items.length)} deleted`);
+    render(format);
+  });
+  const selectable = (/** @type {string[]} */ shown) => {
+    const table = asTable(items, shown, origin);
+    selection.attach(table, items);
+    return [withOverflow(table), selection.element];
+  };
+  const choose = button("Columns", () => chooseColumns(scope, columns, total, () => render(format)), { class: "small" });
   const render = (/** @type {string} */ choice) => {
     format = choice;
     const shown = shownColumns(scope, columns);
     choose.hidden = format !== "Table";
     show(choose, "Columns", shown.length < columns.length && `: ${shown.length} of ${columns.length}`);
-    show(content, format === "Table" ? asTable(items, shown, origin) : asJson(items, origin));
+    show(content, format === "Table" ? selectable(shown) : asJson(items, origin));
   };
   render(format);
   const save = button("Download", () => download(items, origin), { class: "small" });
   const formats = switcher("Format", ["Table", ...Object.keys(JSON_FORMS)], format, render);
-  return [h("div", { class: "row" }, h("p", { role: "status", class: "apart" }, summary), h("div", { class: "actions" }, choose, save), formats), content];
+  return [h("div", { class: "row" }, status, h("div", { class: "actions" }, choose, save), formats), content];
 }

@@ -69,8 +69,21 @@ export async function createItem(table, item) {
  */
 async function writeUnchanged(operation, table, old, changed, request) {
   const conflict = new Error("This item has changed since you opened it, or is gone. Nothing was written now. Copy what you want to keep, and reload it.");
+  if (!isSame(await getItem(table, keyOf(table, old)), old)) throw conflict;
+  await writeExpecting(operation, table, old, changed, request, conflict);
+}
+
+/**
+ * Writes on the condition that the attributes of `old` and the changed ones are as they were.
+ * @param {string} operation
+ * @param {Table} table
+ * @param {Item} old
+ * @param {string[]} changed
+ * @param {object} request
+ * @param {Error} conflict What to throw otherwise.
+ */
+async function writeExpecting(operation, table, old, changed, request, conflict) {
   const Key = keyOf(table, old);
-  if (!isSame(await getItem(table, Key), old)) throw conflict;
   const all = Object.keys(old);
   const workForOne = all.reduce((sum, name) => sum + 16 + 3 * name.length, 0);
   const names = [...Object.keys(Key), ...changed, ...all.slice(0, MOST_WORK / workForOne)];
@@ -100,4 +113,17 @@ export function updateItem(table, old, item) {
  */
 export function deleteItem(table, old) {
   return writeUnchanged("DeleteItem", table, old, [], {});
+}
+
+/**
+ * Deletes the item of a result, which may have only some of its attributes. It is no error if the item is gone.
+ * @param {Table} table
+ * @param {Item} shown It has the table's key. The item stays if one of these attributes has changed.
+ */
+export async function deleteShown(table, shown) {
+  const conflict = new Error("It has changed since it was read. Search again to see it.");
+  const item = await getItem(table, keyOf(table, shown));
+  if (!item) return;
+  if (!Object.keys(shown).every((name) => isSame(attribute(item, name), shown[name]))) throw conflict;
+  await writeExpecting("DeleteItem", table, item, [], {}, conflict);
 }

@@ -77,12 +77,11 @@ export function expressions({ keys, filters }, keyNames) {
 }
 
 /**
- * Reads by queries if there are key conditions, or else by scans.
+ * A query if there are key conditions, or else a scan.
  * @param {import("../api.js").Table} table
  * @param {Search} search
- * @returns {Source}
  */
-export function sourceOf(table, search) {
+export function callOf(table, search) {
   const isQuery = search.keys.length > 0;
   const request = {
     TableName: table.TableName,
@@ -90,8 +89,18 @@ export function sourceOf(table, search) {
     ScanIndexForward: isQuery ? !search.descending : undefined,
     ...expressions(search, keysOf(table, search.index).map((key) => key.name)),
   };
+  return { operation: isQuery ? "Query" : "Scan", request };
+}
+
+/**
+ * @param {import("../api.js").Table} table
+ * @param {Search} search
+ * @returns {Source}
+ */
+export function sourceOf(table, search) {
+  const { operation, request } = callOf(table, search);
   return async (ExclusiveStartKey, Limit) => {
-    const page = await dynamodb(isQuery ? "Query" : "Scan", { ...request, ExclusiveStartKey, Limit });
+    const page = await dynamodb(operation, { ...request, ExclusiveStartKey, Limit });
     return { items: page.Items, read: page.ScannedCount, next: page.LastEvaluatedKey };
   };
 }

@@ -1,6 +1,6 @@
 // Lists, creates, restores and deletes backups.
 
-import { dynamodb } from "../api.js";
+import { dynamodb, may } from "../api.js";
 import { ask, askToDelete, toast } from "../dialogs.js";
 import { badge, button, dataTable, empty, field, h, loading, patch, select } from "../dom.js";
 import { age, bytes, moment } from "../format.js";
@@ -69,19 +69,20 @@ function row(backup, changed) {
       toast(`Deleted the backup ${name}.`);
       changed();
     });
-  return [
+  const facts = [
     name,
     backup.TableName,
     badge(status.toLowerCase(), status === "AVAILABLE" ? "good" : status === "FAILED" ? "bad" : "warning"),
     h("span", { title: moment(time) }, age(time)),
     bytes(backup.BackupSizeBytes ?? 0),
-    h(
-      "div",
-      { class: "actions" },
-      button("Restore", () => restore(backup), { class: "small", disabled: status !== "AVAILABLE", "aria-label": `Restore ${name}` }),
-      button("Delete", remove, { class: "small destroys", "aria-label": `Delete ${name}` }),
-    ),
   ];
+  const actions = h(
+    "div",
+    { class: "actions" },
+    button("Restore", () => restore(backup), { class: "small", disabled: status !== "AVAILABLE", "aria-label": `Restore ${name}` }),
+    button("Delete", remove, { class: "small destroys", "aria-label": `Delete ${name}` }),
+  );
+  return may("admin") ? [...facts, actions] : facts;
 }
 
 /**
@@ -91,7 +92,7 @@ function row(backup, changed) {
  */
 export function backupList(page, table) {
   const [errors, list] = [h("div"), h("div", { class: "stack live" }, loading("the backups"))];
-  const columns = ["Name", "Table", "State", "Created", { number: "Size" }, { number: "Actions" }];
+  const columns = ["Name", "Table", "State", "Created", { number: "Size" }, ...(may("admin") ? [{ number: "Actions" }] : [])];
   let most = PAGE;
   const refresh = page.poll(errors, async () => {
     const backups = await listBackups(table);
@@ -103,7 +104,7 @@ export function backupList(page, table) {
       list,
       backups.length > 0
         ? dataTable("Backups", columns, backups.slice(0, most).map((backup) => row(backup, refresh)))
-        : empty("No backups yet", "Create one, and restore it once to see that it works."),
+        : empty("No backups yet", may("admin") && "Create one, and restore it once to see that it works."),
       backups.length > most && button("Show older ones", showMore),
     );
     return backups.some((backup) => backup.BackupStatus === "CREATING") ? 1000 : 60_000;

@@ -1,6 +1,6 @@
 // Shows triggers with their state, lag and last error.
 
-import { dynamodb, hasReason } from "../api.js";
+import { dynamodb } from "../api.js";
 import { badge, h, loading, patch } from "../dom.js";
 import { count, duration, number } from "../format.js";
 import { address } from "../page.js";
@@ -75,14 +75,10 @@ async function listTriggers(table) {
 export function triggersOfTable(page, table) {
   const [errors, list] = [h("div"), h("div", { class: "live" }, loading("the triggers"))];
   page.poll(errors, async () => {
-    const triggers = await listTriggers(table).catch((error) => {
-      if (hasReason(error, "PERMISSION_DENIED")) element.replaceChildren(h("p", { class: "hint" }, "Only the table's admins see its triggers."));
-      throw error;
-    });
+    const triggers = await listTriggers(table);
     const none = h("p", { class: "hint" }, "None. ", h("code", {}, `minidynamo trigger create ${table} FUNCTION`), " sends the stream to a function.");
     patch(list, triggers.length > 0 ? triggerList(triggers, false) : none);
     return triggers.length > 0 ? 3000 : 10_000;
   });
-  const element = h("div", { class: "stack" }, errors, list);
-  return element;
+  return h("div", { class: "stack" }, errors, list);
 }

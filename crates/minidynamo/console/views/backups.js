@@ -1,6 +1,6 @@
 // The backups of all tables, also of deleted ones.
 
-import { listTables } from "../api.js";
+import { listTables, may } from "../api.js";
 import { button, failed, h, show } from "../dom.js";
 import { backupList, createBackup } from "../tables/backups.js";
 
@@ -17,6 +17,6 @@ export function backupsView(page) {
       show(errors, failed(error));
     }
   };
-  page.title("Backups", button("Create backup", create, { class: "primary" }));
+  page.title("Backups", may("admin") && button("Create backup", create, { class: "primary" }));
   page.root.append(errors, h("div", { class: "card" }, list.element));
 }

@@ -1,14 +1,15 @@
 // Browses, queries and filters a table's items. The address holds the whole search.
 
-import { describeTable, expiryAttribute, indexesOf } from "../api.js";
-import { form } from "../dialogs.js";
+import { describeTable, expiryAttribute, indexesOf, may } from "../api.js";
+import { form, toast } from "../dialogs.js";
 import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
 import { count, number } from "../format.js";
+import { showCode } from "../items/code.js";
 import { FILTER_TYPES, attributeRow, comparison, conditionsOf, conditionsText, filledIn } from "../items/conditions.js";
 import { lastLists } from "../items/editor.js";
 import { itemGrid } from "../items/grid.js";
 import { keyNames, keyOf, keysOf } from "../items/requests.js";
-import { OPERATORS, readOn, sourceOf } from "../items/search.js";
+import { OPERATORS, callOf, readOn, sourceOf } from "../items/search.js";
 import { TYPES, parseItem } from "../items/values.js";
 import { address, go } from "../page.js";
 
@@ -87,20 +88,31 @@ function searchForm(table, search) {
     filterList.append(row.element);
     row.name.focus();
   };
-  const buttons = [
-    h("span", { class: "hint apart" }, "Without a partition key, the search scans all items."),
-    table.VectorIndexes && button("Search by vector", () => go(address(["tables", table.TableName, "similar"]))),
-    button("Add filter", addFilter),
-    h("button", { class: "primary" }, "Search"),
-  ];
-  const choices = h("div", { class: "row" }, field("Read from", source), field("Order of a query", order));
-  return form([h("div", { class: "halves" }, choices, keyList), filterList], buttons, async () => {
+  const read = () => {
     const given = filledIn(keys);
     const kept = filters.filter((row) => filterList.contains(row.element)).map((row) => row.read());
     const partition = keysOf(table, source.value).filter((key) => !key.isSort);
     // A query needs the whole partition key. A scan takes the keys as filters.
     if (!partition.every((key) => given.some((it) => it.name === key.name))) kept.push(...given.splice(0));
-    go(addressOf(table.TableName, { index: source.value, keys: given, filters: kept, descending: order.value !== "", size: search.size, ...FIRST_PAGE }));
+    return { index: source.value, keys: given, filters: kept, descending: order.value !== "" };
+  };
+  const asCode = () => {
+    try {
+      showCode(callOf(table, read()));
+    } catch (error) {
+      toast(error instanceof Error ? error.message : String(error));
+    }
+  };
+  const buttons = [
+    h("span", { class: "hint apart" }, "Without a partition key, the search scans all items."),
+    table.VectorIndexes && button("Search by vector", () => go(address(["tables", table.TableName, "similar"]))),
+    button("Show as code", asCode),
+    button("Add filter", addFilter),
+    h("button", { class: "primary" }, "Search"),
+  ];
+  const choices = h("div", { class: "row" }, field("Read from", source), field("Order of a query", order));
+  return form([h("div", { class: "halves" }, choices, keyList), filterList], buttons, async () => {
+    go(addressOf(table.TableName, { ...read(), size: search.size, ...FIRST_PAGE }));
   });
 }
 
@@ -110,7 +122,7 @@ function searchForm(table, search) {
  */
 export async function itemsView(page, name) {
   const results = h("div", { class: "card" }, loading("the items"));
-  page.tableTitle(name, "Items", button("Create item", () => go(address(["tables", name, "item"])), { class: "primary" }));
+  page.tableTitle(name, "Items", may("write") && button("Create item", () => go(address(["tables", name, "item"])), { class: "primary" }));
   page.root.append(results);
   const search = searchOf(page.parameters);
   const here = addressOf(name, search);
@@ -138,7 +150,7 @@ export async function itemsView(page, name) {
   const hasPages = (next || search.after) !== "";
   const summary = count(items.length, "item") + (!isCut && batch.read > items.length ? ` of ${number(batch.read)} that were read` : "");
   const link = (/** @type {import("../items/values.js").Item} */ item) => address(["tables", name, "item"], { key: JSON.stringify(keyOf(table, item)) });
-  const origin = { table: name, keys: keyNames(table, search.index), expiry, link, source: hasPages ? source : undefined };
+  const origin = { table: name, keys: keyNames(table, search.index), expiry, link, stored: { table }, source: hasPages ? source : undefined };
   const pages = h("div", { class: "actions" }, h("span", { class: "hint" }, `Page ${number(search.page)}`), pager);
   show(
     results,
@@ -158,5 +170,5 @@ function nothing(search, read, next) {
   if (next) return empty(`None of the next ${count(read, "item")} matches`, "Choose Next to read on.");
   if (search.after) return empty("No more items", "This is the end.");
   if (search.keys.length + search.filters.length > 0) return empty("No item matches", "Change the search. A filter's type must be that of the attribute.");
-  return empty("No items yet", "Create one here, or load a file with minidynamo import.");
+  return empty("No items yet", may("write") && "Create one here, or load a file with minidynamo import.");
 }

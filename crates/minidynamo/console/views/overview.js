@@ -5,7 +5,8 @@ import { chart } from "../chart.js";
 import { ask, toast } from "../dialogs.js";
 import { badge, button, empty, h, loading, patch } from "../dom.js";
 import { bytes, compare, count, number } from "../format.js";
-import { sample } from "../metrics.js";
+import { switcher } from "../items/grid.js";
+import { SPANS, sample } from "../metrics.js";
 import { storageFigures } from "../storage.js";
 import { triggerList } from "../tables/triggers.js";
 
@@ -15,6 +16,8 @@ import { triggerList } from "../tables/triggers.js";
 
 /** The most lines below the verdict. */
 const MOST_REMARKS = 8;
+
+let span = "1 hour";
 
 /** @param {DataNode} node */
 function isUp(node) {
@@ -157,7 +160,11 @@ export function overview(page) {
   const health = h("div", { class: "live" }, loading("the cluster's status"));
   const charts = h("div", { class: "charts live" });
   const cluster = h("span", { class: "hint" });
-  page.title("Overview", cluster);
+  const spans = switcher("Time in the charts", Object.keys(SPANS), span, (choice) => {
+    span = choice;
+    redraw();
+  });
+  page.title("Overview", cluster, spans);
   page.root.append(h("div", { class: "stack" }, errors, health), h("div", { class: "stack" }, chartErrors, charts), nodes);
   const refresh = page.poll(errors, async () => {
     /** @type {Status} */
@@ -180,14 +187,15 @@ export function overview(page) {
     // The router's work for a status grows with the shards.
     return 1500 + status.shards / 2;
   });
-  page.poll(chartErrors, async () => {
-    const points = await sample();
+  const redraw = page.poll(chartErrors, async () => {
+    const all = await sample();
+    const points = all.filter((point) => point.time >= all[all.length - 1].time - SPANS[span]);
     patch(
       charts,
       chart("Requests", "a second, at this router", points, [["reads", "first"], ["writes", "second"]]),
       chart("Latency", "in milliseconds", points, [["p50", "first"], ["p99", "second"]]),
       chart("Errors", "a second", points, [["failed", "bad"], ["refused", "warning"]]),
     );
-    return 1000;
+    return 2000;
   });
 }

@@ -1,6 +1,6 @@
 // Runs PartiQL statements.
 
-import { Failure, describeTable, dynamodb, expiryAttribute, hasReason, listTables } from "../api.js";
+import { Failure, describeTable, dynamodb, expiryAttribute, hasReason, listTables, may } from "../api.js";
 import { button, card, empty, failed, field, h, input, show, textarea } from "../dom.js";
 import { count } from "../format.js";
 import { itemGrid } from "../items/grid.js";
@@ -49,6 +49,20 @@ function pointAt(error, editor, statement) {
 }
 
 /**
+ * Which attributes of a SELECT's results are the item's own. A path such as `owner.id` gives a value that only has the name of one.
+ * @param {string[]} projection The tokens between SELECT and FROM.
+ * @returns {(name: string) => boolean}
+ */
+function wholeAttributes(projection) {
+  if (projection.join() === "*") return () => true;
+  const standsAlone = (/** @type {number} */ position) => [position - 1, position + 1].every((it) => (projection[it] ?? ",") === ",");
+  return (name) => {
+    const places = [...projection.keys()].filter((it) => projection[it] === `"${name}"` || projection[it] === name);
+    return places.length > 0 && places.every(standsAlone);
+  };
+}
+
+/**
  * The table of a valid statement, with its keys and its expiry as far as they are known.
  * @param {string} statement
  * @returns {Promise<import("../items/grid.js").Origin>}
@@ -62,7 +76,8 @@ async function originOf(statement) {
     const [table, expiry] = await Promise.all([describeTable(name), expiryAttribute(name)]);
     // A statement that names attributes shows them, whatever the user has chosen for the table.
     const scope = tokens.includes("*") ? undefined : statement;
-    return { table: table.TableName, keys: keyNames(table, dot === "." ? index : undefined), expiry, scope };
+    const stored = /^select$/i.test(tokens[0]) ? { table, isWhole: wholeAttributes(tokens.slice(1, keyword)) } : undefined;
+    return { table: table.TableName, keys: keyNames(table, dot === "." ? index : undefined), expiry, scope, stored };
   } catch {
     return { table: "results", keys: [], scope: statement };
   }
@@ -111,7 +126,7 @@ export function partiqlView(page) {
   const editor = textarea(page.parameters.get("statement") ?? "", { rows: 5, maxlength: 8192, "aria-label": "Statement" });
   const parameters = input({ placeholder: 'optional, such as ["a", 5] or [{"B": "aGk="}]' });
   const [errors, history] = [h("div", { class: "stack" }), h("div")];
-  const results = h("div", { class: "card" }, empty("No result yet", "Type a SELECT, INSERT, UPDATE or DELETE, and run it."));
+  const results = h("div", { class: "card" }, empty("No result yet", `Type a SELECT${may("write") ? ", INSERT, UPDATE or DELETE" : ""}, and run it.`));
   let isRunning = false;
 
   function showHistory() {

@@ -136,8 +136,8 @@ export async function similarView(page, name) {
   /** @type {import("../items/grid.js").Ranking} */
   const ranking = {
     title: DISTANCES[index.DistanceFunction],
-    scores: hits.map((it) => it.Score),
+    scores: new Map(hits.map((it) => [it.Item, it.Score])),
     similar: (item) => addressOf(table, { ...search, like: item }),
   };
-  return show(results, itemGrid(hits.map((it) => it.Item), `${count(hits.length, "item")}, the nearest first`, { table: name, keys, expiry, link, ranking }));
+  return show(results, itemGrid(hits.map((it) => it.Item), `${count(hits.length, "item")}, the nearest first`, { table: name, keys, expiry, link, ranking, stored: { table } }));
 }

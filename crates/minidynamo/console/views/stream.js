@@ -1,6 +1,6 @@
 // A table's changes as they happen, and its triggers.
 
-import { describeTable } from "../api.js";
+import { describeTable, may } from "../api.js";
 import { badge, button, card, empty, h, loading, patch } from "../dom.js";
 import { clock, count, moment } from "../format.js";
 import { keyNames } from "../items/requests.js";
@@ -95,14 +95,14 @@ export function streamView(page, name) {
     ]);
     patch(
       notes,
-      !reader && empty("The stream is off", button("Turn on the stream", () => changeStream(table, describe), { class: "primary" })),
+      !reader && empty("The stream is off", may("admin") && button("Turn on the stream", () => changeStream(table, describe), { class: "primary" })),
       hasSkipped && h("p", { class: "notice warning" }, "This view has skipped records to stay up to date. That does not affect triggers or other readers."),
       reader && total === 0 && empty("Waiting for changes", `Writes appear here as they happen. The view begins with the last ${PAST_MINUTES} minutes.`),
     );
   }
 
   page.tableTitle(name, "Stream");
-  const cards = [card("Triggers", null, triggersOfTable(page, name)), card("Changes", controls, errors, notes, list)];
+  const cards = [may("admin") && card("Triggers", null, triggersOfTable(page, name)), card("Changes", controls, errors, notes, list)];
   page.root.append(tableErrors, h("div", { class: "stack live" }, cards));
   const read = page.poll(errors, async () => {
     if (!reader || isPaused) return 500;

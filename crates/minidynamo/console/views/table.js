@@ -1,6 +1,6 @@
 // A table's definition, its shards, indexes and backups.
 
-import { allIndexesOf, call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType } from "../api.js";
+import { allIndexesOf, call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType, may } from "../api.js";
 import { badge, button, card, dataTable, empty, h, loading, patch } from "../dom.js";
 import { bytes, count, moment, number } from "../format.js";
 import { address } from "../page.js";
@@ -63,7 +63,7 @@ function definition(table, { expiry, recovery, tags }, changed) {
   const stream = table.StreamSpecification;
   const unknown = (/** @type {null | undefined} */ setting) => (setting === null ? "not known" : "…");
   /** @type {(text: string, what: string, change: () => void) => import("../dom.js").Child} */
-  const changeable = (text, what, change) => [`${text} `, button("Change", change, { class: "link", "aria-label": `Change ${what}` })];
+  const changeable = (text, what, change) => [`${text} `, may("admin") && button("Change", change, { class: "link", "aria-label": `Change ${what}` })];
   const facts = Object.entries({
     State: statusBadge(table.TableStatus),
     "Partition key": keys(table, table.KeySchema, "HASH"),
@@ -124,7 +124,7 @@ export function tableView(page, name) {
   const map = new ShardMap();
   const backups = backupList(page, name);
   let [shards, more] = [0, {}];
-  page.tableTitle(name, "Details", button("Delete table", () => deleteTable(name), { class: "destroys" }));
+  page.tableTitle(name, "Details", may("admin") && button("Delete table", () => deleteTable(name), { class: "destroys" }));
   page.root.append(
     errors,
     h(
@@ -132,14 +132,14 @@ export function tableView(page, name) {
       { class: "stack live" },
       card("Definition", null, facts),
       card("Shards", map.controls, mapErrors, map.element),
-      card("Indexes", [button("Add index", () => addIndex(name, refresh)), button("Add vector index", () => addVectorIndex(name, refresh))], indexList),
-      card("Backups", button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
+      card("Indexes", may("admin") && [button("Add index", () => addIndex(name, refresh)), button("Add vector index", () => addVectorIndex(name, refresh))], indexList),
+      card("Backups", may("admin") && button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
     ),
   );
   const refresh = page.poll(errors, async () => {
     const table = await describeTable(name);
     patch(facts, definition(table, more, refresh));
-    const none = allIndexesOf(table).length === 0 && empty("No indexes", "Add one to query by other attributes, or to find similar items.");
+    const none = allIndexesOf(table).length === 0 && empty("No indexes", may("admin") && "Add one to query by other attributes, or to find similar items.");
     patch(indexList, none, indexes(table), vectorIndexes(table));
     more = await settings(table);
     patch(facts, definition(table, more, refresh));

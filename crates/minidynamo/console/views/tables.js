@@ -1,6 +1,6 @@
 // The list of tables.
 
-import { allIndexesOf, describeTable, listTables } from "../api.js";
+import { allIndexesOf, describeTable, listTables, may } from "../api.js";
 import { badge, button, dataTable, empty, h, input, loading, patch } from "../dom.js";
 import { age, bytes, count, number } from "../format.js";
 import { address } from "../page.js";
@@ -67,7 +67,7 @@ export function tablesView(page) {
   function render() {
     const all = matching().length;
     if (position >= all) position = 0;
-    if (tables.length === 0) return patch(list, empty("No tables yet", "Create one here, with an SDK, or with minidynamo import."));
+    if (tables.length === 0) return patch(list, empty("No tables yet", may("admin") ? "Create one here, with an SDK, or with minidynamo import." : "The list has only those that your key may read."));
     if (all === 0) return patch(list, empty("No table has such a name", "Change the filter."));
     const pager = [
       button("Previous", () => move(Math.max(position - PAGE, 0)), { disabled: position === 0 }),
@@ -82,7 +82,7 @@ export function tablesView(page) {
   }
 
   filter.oninput = () => move(0);
-  page.title("Tables", filter, button("Create table", createTable, { class: "primary" }));
+  page.title("Tables", filter, may("admin") && button("Create table", createTable, { class: "primary" }));
   page.root.append(errors, notice, list);
   const refresh = page.poll(errors, async () => {
     const all = await listTables();

@@ -1,4 +1,5 @@
 //! What the page can ask for. A call has the name of a command, and answers like its `--output json`.
+//! Only `whoami` has no command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ type Answer = Result<Response, Refusal>;
 
 pub(super) fn routes(router: InProcess) -> Router {
     Router::new()
+        .route("/whoami", post(whoami).with_state(router.clone()))
         .route("/status", post(status))
         .route("/top", post(top))
         .route("/list-tables", post(list_tables))
@@ -53,6 +55,14 @@ async fn identify(State(router): State<InProcess>, mut request: Request, next: N
     let channel = router.channel(&connection.unwrap_or_default(), request.headers());
     request.extensions_mut().insert(channel.map_err(Refusal)?);
     Ok(next.run(request).await)
+}
+
+/// The right of the caller's key, so that the page offers only what will work.
+async fn whoami(State(router): State<InProcess>, request: Request) -> Answer {
+    let connection = request.extensions().get::<Arc<Connection>>().cloned();
+    let right = router.right(&connection.unwrap_or_default(), request.headers());
+    let answer = serde_json::json!({"right": right.map_err(Refusal)?.name()});
+    Ok(document(answer.to_string()))
 }
 
 async fn status(Extension(channel): Caller) -> Answer {

@@ -58,7 +58,8 @@ pub(super) struct Reports {
 impl Reports {
     /// Begins to serve the console, and returns its URL. `address` is that of this server.
     pub(super) fn open_console(&self, router: InProcess, mut address: SocketAddr) -> String {
-        let console = crate::console::routes(router, self.security.has_keys());
+        let requests = self.metrics.requests();
+        let console = crate::console::routes(router, self.security.has_keys(), requests);
         self.console
             .get_or_init(|| console.fallback(async || (StatusCode::NOT_FOUND, ADVICE)));
         if address.ip().is_unspecified() {

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use datanode::DataNodeService;
 use futures::future::BoxFuture;
-use router::RouterService;
+use router::{RequestMetrics, RouterService};
 
 use self::exposition::Exposition;
 use super::health::Health;
@@ -18,16 +18,19 @@ use super::security::Security;
 use super::sync::{Tables, follows};
 use super::zookeeper::Sessions;
 
+/// Reads only a router's counters of requests, which costs less than all its metrics.
+type Requests = Arc<dyn Fn() -> Vec<RequestMetrics> + Send + Sync>;
+
 /// Reads the metrics of one part.
 pub(super) enum Source {
-    Router(Box<dyn Fn() -> router::Metrics + Send + Sync>),
+    Router(Box<dyn Fn() -> router::Metrics + Send + Sync>, Requests),
     DataNode(Box<dyn Fn() -> BoxFuture<'static, datanode::Metrics> + Send + Sync>),
     Sync(Tables),
 }
 
 impl From<&RouterService> for Source {
     fn from(router: &RouterService) -> Self {
-        Self::Router(Box::new(router.metrics()))
+        Self::Router(Box::new(router.metrics()), Arc::new(router.requests()))
     }
 }
 
@@ -53,6 +56,17 @@ impl Metrics {
     pub(super) fn set(&self, sources: Sources) {
         // A process starts its parts once.
         let _ = self.0.set(sources);
+    }
+
+    /// Returns a function that reads the requests of all routers that are set.
+    pub(super) fn requests(&self) -> impl Fn() -> Vec<RequestMetrics> + Send + use<> {
+        let parts = self.0.get().into_iter().flat_map(|it| &it.parts);
+        let routers = parts.filter_map(|(_, source)| match source {
+            Source::Router(_, requests) => Some(Arc::clone(requests)),
+            Source::DataNode(_) | Source::Sync(_) => None,
+        });
+        let routers: Vec<_> = routers.collect();
+        move || routers.iter().flat_map(|read| read()).collect()
     }
 
     /// The answer to Prometheus.
@@ -87,7 +101,7 @@ impl Metrics {
             for (part, source) in &sources.parts {
                 text.begin_part(part);
                 match source {
-                    Source::Router(read) => add_router(&mut text, &read()),
+                    Source::Router(read, _) => add_router(&mut text, &read()),
                     Source::DataNode(read) => add_node(&mut text, &read().await),
                     Source::Sync(tables) => add_sync(&mut text, tables),
                 }

@@ -90,6 +90,10 @@ async fn without_keys_only_the_consoles_own_page_gets_answers() {
         ("OPTIONS /api/status", "host: localhost\r\n", 403, ""),
         ("GET /api/dynamodb/DeleteTable", own, 405, ""),
         ("POST /api/describe-table", own, 400, "INVALID_REQUEST"),
+        ("POST /api/whoami", own, 200, r#"{"right":"operator"}"#),
+        ("GET /history/0", own, 200, r#"{"points":["#),
+        ("GET /history/0", rebound, 403, "only on its own machine"),
+        ("GET /history/yesterday", own, 400, ""),
         ("GET /health", own, 404, "try /health/live"),
         ("GET /health/ready", rebound, 200, r#""ready":true"#),
     ] {

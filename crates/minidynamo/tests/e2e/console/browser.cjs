@@ -292,18 +292,98 @@ async function checksModules() {
   for (const check of Object.values(moduleChecks)) await check(page, ALL_TYPES);
 }
 
-async function isRefusedWithoutTheRight() {
+async function copiesAndDeletesRows() {
+  const key = (n) => ({ id: { S: "max" }, n: { N: `${n}` } });
+  const item = (n) => ({ ...key(n), team: { S: "gold" }, note: { S: "=1\u001b\u009b" }, boss: { M: key(4) } });
+  await Promise.all([1, 2, 3, 4, 5].map((n) => dynamodb("PutItem", { Item: item(n) })));
+  while ((await dynamodb("Query", { IndexName: "by-team", KeyConditionExpression: "team = :t", ExpressionAttributeValues: { ":t": { S: "gold" } } })).Count < 5);
+  const left = async () => (await Promise.all([1, 2, 3, 4, 5].map((n) => stored(key(n))))).filter(Boolean).map((it) => Number(it.n.N));
+  const choose = (n) => page.getByRole("row").filter({ has: page.getByText(`${n}`, { exact: true }) }).getByRole("checkbox").check();
+  const copied = async (label) => {
+    await page.evaluate(() => document.querySelector("#toast").replaceChildren());
+    await click(label);
+    await see("Copied");
+    return page.evaluate(() => navigator.clipboard.readText());
+  };
+  await open('#/tables/people/items?index=by-team&keys=[["team","EQ","S","gold"]]');
+  await see(/^5 items/);
+  await choose(1);
+  const text = await copied("Copy JSON");
+  assert.deepEqual([JSON.parse(text), /\p{Cc}/u.test(text)], [item(1), false]);
+  assert.match(await copied("Copy for a spreadsheet"), /\n"max"\t1\t"gold"\t.*\t"'=1\\u001b\\u009b"/);
+  await click("Show as code");
+  assert.match(await copied("Copy"), /"IndexName": "by-team",\s+"ScanIndexForward": True,[^]*\{"S": "gold"\}[^]*get_paginator\("query"\)/);
+
+  await choose(2);
+  await dynamodb("UpdateItem", { Key: key(2), AttributeUpdates: { note: { Value: { S: "meanwhile" } } } });
+  await click("Delete");
+  await click("Delete 2 items");
+  await see("Deleted 1 of 2 items");
+  await see("n: 2} It has changed");
+  await see("1 selected");
+  assert.deepEqual([await left(), await page.locator("tbody tr").count()], [[2, 3, 4, 5], 4]);
+
+  await follow("PartiQL");
+  const deleteResults = async (projection, condition, summary) => {
+    await fill("Statement", `SELECT ${projection} FROM people WHERE id = 'max' AND ${condition}`);
+    await click("Run");
+    await see(summary);
+    await page.getByLabel("Select all rows").check();
+    await click("Delete");
+  };
+  // This row looks like the key of another item.
+  await deleteResults("boss.id, boss.n", "n = 3", /^1 item in/);
+  await see('also select "id" and "n"');
+  await deleteResults('id, "n", team', "n IN (2, 3)", /^2 items in/);
+  await click("Delete 2 items");
+  await see("Deleted 2 items");
+  assert.deepEqual(await left(), [4, 5]);
+}
+
+async function seesThatMoreColumnsFollow() {
+  const columns = Object.fromEntries([..."abcdefgh"].map((name) => [name, { N: DIGITS }]));
+  await dynamodb("PutItem", { Item: { ...KEY, id: { S: "wide" }, ...columns } });
+  await fill("Statement", "SELECT * FROM people WHERE id = 'wide'");
+  await click("Run");
+  const mark = () => page.locator("tbody tr").evaluate((row) => getComputedStyle(row, "::after").visibility);
+  await page.getByRole("button", { name: /^\d more columns →/ }).waitFor();
+  assert.equal(await mark(), "visible");
+  assert.ok(await page.locator(".type-N").evaluateAll((all) => all.every((it) => it.scrollWidth <= it.clientWidth)));
+  await page.getByRole("region", { name: "Items" }).evaluate((it) => it.scrollBy(1e4, 0));
+  await page.getByRole("button", { name: /^← \d more columns/ }).waitFor();
+  assert.equal(await mark(), "hidden");
+}
+
+async function offersAReaderOnlyReading() {
   await signOut();
   await signIn("reader");
-  await page.getByRole("navigation", { name: "Sections" }).waitFor();
+  await page.getByRole("heading", { name: "Tables" }).waitFor();
+  assert.match(await page.locator("#holder").innerText(), /^reader\s+read$/);
+  assert.equal(await page.getByRole("link", { name: "Overview" }).count(), 0);
+  const offersNoChange = async (text) => {
+    await see(text);
+    const offers = page.getByRole("button", { name: /^(Create|Delete|Add (index|vector|attribute)|Change|Restore|Save|Remove|Turn)/ });
+    assert.deepEqual([await offers.allTextContents(), await page.getByRole("alert").allTextContents()], [[], []]);
+  };
+  await offersNoChange("people");
+  await open("#/tables/people");
+  await see("first");
+  await offersNoChange("expires");
+  await follow("Items");
+  await page.getByLabel("Select all rows").check();
+  await offersNoChange("Copy JSON");
   await openItem(KEY);
-  await fill("Value of bool", "true");
-  await click("Save");
+  await offersNoChange("Reload");
+  assert.equal(await page.getByLabel("Value of bool").isEditable(), false);
+  await follow("Backups");
+  await offersNoChange("available");
+  await follow("PartiQL");
+  await fill("Statement", `UPDATE people SET bool = true WHERE id = 'ada' AND n = ${DIGITS}`);
+  await click("Run");
   await see("Your access key does not allow this");
   assert.deepEqual((await stored(KEY)).bool, { BOOL: false });
-  await follow("Overview");
-  await click("Discard");
-  await see("lacks the right `operator`");
+  const headers = { "x-minidynamo-console": "1", authorization: `Basic ${btoa(`reader:${SECRETS.reader}`)}` };
+  assert.match(await (await fetch(`${url}/api/status`, { method: "POST", headers })).text(), /lacks the right `operator`/);
   await signOut();
   await signIn("operator");
 }
@@ -328,18 +408,20 @@ async function seesANodeDie() {
   await page.locator(".tile:not(.down) .storage").getByText(/\d ×/).first().waitFor();
 }
 
-async function computesRatesAndPercentiles() {
-  const reading = (ok, failed, buckets) =>
-    [
-      `minidynamo_requests_total{part="router",operation="get",outcome="ok"} ${ok}`,
-      `minidynamo_requests_total{part="router",operation="put",outcome="NO_QUORUM"} ${failed}`,
-      ...["0.001", "0.011", "+Inf"].map((le, n) => `minidynamo_request_seconds_bucket{part="router",operation="get",le="${le}"} ${buckets[n]}`),
-    ].join("\n");
-  const point = await page.evaluate(async ([first, last]) => {
-    const { parse, between } = await import("/metrics.js");
-    return between(parse(first, 0), parse(last, 2000));
-  }, [reading(10, 0, [10, 10, 10]), reading(106, 4, [60, 110, 110])]);
-  assert.deepEqual(point, { time: 2000, reads: 48, writes: 2, failed: 2, refused: 0, p50: 1, p99: 10.8 });
+async function seesTheLoadFromBeforeThePageOpened() {
+  const { points } = await (await fetch(`${url}/history/0`)).json();
+  assert.ok(points.some((point) => point.writes > 0 && point.p99 > 0));
+  // An hour with one gap, and with errors half an hour ago.
+  const minutes = Array.from({ length: 1800 }, (_, n) => ({ ...points[0], time: 1e13 + 2000 * n, failed: n === 900 ? 40 : 0 })).filter((_, n) => n < 100 || n > 200);
+  await page.route("**/history/*", (route) => route.fulfill({ json: { points: minutes } }));
+  const errors = page.locator(".chart", { hasText: "Errors" });
+  await errors.getByText("60 min ago").waitFor();
+  assert.equal(await errors.locator(".values > :first-child").textContent(), "50");
+  assert.equal((await errors.locator(".line.bad").getAttribute("d")).match(/M/g).length, 2);
+  await click("5 minutes");
+  await errors.getByText("5 min ago").waitFor();
+  assert.equal(await errors.locator(".values > :first-child").textContent(), "1");
+  await page.unroute("**/history/*");
 }
 
 async function keepsAForeignPageOut() {
@@ -364,6 +446,11 @@ async function seesAHotKey() {
   const shown = page.getByRole("rowheader", { name: MARKUP }).waitFor().then(() => true);
   const read = () => stored({ ...KEY, id: { S: MARKUP } }).then(() => false);
   while (!(await Promise.race([shown, read()])));
+  const size = page.viewportSize();
+  await page.setViewportSize({ width: 390, height: 800 });
+  const figure = await page.locator("th.number").first().boundingBox();
+  assert.ok(figure.x + figure.width < 390);
+  await page.setViewportSize(size);
   await page.goBack();
 }
 
@@ -372,7 +459,7 @@ async function main() {
   const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"] });
   const mistakes = [];
   try {
-    page = await (await browser.newContext()).newPage();
+    page = await (await browser.newContext({ permissions: ["clipboard-read", "clipboard-write"] })).newPage();
     page.on("pageerror", (error) => mistakes.push(error.stack));
     page.on("console", (message) => message.text().includes("Content Security") && mistakes.push(message.text()));
     const steps = [
@@ -390,8 +477,10 @@ async function main() {
       changesSettingsAndWatchesTheStream,
       seesAFailingTrigger,
       checksModules,
-      isRefusedWithoutTheRight,
-      computesRatesAndPercentiles,
+      copiesAndDeletesRows,
+      seesThatMoreColumnsFollow,
+      offersAReaderOnlyReading,
+      seesTheLoadFromBeforeThePageOpened,
       keepsAForeignPageOut,
       seesANodeDie,
     ];

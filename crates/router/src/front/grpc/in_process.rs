@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use ::dynamodb::access::Right;
 use api::Error;
 use environment::Connection;
 use http::header::AUTHORIZATION;
@@ -18,6 +19,7 @@ use tower::{Layer as _, ServiceExt as _};
 use super::Services;
 use super::sender::{NeedsKey, Sender};
 use super::server::{Checks, routes};
+use crate::core::access::keyring::Holder;
 use crate::core::database::Database;
 
 /// What the generated clients of gRPC take in place of a connection.
@@ -46,15 +48,32 @@ impl InProcess {
         connection: &Arc<Connection>,
         headers: &HeaderMap,
     ) -> Result<Channel, Error> {
-        let (connection, key) = (Arc::clone(connection), headers.get(AUTHORIZATION).cloned());
-        let add_sender = move |mut request: Request<Body>| {
-            request.extensions_mut().insert(Arc::clone(&connection));
-            request.extensions_mut().insert(NeedsKey);
-            let key = key.clone().map(|key| (AUTHORIZATION, key));
-            request.headers_mut().extend(key);
-            request
-        };
-        Sender::new(&add_sender(Request::default())).identify(&self.database, "")?;
+        self.right(connection, headers)?;
+        let add_sender = add_sender(connection, headers);
         Ok(Channel::new(self.services.clone().map_request(add_sender)))
+    }
+
+    /// The highest right of the client that has sent these headers. Fails like [`channel`](Self::channel).
+    pub fn right(&self, connection: &Arc<Connection>, headers: &HeaderMap) -> Result<Right, Error> {
+        let request = add_sender(connection, headers)(Request::default());
+        Ok(match Sender::new(&request).identify(&self.database, "")? {
+            Some(Holder::Key(grant)) => grant.key.rights(),
+            Some(Holder::Own) | None => Right::Operator,
+        })
+    }
+}
+
+/// Returns a function that gives a call this connection, and the key in these headers.
+fn add_sender(
+    connection: &Arc<Connection>,
+    headers: &HeaderMap,
+) -> impl Fn(Request<Body>) -> Request<Body> + Clone + Send + Sync + use<> {
+    let (connection, key) = (Arc::clone(connection), headers.get(AUTHORIZATION).cloned());
+    move |mut request: Request<Body>| {
+        request.extensions_mut().insert(Arc::clone(&connection));
+        request.extensions_mut().insert(NeedsKey);
+        let key = key.clone().map(|key| (AUTHORIZATION, key));
+        request.headers_mut().extend(key);
+        request
     }
 }
