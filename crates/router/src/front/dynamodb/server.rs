@@ -6,6 +6,7 @@
 //! | `GET /`, `HEAD /` | `healthy: …`, or status 503 while the router is not ready. In place of DynamoDB Local: status 400 |
 //! | `OPTIONS /` | the headers that let a web page call this server |
 //! | paths below `/2015-03-31/` and `/2017-03-31/` | [Lambda's calls](super::lambda) for triggers |
+//! | a call for [another service](super::other_services) | an error that says how it got here |
 //!
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
 //! depend on readiness.
@@ -15,6 +16,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::dynamodb::json::Json;
@@ -41,7 +43,9 @@ use tonic::transport::server::Connected as _;
 use super::Service;
 use super::compression::Compression;
 use super::grpc_port::GRPC_PORT_HEADER;
+use super::idle::Watched;
 use super::lambda::{self, Refusal};
+use super::other_services;
 use crate::core::access::USE_TLS;
 use crate::core::access::sources::Sources;
 use crate::core::metrics::Kind;
@@ -108,19 +112,21 @@ async fn serve_connection(
         let options = Arc::clone(&options);
         async move { Ok::<_, Infallible>(respond(&service, &options, &peer, request).await) }
     });
+    let is_idle = AtomicBool::new(false);
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
         // Otherwise, hyper looks for the end of the connection during each request, and allocates a
         // buffer for it. A request continues after its client disconnects.
         .half_close(true)
-        .serve_connection(TokioIo::new(socket), respond);
+        .serve_connection(TokioIo::new(Watched::new(socket, &is_idle)), respond);
     let mut connection = std::pin::pin!(connection);
     // An error means that the client is gone or does not speak HTTP.
     tokio::select! {
         _ = connection.as_mut() => return,
         () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
     }
+    is_idle.store(true, Ordering::Relaxed);
     let _ = connection.await;
 }
 
@@ -150,6 +156,14 @@ async fn respond(
     let mut response = match *request.method() {
         Method::OPTIONS => preflight(is_lambda),
         _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
+        _ if !is_probe
+            && let Some(answer) = other_services::answer(request.method(), request.headers()) =>
+        {
+            let mut response = plain(answer.status, answer.body);
+            let kind = HeaderValue::from_static(answer.content_type);
+            response.headers_mut().insert(CONTENT_TYPE, kind);
+            with_request_id(response)
+        }
         Method::POST => post(service, peer, request).await,
         // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
         // read it, so an open connection would keep their process alive.
