@@ -8,7 +8,7 @@ import zipfile
 import pytest
 from packing.common import Binary, Release, run
 from packing.elf import check_portable
-from packing.npm import build_platform_package
+from packing.npm import build_main_package, build_platform_package
 from packing.system import build_archive, build_deb
 from packing.targets import TARGETS
 from packing.wheel import build_wheel, python_version
@@ -62,6 +62,13 @@ def test_pip_and_npm_can_choose_by_platform(tmp_path, target, tag, npm):
     with tarfile.open(build_platform_package(RELEASE, binary, tmp_path)) as package:
         manifest = json.load(package.extractfile("package/package.json"))
     assert [manifest.get(field) for field in ("os", "cpu", "libc")] == npm
+
+
+@pytest.mark.parametrize(("for_registry", "count"), [(False, 0), (True, len(TARGETS))])
+def test_the_npm_package_names_the_binaries_only_for_a_registry(tmp_path, for_registry, count):
+    with tarfile.open(build_main_package(RELEASE, for_registry, tmp_path)) as package:
+        manifest = json.load(package.extractfile("package/package.json"))
+    assert len(manifest.get("optionalDependencies", {})) == count
 
 
 def test_the_archive_for_macos_is_reproducible_and_needs_no_program_of_linux(tmp_path, monkeypatch):

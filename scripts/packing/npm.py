@@ -1,6 +1,7 @@
 """The packages for npm: `minidynamo` from deploy/npm, and one with the binary for each platform.
 
-The first lists all others as optional dependencies, and npm installs only the one that fits the machine.
+For a registry, the first lists all others as optional dependencies, and npm installs the one that fits the machine.
+Otherwise it lists none: `npm ci` fails if one is in no registry, and anybody could publish a package under its name.
 """
 
 import json
@@ -28,7 +29,7 @@ def pack(release: Release, manifest: dict[str, Any], tree: Path) -> Path:
     return write_tar(release, tree, f"{manifest['name']}-{release.version}.tgz")
 
 
-def build_main_package(release: Release, work: Path) -> Path:
+def build_main_package(release: Release, for_registry: bool, work: Path) -> Path:
     manifest, tree = read_manifest(), work / "package"
     entries = list(SOURCES.glob("README.md"))
     for pattern in manifest.get("files", ["*"]):
@@ -39,7 +40,8 @@ def build_main_package(release: Release, work: Path) -> Path:
         for path in files_below(entry) if entry.is_dir() else [entry]:
             content = path.read_bytes()
             write(tree / path.relative_to(SOURCES), content, 0o755 if content.startswith(b"#!") else 0o644)
-    manifest["optionalDependencies"] = {package_name(target): release.version for target in TARGETS}
+    if for_registry:
+        manifest["optionalDependencies"] = {package_name(target): release.version for target in TARGETS}
     return pack(release, manifest, tree)
 
 
