@@ -9,6 +9,8 @@ export interface Options {
   args?: readonly string[];
   /** How many milliseconds the start may take, by default 60,000. */
   timeout?: number;
+  /** Redirects only DynamoDB and its streams, so that other services can have their own mocks. Keys stay dummies. */
+  onlyDynamoDB?: boolean;
 }
 
 export interface Server {
@@ -26,6 +28,8 @@ export interface Server {
   readonly env: Record<string, string | undefined>;
   /** The end of the server's log. */
   readonly log: string;
+  /** The warnings about the seed, such as a trigger that is left out. */
+  readonly warnings: readonly string[];
   /** Stops the server, and waits for its end. Further calls do no harm. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;

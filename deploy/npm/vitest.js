@@ -7,6 +7,8 @@
 const { once } = require("node:events");
 const net = require("node:net");
 const path = require("node:path");
+const { DEAD_ADDRESS, redirect } = require("./lib/environment.js");
+const { warnOnce } = require("./lib/host.js");
 const { startServer } = require("./lib/server.js");
 
 // As a setup file this would do nothing, and the tests would run with the user's AWS account.
@@ -15,16 +17,31 @@ if ("__vitest_worker__" in globalThis) {
 }
 
 /**
- * Answers with one line of JSON, and stops the server when the worker has closed its side.
- * @param {net.Socket} worker
- * @param {Promise<import("./index.js").Server>} starting
+ * Keeps the system from giving a server's port to another program before the worker's next server takes it. The server
+ * closes this connection first, which leaves the port in the state TIME_WAIT.
+ * @param {number} port
  */
-async function serve(worker, starting) {
-  const left = new Promise((resolve) => worker.unref().resume().on("end", resolve).on("error", resolve));
+function reserve(port) {
+  const socket = net.connect(port, "127.0.0.1").setTimeout(1000, () => socket.destroy());
+  socket.resume().write("GET /health/live HTTP/1.0\r\n\r\n");
+  return new Promise((resolve) => socket.on("close", resolve).on("error", resolve));
+}
+
+/**
+ * Reads the port that the worker wants, and answers with one line of JSON. Stops the server when the worker has closed
+ * its side.
+ * @param {net.Socket} worker
+ * @param {(port: number) => Promise<import("./index.js").Server>} start
+ */
+async function serve(worker, start) {
+  const left = new Promise((resolve) => worker.unref().on("end", resolve).on("error", resolve));
   try {
-    const server = await starting;
-    worker.write(`${JSON.stringify({ endpoint: server.endpoint })}\n`);
+    const wanted = await Promise.race([once(worker, "data"), left]);
+    if (!Array.isArray(wanted)) return void worker.end();
+    const server = await start(Number(String(wanted[0])));
+    worker.write(`${JSON.stringify({ endpoint: server.endpoint, port: server.port })}\n`);
     await left;
+    await reserve(server.port);
     await server.stop();
   } catch (error) {
     worker.write(`${JSON.stringify({ error: /** @type {Error} */ (error).message })}\n`);
@@ -39,13 +56,21 @@ module.exports = function minidynamo(options = {}) {
     name: "minidynamo",
     // Vite may read the same file for a build.
     apply: () => Boolean(process.env.VITEST),
-    /** @param {{test?: {setupFiles?: string | string[], env?: object}}} config */
+    /** @param {{test?: {setupFiles?: string | string[], env?: object, projects?: {}, workspace?: {}}}} config */
     async config(config) {
-      const owner = net.createServer({ allowHalfOpen: true }, (worker) => serve(worker, startServer(options, root)));
+      const test = (config.test ??= {});
+      const onlyDynamoDB = options?.onlyDynamoDB;
+      // A project that lacks this plugin gets no server. It must not get the user's AWS account instead.
+      if (test.projects || test.workspace) redirect(process.env, DEAD_ADDRESS, onlyDynamoDB);
+      const start = (/** @type {number} */ port) => startServer(options, { cwd: root, port, warn: warnOnce });
+      const owner = net.createServer({ allowHalfOpen: true }, (worker) => serve(worker, start));
       await once(owner.listen(0, "127.0.0.1").unref(), "listening");
       const { port } = /** @type {net.AddressInfo} */ (owner.address());
-      const test = (config.test ??= {});
-      test.env = { ...test.env, MINIDYNAMO_VITEST_PORT: String(port) };
+      test.env = {
+        ...test.env,
+        MINIDYNAMO_VITEST_PORT: String(port),
+        MINIDYNAMO_VITEST_ONLY_DYNAMODB: String(onlyDynamoDB),
+      };
       // The user's setup files may create clients, so they must run after ours.
       test.setupFiles = [path.join(__dirname, "lib", "vitest-setup.mjs"), test.setupFiles ?? []].flat();
       return { test: { sequence: { setupFiles: "list" } } };

@@ -1,4 +1,4 @@
-// Finds the binary, which is in an optional package for each platform.
+// Finds the binary, which is in a package of its own for each platform.
 "use strict";
 
 const path = require("node:path");

@@ -1,6 +1,10 @@
 // The variables for the server and for its clients. The Python module has the same rules.
 "use strict";
 
+const { devNull } = require("node:os");
+
+/** The endpoint until a server is ready. Nothing serves this port. */
+const DEAD_ADDRESS = "http://127.0.0.1:1";
 const REGION = "local";
 const KEY = "any";
 /** These would replace the keys, or add a real account to them. */
@@ -11,17 +15,27 @@ const ACCOUNT = [
   "AWS_SECURITY_TOKEN",
   "AWS_CREDENTIAL_EXPIRATION",
   "AWS_ACCOUNT_ID",
+  "AWS_ROLE_ARN",
+  "AWS_WEB_IDENTITY_TOKEN_FILE",
+  "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+  "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+  "AWS_BEARER_TOKEN_BEDROCK",
 ];
 
 /**
  * Changes `env` so that SDKs use the server, whatever ~/.aws says. Returns `env`.
  * @param {NodeJS.ProcessEnv} env
  * @param {string} endpoint
+ * @param {boolean} [onlyDynamoDB]
  */
-function redirect(env, endpoint) {
+function redirect(env, endpoint, onlyDynamoDB) {
   for (const name of ACCOUNT) delete env[name];
-  return Object.assign(env, {
-    AWS_ENDPOINT_URL: endpoint,
+  // Calls that are not redirected may reach AWS, so code that names a profile must not find its keys.
+  const others =
+    onlyDynamoDB === true
+      ? { AWS_CONFIG_FILE: devNull, AWS_SHARED_CREDENTIALS_FILE: devNull }
+      : { AWS_ENDPOINT_URL: endpoint };
+  return Object.assign(env, others, {
     AWS_ENDPOINT_URL_DYNAMODB: endpoint,
     AWS_ENDPOINT_URL_DYNAMODB_STREAMS: endpoint,
     AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: "false",
@@ -41,4 +55,4 @@ function serverEnvironment() {
   return { ...Object.fromEntries(kept), MINIDYNAMO_PARENT_PID: String(process.pid) };
 }
 
-module.exports = { REGION, KEY, redirect, serverEnvironment };
+module.exports = { DEAD_ADDRESS, REGION, KEY, redirect, serverEnvironment };

@@ -3,9 +3,10 @@
 
 const { runInThisContext } = require("node:vm");
 
-/** @type {NodeJS.Process & Record<symbol, (() => unknown) | undefined>} */
+/** @type {NodeJS.Process & Record<symbol, any>} */
 const realProcess = runInThisContext("process");
 const RELEASE = Symbol.for("minidynamo.release");
+const WARNED = Symbol.for("minidynamo.warned");
 
 /** Stops the server of this worker's previous test file. `afterAll` would miss files that are skipped or broken. */
 async function releasePrevious() {
@@ -17,4 +18,11 @@ function releaseLater(release) {
   realProcess[RELEASE] = release;
 }
 
-module.exports = { realProcess, releasePrevious, releaseLater };
+/** @param {string} text A warning that each test file would repeat. */
+function warnOnce(text) {
+  const warned = (realProcess[WARNED] ??= new Set());
+  if (!warned.has(text)) realProcess.stderr.write(`minidynamo: warning: ${text}\n`);
+  warned.add(text);
+}
+
+module.exports = { realProcess, releasePrevious, releaseLater, warnOnce };

@@ -11,10 +11,14 @@ const RULES = {
   dbPath: ["a path", isPath],
   args: ["an array of strings", (value) => Array.isArray(value) && value.every((it) => typeof it === "string")],
   timeout: ["a positive number of milliseconds", (value) => typeof value === "number" && value > 0],
+  onlyDynamoDB: ["true or false", (value) => typeof value === "boolean"],
 };
 
-/** @param {import("../index.js").Options} options */
-function parseOptions(options) {
+/**
+ * @param {import("../index.js").Options} options
+ * @param {number} defaultPort
+ */
+function parseOptions(options, defaultPort) {
   if (typeof options !== "object" || options === null || Array.isArray(options)) {
     throw new TypeError('minidynamo: the options must be an object, such as { seed: "seed.json" }');
   }
@@ -25,10 +29,11 @@ function parseOptions(options) {
     const [expected, isValid] = RULES[name];
     if (value !== undefined && !isValid(value)) throw new TypeError(`minidynamo: ${name} must be ${expected}`);
   }
-  const { seed = [], port = 0, dbPath, args = [], timeout = 60_000 } = options;
+  const { seed = [], port, dbPath, args = [], timeout = 60_000 } = options;
   const seeds = [seed].flat().map((path) => `--seed=${path}`);
+  const data = dbPath ? `--dbPath=${dbPath}` : "--inMemory";
   return {
-    args: ["local", `--port=${port}`, dbPath ? `--dbPath=${dbPath}` : "--inMemory", ...seeds, ...args],
+    args: ["local", `--port=${port || defaultPort}`, data, ...seeds, ...args],
     // A longer timer would fire at once.
     timeout: Math.min(timeout, 2 ** 31 - 1),
   };

@@ -2,6 +2,7 @@
 "use strict";
 
 const { spawn } = require("node:child_process");
+const { createInterface } = require("node:readline");
 // jsdom and fake timers replace the global ones.
 const timers = { ...require("node:timers") };
 const { cannotRun, findBinary } = require("./binary.js");
@@ -10,6 +11,8 @@ const { realProcess } = require("./host.js");
 const { parseOptions } = require("./options.js");
 
 const LOG_CHARACTERS = 65_536;
+/** A warning about the seed in the log, as text or as JSON. */
+const SEED_WARNING = /^\S+ +WARN \S+ --seed: (.*)|"level":"WARN","message":"--seed: ((?:[^"\\]|\\.)*)"/;
 const STOP_TIMEOUT = 10_000;
 /** @type {typeof Symbol.asyncDispose} */
 const DISPOSE = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose");
@@ -27,9 +30,10 @@ class ServerProcess {
 
   /**
    * @param {string[]} args
-   * @param {string} [cwd]
+   * @param {string | undefined} cwd
+   * @param {(text: string) => void} warn
    */
-  constructor(args, cwd) {
+  constructor(args, cwd, warn) {
     // Detached, the server misses Ctrl-C, so it still serves while the program cleans up.
     const child = spawn(findBinary(), args, {
       cwd,
@@ -44,6 +48,10 @@ class ServerProcess {
       if (running.size === 0) realProcess.off("exit", terminateAll);
     });
     child.stderr.setEncoding("utf8").on("data", (text) => (this.log = (this.log + text).slice(-LOG_CHARACTERS)));
+    createInterface(child.stderr).on("line", (line) => {
+      const found = SEED_WARNING.exec(line);
+      if (found) warn(found[1] ?? JSON.parse(`"${found[2]}"`));
+    });
     // Only the timers of `ready` and `stop` keep the program alive.
     for (const handle of [child, child.stdout, child.stderr]) /** @type {{unref(): void}} */ (handle).unref();
   }
@@ -84,12 +92,20 @@ class ServerProcess {
 
 /**
  * @param {import("../index.js").Options} options
- * @param {string} [cwd] The base of relative paths.
+ * @param {object} [runner] What the set-up for a test runner adds.
+ * @param {string} [runner.cwd] The base of relative paths.
+ * @param {number} [runner.port] The port, unless the options have one.
+ * @param {(text: string) => void} [runner.warn] Gets each warning about the seed.
  * @returns {Promise<import("../index.js").Server>}
  */
-async function startServer(options, cwd) {
-  const { args, timeout } = parseOptions(options);
-  const server = new ServerProcess(args, cwd);
+async function startServer(options, { cwd, port = 0, warn } = {}) {
+  const { args, timeout } = parseOptions(options, port);
+  /** @type {string[]} */
+  const warnings = [];
+  const server = new ServerProcess(args, cwd, (text) => {
+    warnings.push(text);
+    warn?.(text);
+  });
   const endpoint = await server.ready(timeout).catch(async (error) => {
     await server.stop("SIGKILL");
     throw error;
@@ -101,11 +117,12 @@ async function startServer(options, cwd) {
     pid: Number(server.child.pid),
     config: { endpoint, region: REGION, credentials: { accessKeyId: KEY, secretAccessKey: KEY } },
     get env() {
-      return redirect({ ...process.env }, endpoint);
+      return redirect({ ...process.env }, endpoint, options.onlyDynamoDB);
     },
     get log() {
       return server.log;
     },
+    warnings,
     stop,
     [DISPOSE]: stop,
   };

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 
+# The endpoint until a server is ready. Nothing serves this port.
+DEAD_ADDRESS = "http://127.0.0.1:1"
 REGION = "local"
 KEY = "any"
 # These would replace the keys, or add a real account to them.
@@ -14,13 +16,20 @@ ACCOUNT = [
     "AWS_SECURITY_TOKEN",
     "AWS_CREDENTIAL_EXPIRATION",
     "AWS_ACCOUNT_ID",
+    "AWS_ROLE_ARN",
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_BEARER_TOKEN_BEDROCK",
 ]
 
 
-def client_variables(endpoint: str) -> dict[str, str]:
+def client_variables(endpoint: str, only_dynamodb: bool) -> dict[str, str]:
     """With these, SDKs use the server, whatever ~/.aws says."""
+    # Calls that are not redirected may reach AWS, so code that names a profile must not find its keys.
+    no_profiles = {"AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
     return {
-        "AWS_ENDPOINT_URL": endpoint,
+        **(no_profiles if only_dynamodb else {"AWS_ENDPOINT_URL": endpoint}),
         "AWS_ENDPOINT_URL_DYNAMODB": endpoint,
         "AWS_ENDPOINT_URL_DYNAMODB_STREAMS": endpoint,
         "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": "false",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import json
 import os
 import re
 import subprocess
@@ -15,6 +16,8 @@ from ._environment import ACCOUNT, KEY, REGION, client_variables, server_environ
 
 LOG_CHARACTERS = 65_536
 STOP_TIMEOUT = 10
+# A warning about the seed in the log, as text or as JSON.
+SEED_WARNING = re.compile(r'^\S+ +WARN \S+ --seed: (.*)|"level":"WARN","message":"--seed: ((?:[^"\\]|\\.)*)"')
 
 
 class Config(TypedDict):
@@ -35,8 +38,12 @@ class Server:
     pid: int
     log: str
     """The end of the server's log."""
+    warnings: list[str]
+    """The warnings about the seed, such as a trigger that is left out."""
 
-    def __init__(self, command: list[str], timeout: float) -> None:
+    def __init__(self, command: list[str], timeout: float, only_dynamodb: bool = False) -> None:
+        self._only_dynamodb = only_dynamodb
+        self.warnings = []
         self.endpoint = self.log = ""
         self._parent = os.getpid()
         self._ready_or_ended = threading.Event()
@@ -75,7 +82,7 @@ class Server:
     def env(self) -> dict[str, str]:
         """For child processes: a copy of `os.environ` that leads SDKs to this server."""
         kept = {name: value for name, value in os.environ.items() if name not in ACCOUNT}
-        return {**kept, **client_variables(self.endpoint)}
+        return {**kept, **client_variables(self.endpoint, self._only_dynamodb)}
 
     def stop(self) -> None:
         """Stops the server, and waits for its end. Further calls, and calls in a forked process, do nothing."""
@@ -109,6 +116,8 @@ class Server:
                     self._ready_or_ended.set()
                 else:
                     self.log = (self.log + line)[-LOG_CHARACTERS:]
+                    if found := SEED_WARNING.search(line):
+                        self.warnings.append(found[1] or json.loads(f'"{found[2]}"'))
         self._ready_or_ended.set()
 
     def _wait_until_ready(self, timeout: float) -> None:
@@ -128,6 +137,7 @@ def start(
     db_path: str | os.PathLike[str] | None = None,
     args: Sequence[str] = (),
     timeout: float = 60,
+    only_dynamodb: bool = False,
 ) -> Server:
     """Starts `minidynamo local`, and waits until it serves. It ends with this process at the latest.
 
@@ -137,6 +147,7 @@ def start(
         db_path: The directory for the data. By default, the data stays in memory.
         args: More arguments for `minidynamo local`.
         timeout: How many seconds the start may take.
+        only_dynamodb: `env` redirects only DynamoDB and its streams. Its keys stay dummies.
 
     Raises:
         ValueError: An option has a wrong form.
@@ -149,12 +160,13 @@ def start(
         (db_path is None or _is_path(db_path), "db_path must be a path"),
         (_is_list(args) and all(isinstance(it, str) for it in args), "args must be a list of strings"),
         (isinstance(timeout, (int, float)) and timeout > 0, "timeout must be a positive number of seconds"),
+        (isinstance(only_dynamodb, bool), "only_dynamodb must be True or False"),
     ]:
         if not is_valid:
             raise ValueError(f"minidynamo: {rule}")
     data = "--inMemory" if db_path is None else f"--dbPath={os.fspath(db_path)}"
     imports = [f"--seed={os.fspath(path)}" for path in seeds]
-    return Server([find_binary(), "local", f"--port={port}", data, *imports, *args], timeout)
+    return Server([find_binary(), "local", f"--port={port}", data, *imports, *args], timeout, only_dynamodb)
 
 
 def _is_path(value: object) -> bool:

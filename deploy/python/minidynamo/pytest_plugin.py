@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
+import inspect
+import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
 
 from . import Server, StartError, start
-from ._environment import ACCOUNT, client_variables
+from ._clients import refuse_aws, watch_calls
+from ._environment import ACCOUNT, DEAD_ADDRESS, client_variables
+
+NOT_ISOLATED = (
+    "minidynamo_fresh does not isolate this test, because a client from before the test calls another server: "
+    "create the client in the test or in a fixture"
+)
 
 _autostarted: dict[pytest.Config, Server] = {}
+# The addresses of all servers that this plugin has started.
+_endpoints: set[str] = set()
+_shown: set[tuple[pytest.Config, str]] = set()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -18,13 +29,17 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("minidynamo_args", "more arguments for `minidynamo local`", type="args")
     parser.addini("minidynamo_timeout", "how many seconds the start of a server may take", default="60")
     parser.addini("minidynamo_autostart", "start the server before any import of tests", type="bool", default=False)
+    parser.addini("minidynamo_only_dynamodb", "don't redirect AWS's other services", type="bool", default=False)
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Fixtures come too late for modules that create a client when they are imported."""
+    cleanup = ExitStack()
+    early_config.add_cleanup(cleanup.close)
+    if early_config.getini("minidynamo_only_dynamodb"):
+        # boto3 keeps the first keys that it finds, and would send them to the other services.
+        _redirect(early_config, cleanup, DEAD_ADDRESS)
     if early_config.getini("minidynamo_autostart"):
-        cleanup = ExitStack()
-        early_config.add_cleanup(cleanup.close)
         try:
             _autostarted[early_config] = _serve(early_config, cleanup)
         except pytest.fail.Exception as error:
@@ -32,35 +47,93 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
         cleanup.callback(_autostarted.pop, early_config)
 
 
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    """A server from `minidynamo_autostart` stops only after pytest's summary."""
+    if server := _autostarted.get(session.config):
+        _show_warnings(session.config, server)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
+    """A test that asks for a server never calls DynamoDB at AWS, not even with an older client."""
+    with pytest.MonkeyPatch.context() as patch:
+        if {"minidynamo", "minidynamo_fresh"}.intersection(getattr(item, "fixturenames", ())):
+            watch_calls(patch, refuse_aws)
+        yield
+
+
 @pytest.fixture(scope="session")
-def minidynamo(pytestconfig: pytest.Config) -> Iterator[Server]:
+def minidynamo(request: pytest.FixtureRequest) -> Server:
     """The Mini-DynamoDB server of this session or xdist worker. New SDK clients use it."""
-    with ExitStack() as cleanup:
-        yield _autostarted.get(pytestconfig) or _serve(pytestconfig, cleanup)
+    return _autostarted.get(request.config) or _serve(request.config, _cleanup(request))
 
 
 @pytest.fixture
-def minidynamo_fresh(pytestconfig: pytest.Config) -> Iterator[Server]:
+def minidynamo_fresh(request: pytest.FixtureRequest) -> Server:
     """A new Mini-DynamoDB server for one test. New SDK clients use it."""
-    with ExitStack() as cleanup:
-        yield _serve(pytestconfig, cleanup)
+    cleanup = _cleanup(request)
+    server = _serve(request.config, cleanup)
+    # A test that takes both fixtures means to use two servers.
+    if not (request.function and "minidynamo" in inspect.signature(request.function).parameters):
+        others = _endpoints - {server.endpoint}
+
+        def observe(url: str) -> None:
+            if url.rstrip("/") in others:
+                others.clear()
+                _warn(request.config, NOT_ISOLATED, request.node.nodeid)
+
+        watch_calls(cleanup.enter_context(pytest.MonkeyPatch.context()), observe)
+    return server
+
+
+def _cleanup(request: pytest.FixtureRequest) -> ExitStack:
+    """Lasts to the end of the fixture's scope, also if the fixture fails."""
+    cleanup = ExitStack()
+    request.addfinalizer(cleanup.close)
+    return cleanup
 
 
 def _serve(config: pytest.Config, cleanup: ExitStack) -> Server:
     """Starts a server and sets the variables for SDKs. `cleanup` undoes both."""
+    _redirect(config, cleanup, DEAD_ADDRESS)
     folder = config.inipath.parent if config.inipath else config.invocation_params.dir
-    seed = [folder / path for path in config.getini("minidynamo_seed")]
     try:
-        server = start(seed=seed, args=config.getini("minidynamo_args"), timeout=_timeout(config))
+        server = start(
+            seed=[folder / path for path in config.getini("minidynamo_seed")],
+            args=config.getini("minidynamo_args"),
+            timeout=_timeout(config),
+            only_dynamodb=config.getini("minidynamo_only_dynamodb"),
+        )
     except (StartError, ValueError) as error:
         raise pytest.fail.Exception(str(error), pytrace=False) from None
+    # The log may lag behind the start, so its warnings are complete only after the stop.
+    cleanup.callback(_show_warnings, config, server)
     cleanup.callback(server.stop)
+    _endpoints.add(server.endpoint)
+    _redirect(config, cleanup, server.endpoint)
+    return server
+
+
+def _redirect(config: pytest.Config, cleanup: ExitStack, endpoint: str) -> None:
     patch = cleanup.enter_context(pytest.MonkeyPatch.context())
     for name in ACCOUNT:
         patch.delenv(name, raising=False)
-    for name, value in client_variables(server.endpoint).items():
+    for name, value in client_variables(endpoint, config.getini("minidynamo_only_dynamodb")).items():
         patch.setenv(name, value)
-    return server
+
+
+def _show_warnings(config: pytest.Config, server: Server) -> None:
+    for warning in server.warnings:
+        if (config, warning) not in _shown:
+            _shown.add((config, warning))
+            _warn(config, f"minidynamo: {warning}")
+
+
+def _warn(config: pytest.Config, text: str, test: str = "") -> None:
+    """Adds to pytest's summary of warnings. `warnings.warn` would fail the tests of a project with `-W error`."""
+    message = warnings.WarningMessage(UserWarning(text), UserWarning, "minidynamo", 0)
+    arguments = {"warning_message": message, "when": "runtest", "nodeid": test, "location": None}
+    config.hook.pytest_warning_recorded.call_historic(kwargs=arguments)
 
 
 def _timeout(config: pytest.Config) -> float:

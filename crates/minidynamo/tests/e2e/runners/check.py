@@ -24,6 +24,7 @@ def install(packages: Path, project: Path) -> Path:
     [binary] = packages.glob(f"minidynamo-{sys.platform}-{cpu}-*.tgz")
     (project / "package.json").write_text("{}")
     subprocess.run(["npm", "install", "--loglevel=error", "--no-audit", main, binary], cwd=project, check=True)
+    subprocess.run(["npm", "ci", "--dry-run", "--loglevel=error", "--no-audit"], cwd=project, check=True)
     venv = project.parent / "venv"
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
     pip = [sys.executable, "-m", "pip", "--python", venv / "bin/python", "--quiet", "--disable-pip-version-check"]

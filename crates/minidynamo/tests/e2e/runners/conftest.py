@@ -1,6 +1,7 @@
 """What the cases share. check.py runs them in a project that has the packages."""
 
 import contextlib
+import json
 import os
 import signal
 import socket
@@ -62,6 +63,21 @@ def launch():
 
 
 @pytest.fixture
+def template(tmp_path):
+    """A seed with the table `users`, and with a trigger that gets a warning, because its function has no address."""
+    table, _ = json.JSONDecoder().raw_decode(Path("seed.json").read_text())
+    table["StreamSpecification"] = {"StreamViewType": "KEYS_ONLY"}
+    stream = {"Fn::GetAtt": ["Users", "StreamArn"]}
+    trigger = {"EventSourceArn": stream, "FunctionName": "greet", "StartingPosition": "LATEST"}
+    resources = {
+        "Users": {"Type": "AWS::DynamoDB::Table", "Properties": table},
+        "Greet": {"Type": "AWS::Lambda::EventSourceMapping", "Properties": trigger},
+    }
+    (tmp_path / "template.json").write_text(json.dumps({"Resources": resources}))
+    return tmp_path / "template.json"
+
+
+@pytest.fixture
 def account(monkeypatch, tmp_path):
     """The settings of a user with an AWS account. A port that refuses connections stands for AWS."""
     with socket.socket() as aws:
@@ -72,6 +88,7 @@ def account(monkeypatch, tmp_path):
             "AWS_CONFIG_FILE": str(tmp_path / "config"),
             "AWS_PROFILE": "work",
             "AWS_SESSION_TOKEN": "work",
+            "AWS_WEB_IDENTITY_TOKEN_FILE": "work",
             "AWS_ENDPOINT_URL": url,
             "AWS_ENDPOINT_URL_DYNAMODB": url,
             "AWS_USE_FIPS_ENDPOINT": "true",

@@ -29,6 +29,7 @@ async function main() {
     [{ dbPath: "" }, "dbPath must"],
     [{ args: "-sharedDb" }, "args must"],
     [{ timeout: 0 }, "timeout must"],
+    [{ onlyDynamoDB: "yes" }, "onlyDynamoDB must"],
     [{ seeds: [] }, "unknown option"],
     ["seed.json", "must be an object"],
   ]) {

@@ -12,6 +12,8 @@ JEST, VITEST, TSC = (f"../node_modules/.bin/{name}" for name in ("jest", "vitest
 OWN_SERVER = """
 test("own server", async () => {
   expect([process.env.AWS_PROFILE, process.env.AWS_SESSION_TOKEN]).toEqual([undefined, undefined]);
+  // Without isolation, a client of an earlier file still has this address.
+  expect((globalThis.firstAddress ??= process.env.AWS_ENDPOINT_URL)).toBe(process.env.AWS_ENDPOINT_URL);
   const headers = { "X-Amz-Target": "DynamoDB_20120810.DeleteTable", "Content-Type": "application/x-amz-json-1.0" };
   const request = { method: "POST", headers, body: '{"TableName": "users"}' };
   expect((await fetch(process.env.AWS_ENDPOINT_URL_DYNAMODB, request)).status).toBe(200);
@@ -23,6 +25,18 @@ test("own server", async () => {
 """
 # Runners start with the largest file. This one runs no hook that could stop its server.
 SKIPPED = 'test.skip("skipped", () => {});' + "\n" * len(OWN_SERVER)
+# It adds 1 to a counter, and notes the sum.
+COUNTS = """
+test("counts", async () => {
+  const { env } = process;
+  expect([env.AWS_ENDPOINT_URL, env.AWS_ACCESS_KEY_ID, env.AWS_CONFIG_FILE]).toEqual([undefined, "any", "/dev/null"]);
+  const headers = { "X-Amz-Target": "DynamoDB_20120810.UpdateItem", "Content-Type": "application/x-amz-json-1.0" };
+  const body = JSON.stringify({ TableName: "users", Key: { id: { S: "a" } }, UpdateExpression: "ADD n :n",
+    ExpressionAttributeValues: { ":n": { N: "1" } }, ReturnValues: "UPDATED_NEW" });
+  const answer = await (await fetch(env.AWS_ENDPOINT_URL_DYNAMODB, { method: "POST", headers, body })).json();
+  require("node:fs").appendFileSync(env.SUMS, answer.Attributes.n.N);
+}, 60000);
+"""
 TYPED = """
 import { start, type Options, type Server } from "minidynamo";
 import minidynamo from "minidynamo/vitest";
@@ -70,6 +84,44 @@ def test_each_file_has_a_new_server_and_none_pile_up(run, account, request, comm
         Path(f"suite/{number}.test.js").write_text(code)
     output = run(*command.split(), "suite/", env={**os.environ, "WORKERS": str(workers)})
     assert "2 passed" in output and "exit" not in output
+
+
+@pytest.mark.parametrize("runner", ["jest", "vitest"])
+def test_a_project_has_its_own_root_and_options_and_shows_warnings(run, account, request, template, runner):
+    root = Path("part").resolve()
+    root.mkdir()
+    request.addfinalizer(lambda: shutil.rmtree(root))
+    shutil.copy(template, root)
+    for name in "ab":
+        (root / f"{name}.test.js").write_text(COUNTS)
+    base = "<rootDir>/" if runner == "jest" else ""
+    options = {"seed": [f"{base}template.json"], "dbPath": f"{base}db", "onlyDynamoDB": True}
+    if runner == "jest":
+        project = {"rootDir": str(root), "setupFiles": ["minidynamo/jest"], "globals": {"minidynamo": options}}
+        command = [JEST, "--runInBand", "--config", json.dumps({"projects": [project]})]
+    else:
+        (root / "vitest.config.mjs").write_text(f"""import minidynamo from "minidynamo/vitest";
+            export default {{ plugins: [minidynamo({json.dumps(options)})], test: {{ globals: true }} }};""")
+        command = [VITEST, "run", "--root", root, "--no-file-parallelism", "--no-isolate"]
+    env = {name: value for name, value in os.environ.items() if name != "AWS_ENDPOINT_URL"}
+    output = run(*command, env={**env, "SUMS": str(root / "sums")})
+    assert (root / "sums").read_text() == "12" and (root / "db").is_dir()
+    [warning] = [line for line in output.splitlines() if "minidynamo: warning: " in line]
+    assert "greet" in warning
+
+
+@pytest.mark.parametrize(
+    "program, words",
+    [
+        # Jest 27 loads the file, and does not call its function.
+        ('require("minidynamo/jest")', "jest 28"),
+        ('require("minidynamo/vitest")().config({ test: { projects: ["without-the-plugin"] } })', ""),
+    ],
+)
+def test_a_setup_without_a_server_hides_the_account(run, account, program, words):
+    show = "console.log(['ENDPOINT_URL', 'ENDPOINT_URL_DYNAMODB', 'ACCESS_KEY_ID', 'PROFILE']"
+    output = run("node", "-e", f"{program}; {show}.map((name) => process.env['AWS_' + name]).join())")
+    assert "http://127.0.0.1:1,http://127.0.0.1:1,any,\n" in output and words in output
 
 
 def test_a_wrong_setup_runs_no_test(run, account):

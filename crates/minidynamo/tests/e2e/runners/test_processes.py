@@ -32,7 +32,7 @@ def test_both_give_children_the_same_variables_and_end_without_stop(run, account
     node, python = ({name: env[name] for name in env if name.startswith(("AWS_", "TMPDIR"))} for env in printed)
     assert node == python
     assert (node["AWS_ENDPOINT_URL_DYNAMODB"], node["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"]) == ("URL", "false")
-    assert node.keys() & {"AWS_PROFILE", "AWS_SESSION_TOKEN", "TMPDIR"} == {"TMPDIR"}
+    assert node.keys() & {"AWS_PROFILE", "AWS_SESSION_TOKEN", "AWS_WEB_IDENTITY_TOKEN_FILE", "TMPDIR"} == {"TMPDIR"}
 
 
 @pytest.mark.parametrize("command", [*PROGRAMS.values(), COMMANDS["node"] + LOCAL])

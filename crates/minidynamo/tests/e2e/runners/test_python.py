@@ -38,6 +38,7 @@ def test_bad_input_gets_one_line(tmp_path):
         ({"db_path": ""}, ValueError, "db_path must"),
         ({"args": "-sharedDb"}, ValueError, "args must"),
         ({"timeout": 0}, ValueError, "timeout must"),
+        ({"only_dynamodb": "yes"}, ValueError, "only_dynamodb must"),
     ]:
         with pytest.raises(kind, match=rf"\Aminidynamo: .*{words}.*\Z"):
             minidynamo.start(**options)
@@ -66,11 +67,59 @@ def test_fresh(minidynamo_fresh, round):
 def test_other():
     assert os.environ["AWS_PROFILE"] == "work"
 """)
-    assert "3 passed" in run(*PYTEST, "-c", "pytest.ini", tmp_path)
+    assert "3 passed" in run(*PYTEST, "-c", "pytest.ini", "-o", "minidynamo_autostart=false", tmp_path)
+
+
+def test_only_dynamodb_hides_the_keys_and_warnings_fail_no_test(run, account, monkeypatch, template, tmp_path):
+    monkeypatch.delenv("AWS_ENDPOINT_URL")
+    options = ["seed = template.json", "autostart = true", "only_dynamodb = true"]
+    (tmp_path / "pytest.ini").write_text("\nminidynamo_".join(["[pytest]", *options]))
+    (tmp_path / "test_it.py").write_text("""
+import os, boto3
+db = boto3.client("dynamodb")
+def test_old_client(minidynamo_fresh):
+    db.list_tables()
+def test_new_client(minidynamo_fresh):
+    boto3.client("dynamodb").list_tables()
+    assert "AWS_ENDPOINT_URL" not in {**os.environ, **minidynamo_fresh.env}
+    assert boto3.Session().available_profiles == [] and boto3.Session().get_credentials().access_key == "any"
+def test_both(minidynamo, minidynamo_fresh):
+    db.list_tables()
+""")
+    output = run(*PYTEST, "-Werror::UserWarning", cwd=tmp_path)
+    assert "3 passed" in output and output.count("does not isolate") == 1 and "greet" in output
+    assert [name for name in ("old_client", "new_client", "both") if f"::test_{name}" in output] == ["old_client"]
+
+
+def test_a_client_from_before_the_server_cannot_call_aws(run, account, tmp_path):
+    """The proxy keeps the call on this machine, should the plugin let it pass."""
+    (tmp_path / "test_it.py").write_text("""
+import os, boto3, botocore.config
+config = botocore.config.Config(proxies={"https": os.environ["AWS_ENDPOINT_URL"]}, retries={"max_attempts": 0},
+                                ignore_configured_endpoint_urls=True)
+db = boto3.client("dynamodb", region_name="us-east-1", config=config)
+def test_it(minidynamo):
+    db.list_tables()
+""")
+    env = {name: value for name, value in os.environ.items() if name.lower() != "no_proxy"}
+    assert "tried to call DynamoDB at AWS" in run(*PYTEST, "--tb=line", cwd=tmp_path, code=1, env=env)
+
+
+def test_a_call_for_another_service_says_why_it_is_here():
+    with minidynamo.start() as server:
+        for service, call in ("s3", "list_buckets"), ("sqs", "list_queues"), ("sns", "list_topics"):
+            client = boto3.client(service, **server.config)
+            with pytest.raises(client.exceptions.ClientError, match="AWS_ENDPOINT_URL is set"):
+                getattr(client, call)()
 
 
 def test_a_bad_seed_fails_only_tests_that_use_the_plugin(run, tmp_path):
-    (tmp_path / "test_it.py").write_text("def test_with(minidynamo): pass\ndef test_without(): pass")
+    (tmp_path / "test_it.py").write_text("""
+from os import environ
+def test_with(minidynamo): pass
+def test_without():
+    assert (environ["AWS_ENDPOINT_URL"], environ["AWS_ACCESS_KEY_ID"]) == ("http://127.0.0.1:1", "any")
+""")
     command = [*PYTEST, "-o", "minidynamo_seed=absent.json"]
     output = run(*command, cwd=tmp_path, code=1)
     assert "1 passed, 1 error" in output and "absent.json" in output and "_server.py" not in output
