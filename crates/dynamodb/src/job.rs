@@ -111,7 +111,7 @@ impl Kind {
     }
 }
 
-/// A request for a new job. The fields are those of [`Job`].
+/// A request for a new job. Most fields are those of [`Job`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub struct NewJob {
@@ -127,6 +127,9 @@ pub struct NewJob {
     pub region: String,
     pub is_csv: bool,
     pub is_wide: bool,
+    /// The request is valid, but asks for something that this server lacks. The caller returns this
+    /// error unless the token is in use, because DynamoDB reports that conflict.
+    pub unsupported: Option<Error>,
 }
 
 impl NewJob {
@@ -150,13 +153,11 @@ impl NewJob {
         constraints.text(&member, "S3SseKmsKeyId", 1..=2048, str::len)?;
         let token = token(&mut constraints, &member)?;
         constraints.check()?;
-        refuse(format, "ION", "use DYNAMODB_JSON")?;
-        refuse(kind, "INCREMENTAL_EXPORT", "use FULL_EXPORT")?;
-        refuse_members(
-            request,
-            &["IncrementalExportSpecification", "FilterSpecification"],
-        )?;
-        refuse_protection(request)?;
+        let partial = ["IncrementalExportSpecification", "FilterSpecification"];
+        let supported = refuse(format, "ION", "use DYNAMODB_JSON")
+            .and(refuse(kind, "INCREMENTAL_EXPORT", "use FULL_EXPORT"))
+            .and(refuse_members(request, &partial))
+            .and(refuse_protection(request));
         Ok(Self {
             kind: Kind::Export,
             table: table.ok_or_else(|| Error::validation("Invalid TableArn"))?,
@@ -168,6 +169,7 @@ impl NewJob {
             region: region.name().to_owned(),
             is_csv: false,
             is_wide: false,
+            unsupported: supported.err(),
         })
     }
 
@@ -184,9 +186,10 @@ impl NewJob {
             constraints.choice(&member, "InputCompressionType", &["GZIP", "ZSTD", "NONE"])?;
         let token = token(&mut constraints, &member)?;
         constraints.check()?;
-        refuse(format, "ION", "use DYNAMODB_JSON or CSV")?;
-        refuse_protection(member::required(request, "S3BucketSource")?)?;
-        refuse(compression, "ZSTD", "use GZIP or NONE")?;
+        let source = member::required(request, "S3BucketSource")?;
+        let supported = refuse(format, "ION", "use DYNAMODB_JSON or CSV")
+            .and(refuse_protection(source))
+            .and(refuse(compression, "ZSTD", "use GZIP or NONE"));
         let parameters = member::required(request, PARAMETERS)?;
         let foreign = [
             "LocalSecondaryIndexes",
@@ -206,6 +209,7 @@ impl NewJob {
             region: String::new(),
             is_csv: Csv::parse(request)?.is_some(),
             is_wide: true,
+            unsupported: supported.err(),
         })
     }
 }

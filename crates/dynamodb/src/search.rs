@@ -145,7 +145,7 @@ impl SearchVectors {
                     others: ItemJson(others),
                     vector: vector.into_iter().collect(),
                 },
-                score: search.distance.score(hit.cost),
+                score: search.distance.score(hit.cost).into(),
             }
         });
         to_json(&Response {
@@ -157,12 +157,14 @@ impl SearchVectors {
     }
 }
 
-/// The vector of the request, and what is returned. It does not depend on a replica's cache.
+/// The vector of the request, the vector of each result, and what is returned. DynamoDB also counts
+/// the vectors that a search examines. Here their number depends on a replica's cache.
 fn capacity_bytes(search: &Search, hits: &[Hit]) -> u64 {
     let items = hits
         .iter()
         .map(|hit| EncodedItem::from_bytes(hit.item.clone()).size());
-    ((search.vector.len() + items.sum::<usize>()) as u64).max(LEAST_CAPACITY_BYTES)
+    let vectors = search.vector.len() * (1 + hits.len());
+    ((vectors + items.sum::<usize>()) as u64).max(LEAST_CAPACITY_BYTES)
 }
 
 fn packed(numbers: &[Json<'_>]) -> Result<Bytes, Error> {
@@ -214,7 +216,8 @@ struct Capacity {
 #[serde(rename_all = "PascalCase")]
 struct SearchResult<'a> {
     item: Item<'a>,
-    score: f32,
+    /// DynamoDB widens its `f32`, so 0.1 arrives as 0.10000000149011612.
+    score: f64,
 }
 
 #[derive(Serialize)]

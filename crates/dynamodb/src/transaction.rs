@@ -185,8 +185,11 @@ impl TransactGetItems {
             let bytes = item.as_ref().map_or(0, EncodedItem::size);
             (&read.table, capacity::read(bytes, Consistency::Strong))
         });
-        let responses = reads().map(|(read, item)| ItemResponse {
-            item: item.as_ref().map(|item| read.project(item)),
+        let responses = reads().map(|(read, item)| {
+            let item = item.as_ref().map(|item| read.project(item));
+            // Unlike `GetItem`, DynamoDB leaves out an item of which the projection selects nothing.
+            let item = item.filter(|item| !item.0.is_empty());
+            ItemResponse { item }
         });
         to_json(&Response {
             responses: Some(responses.collect()),

@@ -103,7 +103,8 @@ fn what_is_not_supported_is_named() {
             "LocalSecondaryIndexes",
         ),
     ] {
-        let error = parse(kind, &json!({ member: value })).unwrap_err();
+        let parsed = parse(kind, &json!({ member: value }));
+        let error = parsed.map_or_else(Some, |new| new.unsupported).unwrap();
         assert!(
             error.message.contains(&format!("not support {named}")),
             "{error}"

@@ -241,6 +241,24 @@ fn a_projected_vector_is_a_list_again() {
 }
 
 #[test]
+fn scores_are_widened_and_each_result_costs_its_vector() {
+    let members = json!({"ReturnConsumedCapacity": "TOTAL"});
+    let mut search = plan(&members).unwrap();
+    search.vector = vectors::pack(&[1.0; 128]).into();
+    let item = EncodedItem::of_binary(&[("b", b"a")]).into_bytes();
+    let hits = [(); 25].map(|()| Hit {
+        cost: 0.1,
+        item: item.clone(),
+    });
+    for (count, bytes) in [(0, 1024), (1, 2 * 512 + 2), (25, 26 * 512 + 50)] {
+        let response = parse(&members).unwrap().response(&search, &hits[..count]);
+        let text = String::from_utf8(response).unwrap();
+        assert_eq!(text.matches(":0.10000000149011612}").count(), count);
+        assert!(text.contains(&format!("Bytes\":{bytes}.0}}")), "{text}");
+    }
+}
+
+#[test]
 fn pages_of_a_vector_index_are_refused() {
     let request = br#"{"TableName":"abc","IndexName":"new","KeyConditions":{"h":
         {"ComparisonOperator":"EQ","AttributeValueList":[{"S":"a"}]}}}"#;

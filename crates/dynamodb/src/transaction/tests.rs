@@ -141,7 +141,7 @@ fn reads() {
     let response = transaction.response(&[found("a"), None, found("c")]);
     let response: Value = serde_json::from_slice(&response).unwrap();
     let expected = json!({
-        "Responses": [{"Item": key("a")}, {}, {"Item": {}}],
+        "Responses": [{"Item": key("a")}, {}, {}],
         "ConsumedCapacity": [{
             "TableName": "abc",
             "CapacityUnits": 6.0,

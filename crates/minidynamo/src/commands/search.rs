@@ -110,10 +110,19 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let others = elements(&answer["SearchResults"]).iter().filter(is_other);
     let hits: Vec<_> = others.take(args.limit).collect();
     if context.json() {
-        let lines: Vec<_> = hits.iter().map(ToString::to_string).collect();
+        let lines: Vec<_> = hits.iter().copied().map(json_line).collect();
         return output::print(&lines.join("\n"));
     }
     print_table(&hits, table.into_key_names(), args.wide)
+}
+
+/// A score is a widened `f32`. Narrowing it again undoes the JSON parser's error in the last digit.
+fn json_line(hit: &Value) -> String {
+    let mut hit = hit.clone();
+    if let Some(score) = hit["Score"].as_f64() {
+        hit["Score"] = f64::from(score as f32).into();
+    }
+    hit.to_string()
 }
 
 fn elements(list: &Value) -> &[Value] {

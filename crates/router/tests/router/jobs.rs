@@ -329,6 +329,12 @@ async fn a_token_repeats_its_job_and_an_unknown_bucket_gives_no_table() {
     request["S3BucketSource"]["S3Bucket"] = "unknown".into();
     site.refuses("ImportTable", request.clone(), "ClientToken")
         .await;
+    let mut ion = request.clone();
+    ion["InputFormat"] = "ION".into();
+    site.refuses("ImportTable", ion.clone(), "ClientToken")
+        .await;
+    ion["ClientToken"] = "two".into();
+    site.refuses("ImportTable", ion, "not support ION").await;
     request["ClientToken"] = "two".into();
     let job = site.run("ImportTable", request).await;
     assert_eq!(job["FailureCode"], "S3NoSuchBucket");

@@ -60,6 +60,11 @@ impl Service {
         let admin = self
             .database
             .admin(call, Some(&new.table), Right::Operator)?;
+        if let Some(unsupported) = new.unsupported.take() {
+            // No job has such parameters, so a known token was used with others.
+            let known = record::repeated(admin, &record::all(admin).await?, &new);
+            return Err(known.map_or(unsupported, |_| new.kind.conflict()).into());
+        }
         let level = match new.kind {
             Kind::Import => protocol::import_level(request)?.max(Level::BACKUPS),
             Kind::Export => Level::BACKUPS,
