@@ -21,7 +21,7 @@ SALES = "shop-sales"
 
 streams = boto3.client(
     "dynamodbstreams",
-    endpoint_url=os.environ.get("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", endpoint),
+    endpoint_url=os.environ.get("AWS_ENDPOINT_URL_DYNAMODB_STREAMS") or endpoint,
     config=config,
 )
 

@@ -4,8 +4,8 @@
 //     node examples/shop.mjs --orders 50  # places 50 orders, then checks that nothing is lost
 //
 // Needs Node.js 18 or newer, and `npm install @aws-sdk/client-dynamodb @aws-sdk/lib-dynamodb`.
-// docs/dynamodb.md shows the environment variables that name the server. Without them, the shop
-// opens in AWS.
+// docs/dynamodb.md shows the environment variables that name the server. Without an endpoint, the
+// shop uses http://127.0.0.1:8000.
 
 import { randomUUID } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
@@ -24,9 +24,11 @@ const STOCK = "shop-stock";
 const BY_ARTICLE = "by-article";
 const DAY = 24 * 3600;
 
+const endpoint =
+  process.env.AWS_ENDPOINT_URL_DYNAMODB || process.env.AWS_ENDPOINT_URL || "http://127.0.0.1:8000";
 // By default, the SDK gives up within a second. Twelve attempts take about half a minute, which is
 // enough for the restart of a server.
-const client = new DynamoDBClient({ maxAttempts: 12 });
+const client = new DynamoDBClient({ endpoint, maxAttempts: 12 });
 // This client takes and returns JavaScript's types: "tea" instead of { S: "tea" }.
 const db = DynamoDBDocumentClient.from(client);
 

@@ -5,7 +5,7 @@
     python3 examples/shop.py --orders 50  # places 50 orders, then checks that nothing is lost
 
 Needs boto3, in Debian the package python3-boto3. docs/dynamodb.md shows the environment variables
-that name the server. Without them, the shop opens in AWS.
+that name the server. Without an endpoint, the shop uses http://127.0.0.1:8000.
 """
 
 import argparse
@@ -25,7 +25,7 @@ BY_ARTICLE = "by-article"
 DAY = 24 * 3600
 
 # boto3 reads this variable by itself only since version 1.28.
-endpoint = os.environ.get("AWS_ENDPOINT_URL_DYNAMODB")
+endpoint = os.environ.get("AWS_ENDPOINT_URL_DYNAMODB") or os.environ.get("AWS_ENDPOINT_URL") or "http://127.0.0.1:8000"
 # By default, new versions of boto3 give up within a second. Twelve attempts take half a minute or
 # more, which is enough for the restart of a server.
 config = Config(retries={"total_max_attempts": 12})
