@@ -55,7 +55,8 @@ impl Cli {
             let flags = arguments.split_off(2).into_iter();
             arguments.extend(flags.map(config::local::with_two_dashes));
         }
-        Self::from_arg_matches(&Self::definition().try_get_matches_from(arguments)?)
+        let matches = Self::definition().try_get_matches_from(arguments);
+        Self::from_arg_matches(&matches.map_err(usage::with_fitting_suggestions)?)
     }
 
     /// Every command accepts the client options, so that they can also precede the command. The
@@ -115,6 +116,8 @@ pub enum Command {
     Key(commands::key::Args),
     /// Create a table and wait until it is available
     CreateTable(commands::create_table::Args),
+    /// Change a table's stream, TTL, protection, indexes or tags
+    UpdateTable(commands::update_table::Args),
     /// Delete a table with all its data
     DeleteTable(commands::delete_table::Args),
     /// List all tables

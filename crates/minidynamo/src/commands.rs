@@ -38,6 +38,7 @@ pub mod transact_put;
 pub mod transact_write;
 pub mod transaction;
 pub mod trigger;
+pub mod update_table;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;

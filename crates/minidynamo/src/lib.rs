@@ -84,6 +84,9 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::CreateTable(args) => Context::run(&cli.client, async |context| {
             commands::create_table::run(&args, &context).await
         }),
+        Command::UpdateTable(args) => Context::run(&cli.client, async |context| {
+            commands::update_table::run(&args, &context).await
+        }),
         Command::DeleteTable(args) => Context::run(&cli.client, async |context| {
             commands::delete_table::run(&args, &context).await
         }),

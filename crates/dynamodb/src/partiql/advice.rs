@@ -59,16 +59,52 @@ pub fn for_quotes(statement: &str) -> Option<String> {
     ))
 }
 
+/// Explains the name of a table or an index that needs double quotes, such as `orders-dev`, if the
+/// error blames a character of it.
+pub fn for_unquoted_name(statement: &str, start: usize) -> Option<String> {
+    let is_letter = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
+    let (blamed, _) = statement
+        .char_indices()
+        .nth(start)
+        .filter(|it| is_letter(it.1))?;
+    let before = statement.get(..blamed)?.trim_end_matches(is_letter);
+    let name = statement
+        .get(before.len()..)?
+        .split(|it| !is_letter(it))
+        .next()?;
+    if !name.contains(['-', '.']) && !name.starts_with(|it: char| it.is_ascii_digit()) {
+        return None;
+    }
+    let quoted = match (token::split(before).ok()?.as_slice(), name.split_once('.')) {
+        ([.., Token::Word(word), Token::Name(table)], Some(("", index)))
+            if precedes_table(word) =>
+        {
+            format!(r#""{table}"."{index}""#)
+        }
+        ([.., Token::Word(word)], parts) if precedes_table(word) => match parts {
+            Some((table, index)) if !table.is_empty() && !index.contains('.') => {
+                format!(r#""{name}", or "{table}"."{index}" for an index"#)
+            }
+            _ => format!(r#""{name}""#),
+        },
+        _ => return None,
+    };
+    Some(format!("write the name in double quotes: {quoted}"))
+}
+
+fn precedes_table(word: &str) -> bool {
+    ["FROM", "INTO", "UPDATE"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(word))
+}
+
 /// The name of the table in a statement that the grammar allows.
 pub fn table(statement: &str) -> Option<&str> {
-    let precedes = |word: &str| {
-        ["FROM", "INTO", "UPDATE"]
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(word))
-    };
     let tokens = token::split(statement).ok()?;
     tokens.windows(2).find_map(|pair| match *pair {
-        [Token::Word(word), Token::Word(name) | Token::Name(name)] if precedes(word) => Some(name),
+        [Token::Word(word), Token::Word(name) | Token::Name(name)] if precedes_table(word) => {
+            Some(name)
+        }
         _ => None,
     })
 }
@@ -108,6 +144,31 @@ mod tests {
                 expected,
                 "{statement}"
             );
+        }
+    }
+
+    #[test]
+    fn a_name_that_needs_quotes_is_shown_with_them() {
+        for (statement, expected) in [
+            ("select * from orders-dev;", Some(r#""orders-dev""#)),
+            ("insert into a-b value {'a': 1}", Some(r#""a-b""#)),
+            ("update group-1 set a = 1", Some(r#""group-1""#)),
+            ("delete from 2024_x where a = 1", Some(r#""2024_x""#)),
+            ("select * from my.own.shop", Some(r#""my.own.shop""#)),
+            (r#"select * from "shop".a-b"#, Some(r#""shop"."a-b""#)),
+            (
+                "select * from shop.a-b",
+                Some(r#""shop.a-b", or "shop"."a-b" for an index"#),
+            ),
+            ("select * from shop.abc limit 5", None),
+            ("select * from shop where a = = b-c", None),
+            ("select * from order", None),
+        ] {
+            let request = serde_json::json!({ "Statement": statement }).to_string();
+            let place = error_place(&Json::parse(request.as_bytes()).unwrap()).unwrap();
+            let advice = for_unquoted_name(statement, place.start);
+            let quoted = advice.as_ref().map(|it| it.split_once(": ").unwrap().1);
+            assert_eq!(quoted, expected, "{statement}");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::Cli;
 use crate::config::local;
@@ -10,7 +10,7 @@ use crate::failure::Failure;
 
 /// Like [`report`], but recognises the flags of DynamoDB Local among the arguments.
 pub(crate) fn report_for(error: &clap::Error, arguments: &[OsString]) -> Result<(), Failure> {
-    match meant_for_local(error, arguments).or_else(|| other_name(error)) {
+    match meant_for_local(error, arguments).or_else(|| other_name(error, arguments)) {
         Some(advice) => Err(Failure::usage(advice)),
         None => report(error),
     }
@@ -41,13 +41,46 @@ pub fn report(error: &clap::Error) -> Result<(), Failure> {
     }
 }
 
+/// The parser also suggests hidden commands, and names the most similar one last.
+pub(super) fn with_fitting_suggestions(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
+        let cli = Cli::definition();
+        names.retain(|name| {
+            !cli.find_subcommand(name)
+                .is_some_and(clap::Command::is_hide_set)
+        });
+        names.reverse();
+        if !names.is_empty() {
+            error.insert(
+                ContextKind::SuggestedSubcommand,
+                ContextValue::Strings(names),
+            );
+        }
+    }
+    error
+}
+
 /// The advice for a command of other tools. The parser would only suggest similar spellings.
-fn other_name(error: &clap::Error) -> Option<String> {
+fn other_name(error: &clap::Error, arguments: &[OsString]) -> Option<String> {
     let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let cli = Cli::definition();
+    let mut before = arguments
+        .iter()
+        .skip(1)
+        .take_while(|word| word.to_str() != Some(typed.as_str()));
+    // In `backup ls`, the user looks for a command of `backup`.
+    if before.any(|word| cli.find_subcommand(word).is_some()) {
+        return None;
+    }
     let ours = match typed.to_ascii_lowercase().as_str() {
         "query" | "select" | "partiql" | "shell" | "execute-statement" | "update-item" => "sql",
         "batch-write-item" => "import",
         "dump" => "export",
+        "ls" | "list" | "tables" => "list-tables",
+        "alter-table" | "update-time-to-live" | "tag-resource" | "untag-resource" => "update-table",
+        "put-item" => "put",
+        "get-item" => "get",
+        "delete-item" => "delete",
         _ => return None,
     };
     Some(format!(
@@ -114,6 +147,14 @@ mod tests {
     }
 
     #[test]
+    fn hidden_commands_are_not_suggested() {
+        for line in ["minidynamo lis", "minidynamo keep-quarantine"] {
+            let message = failure(line).message;
+            assert!(!message.contains("-quarantined"), "{message}");
+        }
+    }
+
+    #[test]
     fn mistakes_are_told_in_one_line_with_exit_code_2() {
         for (arguments, said) in [
             (
@@ -130,7 +171,7 @@ mod tests {
             ),
             (
                 "minidynamo sett",
-                "unrecognized subcommand 'sett'. Some similar subcommands exist: 'get', 'status'. See --help",
+                "unrecognized subcommand 'sett'. Some similar subcommands exist: 'status', 'get'. See --help",
             ),
             (
                 "minidynamo get people ada --colour",
@@ -173,6 +214,10 @@ mod tests {
                 "use `minidynamo local`",
             ),
             ("minidynamo query people", "'query'. Use `minidynamo sql`"),
+            ("minidynamo ls", "'ls'. Use `minidynamo list-tables`"),
+            ("minidynamo backup ls", "subcommand exists: 'list'"),
+            ("minidynamo delete-item", "Use `minidynamo delete`"),
+            ("minidynamo updat-table", ": 'update-table', "),
             ("minidynamo local -DbPath=data", "unexpected argument"),
             ("minidynamo local -port 80000", "65535"),
             (

@@ -83,7 +83,7 @@ async fn create(args: &Args, context: &Context) -> Result<TableDescription, clie
     context.client.create_table_with(message).await
 }
 
-fn key_attribute(text: &str) -> Result<KeyAttribute, String> {
+pub(super) fn key_attribute(text: &str) -> Result<KeyAttribute, String> {
     match text.rsplit_once(':') {
         Some((name, kind @ ("S" | "N" | "B"))) if !name.is_empty() => Ok(KeyAttribute {
             name: name.to_owned(),

@@ -1,5 +1,7 @@
 //! `delete-table NAME [--yes]`
 
+use client::Reason;
+
 use super::Context;
 use super::confirm::confirm;
 use crate::failure::Failure;
@@ -20,7 +22,17 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     if !args.yes && !confirm(&format!("Delete table {} with all its data?", args.name))? {
         return Err(Failure::new("not confirmed: nothing was deleted"));
     }
-    context.client.delete_table(&args.name).await?;
+    if let Err(error) = context.client.delete_table(&args.name).await {
+        let mut failure = Failure::from(error);
+        // The router's text advises to create the table.
+        if failure.reason == Reason::TableNotFound.as_str() {
+            failure.message = format!(
+                "{}: there is no table {}: check the name with `minidynamo list-tables`",
+                failure.reason, args.name
+            );
+        }
+        return Err(failure);
+    }
     if context.json() {
         output::print(&output::json::table_deleted(&args.name))?;
     }

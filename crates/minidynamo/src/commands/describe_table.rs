@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use api::v1::TableDescription;
+use client::Client;
 use serde_json::{Value, json};
 
 use super::attributes::run as execute;
@@ -67,8 +68,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The responses to `DescribeTable` and `DescribeTimeToLive` in one. `None` for text in a pipe,
-/// because scripts take its last lines for shards.
+/// `None` for text in a pipe, because scripts take its last lines for shards.
 async fn definition(args: &Args, context: &Context) -> Result<Option<Value>, Failure> {
     let timeout = if args.definition {
         context.data_timeout
@@ -78,15 +78,18 @@ async fn definition(args: &Args, context: &Context) -> Result<Option<Value>, Fai
         return Ok(None);
     };
     let client = context.client.with_timeout(timeout);
-    let request = json!({ "TableName": args.name });
+    read_definition(&client, &args.name).await.map(Some)
+}
+
+/// The responses to `DescribeTable` and `DescribeTimeToLive` in one.
+pub(super) async fn read_definition(client: &Client, name: &str) -> Result<Value, Failure> {
+    let request = json!({ "TableName": name });
     let (table, expiry) = tokio::try_join!(
-        execute(&client, "DescribeTable", &request),
-        execute(&client, "DescribeTimeToLive", &request),
+        execute(client, "DescribeTable", &request),
+        execute(client, "DescribeTimeToLive", &request),
     )?;
     let expiry = &expiry["TimeToLiveDescription"];
-    Ok(Some(
-        json!({ "Table": table["Table"], "TimeToLiveDescription": expiry }),
-    ))
+    Ok(json!({ "Table": table["Table"], "TimeToLiveDescription": expiry }))
 }
 
 fn verified(table: &TableDescription) -> Result<(), Failure> {

@@ -1,5 +1,7 @@
 //! `put TABLE KEY VALUE [--if-absent | --if-present | --if-version N]`, `put TABLE --item JSON`
 
+mod item;
+
 use std::ffi::OsString;
 use std::io::Read;
 use std::time::{Duration, SystemTime};
@@ -8,7 +10,7 @@ use bytes::Bytes;
 use model::limits::MAX_VALUE_BYTES;
 use serde_json::json;
 
-use super::attributes::{ItemTable, parse, run as execute};
+use super::attributes::{ItemTable, run as execute};
 use super::condition::PutCondition;
 use super::{Context, bytes_of};
 use crate::duration;
@@ -22,6 +24,7 @@ Examples:
   minidynamo put people ada 'Ada Lovelace' --if-absent
   minidynamo put people ada 'Countess' --if-version 7
   minidynamo put sessions 4711 ada --ttl 10m
+  minidynamo put orders --item '{\"customer\":\"ada\",\"total\":5}'
   minidynamo put orders --item '{\"customer\":{\"S\":\"ada\"},\"total\":{\"N\":\"5\"}}'
 
 If the condition does not hold, nothing is written and the exit code is 4. `minidynamo --output json get` \
@@ -38,7 +41,7 @@ pub struct Args {
     /// Value, up to 400 KiB. `-` reads it from standard input
     #[arg(allow_negative_numbers = true, required_unless_present = "item")]
     pub value: Option<OsString>,
-    /// The whole item in DynamoDB's JSON, for a table whose items have attributes
+    /// The whole item in plain JSON or in DynamoDB's JSON, for a table whose items have attributes
     #[arg(long, value_name = "JSON", conflicts_with_all = ["key", "value", "PutCondition"])]
     pub item: Option<String>,
     /// Delete the item after this time, for example 10m or 48h. It can be read for at least five
@@ -52,8 +55,8 @@ pub struct Args {
 /// Writes the item. Text output is empty. JSON output has the new version, or the item if it has
 /// attributes.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    if let Some(item) = &args.item {
-        let item = parse(item, "an item")?;
+    if let Some(text) = &args.item {
+        let item = item::parse(text)?;
         let request = json!({ "TableName": args.table, "Item": item });
         execute(&context.client, "PutItem", &request).await?;
         if context.json() {

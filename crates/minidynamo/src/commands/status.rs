@@ -1,8 +1,16 @@
 //! `status [--check]`
 
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
+
+use api::v1::StatusResponse;
+
 use super::{Columns, Context};
 use crate::failure::Failure;
 use crate::output;
+
+/// An operator who looks at a broken cluster must not wait long for the list of its tables.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default, clap::Args)]
 pub struct Args {
@@ -21,7 +29,8 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     output::print(&if context.json() {
         output::json::status(&status)
     } else {
-        output::status::cluster(&status, args.columns.wide)
+        let internal = internal_tables(&status, context).await;
+        output::status::cluster_with(&status, internal, args.columns.wide)
     })?;
     match status.problems.len() {
         many @ 1.. if args.check => Err(Failure::new(format!(
@@ -33,4 +42,21 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         }
         _ => Ok(()),
     }
+}
+
+/// The number of tables that `list-tables` leaves out. Only a terminal gets them counted apart,
+/// because only there `list-tables` hides them.
+async fn internal_tables(status: &StatusResponse, context: &Context) -> u32 {
+    if !io::stdout().is_terminal() || !status.outdated.is_empty() {
+        return 0;
+    }
+    let client = context.client.with_timeout(LIST_TIMEOUT);
+    let tables = client.list_tables().await.unwrap_or_default().tables;
+    if tables.len() != status.tables as usize {
+        return 0;
+    }
+    tables
+        .iter()
+        .filter(|it| output::list::is_hidden(it))
+        .count() as u32
 }

@@ -1,11 +1,14 @@
 //! `top`
 
+mod keyboard;
+
 use std::io::{IsTerminal as _, stdout};
 use std::time::Duration;
 
 use api::v1::TopResponse;
 use tonic::Code;
 
+use self::keyboard::Keyboard;
 use super::{Columns, Context};
 use crate::failure::Failure;
 use crate::{duration, number, output};
@@ -13,6 +16,7 @@ use crate::{duration, number, output};
 const DEFAULT_ROWS: u32 = 10;
 
 #[derive(Debug, clap::Args)]
+#[command(after_help = "In a terminal, q or Ctrl-C ends the command.")]
 pub struct Args {
     /// Rows in each list, up to 100 [default: 10, or what fits the terminal]
     #[arg(long, value_name = "N", value_parser = number::within::<u32>(1..=100))]
@@ -28,7 +32,7 @@ pub struct Args {
     pub columns: Columns,
 }
 
-/// Prints what causes the cluster's load. In a terminal it does so until it is interrupted.
+/// Prints what causes the cluster's load. In a terminal it does so until the user presses `q`.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let top = ask(args, context).await?;
     if context.json() {
@@ -38,7 +42,17 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     if args.once || is_dumb || !stdout().is_terminal() {
         return output::print(&output::top::lists(&top, usize::MAX, args.columns.wide));
     }
-    let mut answer = Ok(top);
+    let mut keyboard = Keyboard::new()?;
+    tokio::select! {
+        biased;
+        ended = keyboard.until_quit() => ended,
+        failed = refresh(args, context, top) => failed,
+    }
+}
+
+/// Updates the screen for as long as it can be written.
+async fn refresh(args: &Args, context: &Context, first: TopResponse) -> Result<(), Failure> {
+    let mut answer = Ok(first);
     loop {
         output::replace_screen(&match &answer {
             Ok(top) => screen(args, top),

@@ -13,6 +13,11 @@ use super::units;
 /// A headline, one line for each kind of problem, the transaction counters, tables of processes,
 /// and the reasons for the problems. `wide` shows everything.
 pub fn cluster(status: &StatusResponse, wide: bool) -> String {
+    cluster_with(status, 0, wide)
+}
+
+/// The same, if `internal` of the tables serve an index or an export.
+pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -> String {
     let health = match (status.shards, status.problems.len()) {
         (0, _) => ", no shard yet",
         (_, 0) => ", every shard can serve",
@@ -22,7 +27,7 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
         "{}cluster {}: {}, {}{health}\n",
         super::outdated(&status.outdated),
         status.cluster_id,
-        tables(status),
+        tables(status, internal),
         units::count(status.shards, "shard"),
     );
     let mut parts = vec![headline + &troubles(status)];
@@ -112,8 +117,11 @@ fn troubles(status: &StatusResponse) -> String {
 }
 
 /// The number of tables. Those that are being created or deleted are also counted by state.
-fn tables(status: &StatusResponse) -> String {
-    let tables = units::count(status.tables, "table");
+fn tables(status: &StatusResponse, internal: u32) -> String {
+    let mut tables = units::count(status.tables.saturating_sub(internal), "table");
+    if internal > 0 {
+        tables = format!("{tables} and {}", units::count(internal, "internal table"));
+    }
     match (status.creating_tables, status.deleting_tables) {
         (0, 0) => tables,
         (creating, 0) => format!("{tables} ({creating} creating)"),

@@ -44,8 +44,10 @@ impl Mistake {
                 .map(|name| format!("table `{name}` was not found: see `minidynamo list-tables`")),
             Some(Reason::InvalidRequest | Reason::ConditionFailed) => place
                 .as_ref()
-                .and_then(|place| advice::for_error(statement, place.start))
-                .map(str::to_owned)
+                .and_then(|place| {
+                    advice::for_unquoted_name(statement, place.start)
+                        .or_else(|| advice::for_error(statement, place.start).map(str::to_owned))
+                })
                 .or_else(|| advice::for_quotes(statement)),
             _ => None,
         };

@@ -12,6 +12,7 @@ import re
 import select
 import shlex
 import shutil
+import signal
 import socket
 import struct
 import subprocess
@@ -112,7 +113,15 @@ def tables() -> None:
     shown("--router http://localhost:8000 describe-table shop", 0, "PK:S, sort key SK:S", "GSI1", "NEW_IMAGE", "until")
     check('"KeySchema"' in piped(f"{LOCAL} describe-table shop --output json").stdout, "JSON has the definition")
     check(len(piped(f"{LOCAL} describe-table shop").stdout.splitlines()) == 4, "a pipe gets only the shards")
+    shown("status", 0, ": 1 table and 1 internal table, ")
+    check(": 2 tables, " in piped(f"{LOCAL} status").stdout, "a pipe counts the tables that it gets listed")
     shown("query shop", 2, "`minidynamo sql`")
+    check("create" not in shown("delete-table nope --yes", 7, "list-tables"), "no advice to create it")
+    with open("items.json", "w") as file:
+        file.write("{}")
+    shown("import items.json", 2, "./items.json")
+    said = subprocess.run([BINARY, *LOCAL.split(), "import", "items.json"], input=b"", capture_output=True).stderr
+    check(b"./items.json" in said, "a script is told how to name a file too")
     process, terminal = start("import shop")
     check("Ctrl-D" in read(terminal, "Ctrl-D.*\n"), "import says that it waits")
     process.kill()
@@ -131,6 +140,7 @@ def statements() -> None:
     shown("sql 'show tables'", 2, "list-tables")
     shown("""sql 'select * from shop where PK = "ODD"'""", 0, "0 items", "'ODD'")
     shown("sql 'select * from shpo'", 7, "`shpo`")
+    shown("sql 'select * from shop-dev'", 2, 'double quotes: "shop-dev"')
     process, terminal = start("sql")
     read(terminal, "sql> ")
     one = "select note from shop where PK = 'EVEN' and SK = 'ORDER#2';"
@@ -140,6 +150,22 @@ def statements() -> None:
     os.write(terminal, b"exit\r")
     read(terminal)
     check(process.wait() == 0, "the prompt ends")
+
+
+def top() -> None:
+    for ending, code in [(None, 0), (signal.SIGINT, 130), (signal.SIGTERM, 143)]:
+        process, terminal = start(f"{LOCAL} top")
+        read(terminal, "\n")
+        check(not termios.tcgetattr(terminal)[3] & termios.ICANON, "top reads single keys")
+        if ending:
+            process.send_signal(ending)
+        else:
+            os.write(terminal, b"xq")
+        read(terminal)
+        check(process.wait() == code, f"top ends with {code}")
+        usual = termios.ICANON | termios.ECHO
+        check(termios.tcgetattr(terminal)[3] & usual == usual, f"top restores the terminal, with {code}")
+        os.close(terminal)
 
 
 def other_clusters() -> None:
@@ -167,6 +193,7 @@ def main() -> None:
             fill()
             tables()
             statements()
+            top()
             other_clusters()
         with server("dev --nodes 1 --listen 127.0.0.1:7401 --dynamodb-listen 127.0.0.1:8000"):
             shown("list-tables", 5, ":7400")

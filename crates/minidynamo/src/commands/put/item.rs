@@ -1,0 +1,75 @@
+//! The argument of `--item`, with or without types. The rule is that of `import`.
+
+use std::collections::BTreeMap;
+
+use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
+
+use crate::failure::Failure;
+
+/// Returns the item in DynamoDB's JSON. A key attribute without a type is no object. So an item has
+/// types if all its attributes are objects.
+pub(super) fn parse(text: &str) -> Result<Value, Failure> {
+    let invalid = |error: serde_json::Error| {
+        Failure::usage(format!(
+            r#"--item is no JSON object ({error}): write it like {{"id":"ada"}} or {{"id":{{"S":"ada"}}}}"#
+        ))
+    };
+    // This also limits the depth.
+    let item: Map<String, Value> = serde_json::from_str(text).map_err(invalid)?;
+    if item.values().all(Value::is_object) {
+        return Ok(item.into());
+    }
+    members_with_types(text).map_err(invalid)
+}
+
+fn members_with_types(object: &str) -> serde_json::Result<Value> {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(object)?;
+    let typed = |(name, value)| with_type(value).map(|value| (name, value));
+    let members: serde_json::Result<Map<_, _>> = members.into_iter().map(typed).collect();
+    members.map(Value::Object)
+}
+
+/// It works on the text, so that a number keeps all its digits.
+fn with_type(value: &RawValue) -> serde_json::Result<Value> {
+    let text = value.get();
+    Ok(match text.as_bytes() {
+        [b'"', ..] => json!({ "S": serde_json::from_str::<String>(text)? }),
+        [b'{', ..] => json!({ "M": members_with_types(text)? }),
+        [b'[', ..] => {
+            let elements: Vec<&RawValue> = serde_json::from_str(text)?;
+            let elements: Result<Vec<_>, _> = elements.into_iter().map(with_type).collect();
+            json!({ "L": elements? })
+        }
+        b"true" | b"false" => json!({ "BOOL": text == "true" }),
+        b"null" => json!({ "NULL": true }),
+        _ => json!({ "N": text }),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_json_gets_types_and_numbers_keep_their_digits() {
+        let text = r#" {"id": "a\n", "n": 1234567890123456789012.50, "m": {"S": "x"},
+            "l": [ true, null, -1e3, [] ]} "#;
+        let expected = json!({
+            "id": {"S": "a\n"},
+            "n": {"N": "1234567890123456789012.50"},
+            "m": {"M": {"S": {"S": "x"}}},
+            "l": {"L": [{"BOOL": true}, {"NULL": true}, {"N": "-1e3"}, {"L": []}]},
+        });
+        assert_eq!(parse(text).unwrap(), expected);
+        assert_eq!(parse(&expected.to_string()).unwrap(), expected);
+    }
+
+    #[test]
+    fn an_item_is_one_object_of_limited_depth() {
+        let deep = format!(r#"{{"a":{}{}}}"#, "[".repeat(50_000), "]".repeat(50_000));
+        for text in ["", "1", "[]", "{", "{id:1}", "{} {}", &deep] {
+            assert_eq!(parse(text).unwrap_err().exit, 2);
+        }
+    }
+}
