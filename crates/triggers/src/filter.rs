@@ -1,10 +1,13 @@
 //! Filters: patterns in the shape of a record, which choose the records that a function gets.
 //!
 //! All fields of a pattern must match, and a list gives alternatives. Where the record has a list,
-//! one matching element is enough.
+//! one matching element is enough. A dot in a name means nesting, in patterns and in records.
 
+mod dots;
 mod operator;
+mod parse;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -19,25 +22,34 @@ const MAX_STEPS: usize = 1_000_000;
 /// The filters of a trigger. They are stored as the texts of their patterns.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<String>", into = "Vec<String>")]
-pub struct Filters(Arc<(Vec<String>, Vec<Pattern>)>);
+pub struct Filters(Arc<Parsed>);
+
+#[derive(Debug, Default)]
+struct Parsed {
+    texts: Vec<String>,
+    patterns: Vec<Pattern>,
+    /// The names of all fields in the patterns, split at their dots.
+    names: BTreeSet<String>,
+}
 
 impl Filters {
     /// The patterns, as the client wrote them.
     pub fn patterns(&self) -> &[String] {
-        &self.0.0
+        &self.0.texts
     }
 
     /// Whether the function gets this record. A record that is too costly to judge passes, because
     /// a skipped record is lost for good.
     pub fn pass(&self, json: &[u8]) -> bool {
-        let patterns = &self.0.1;
+        let patterns = &self.0.patterns;
         if patterns.is_empty() {
             return true;
         }
-        let Ok(record) = serde_json::from_slice::<Value>(json) else {
+        let Ok(mut record) = serde_json::from_slice::<Value>(json) else {
             return true;
         };
         let mut budget = Budget(MAX_STEPS);
+        dots::nest(&mut record, 0, &self.0.names, &mut budget);
         patterns
             .iter()
             .any(|it| it.matches(Some(&record), &mut budget))
@@ -57,11 +69,22 @@ impl TryFrom<Vec<String>> for Filters {
     type Error = Error;
 
     fn try_from(texts: Vec<String>) -> Result<Self, Error> {
-        let parse = |text: &String| Pattern::of_object(&serde_json::from_str(text).ok()?);
-        let patterns: Option<_> = texts.iter().map(parse).collect();
-        let patterns =
-            patterns.ok_or_else(|| Error::invalid("Invalid filter pattern definition."))?;
-        Ok(Self(Arc::new((texts, patterns))))
+        let (mut patterns, mut names) = (Vec::new(), BTreeSet::new());
+        for (text, number) in texts.iter().zip(1..) {
+            patterns.push(parse::pattern(text, &mut names).map_err(|flaw| {
+                let pattern = match texts.len() {
+                    1 => "The pattern".to_owned(),
+                    _ => format!("Pattern {number}"),
+                };
+                let flaw = flaw.describe(&pattern);
+                Error::invalid(format!("Invalid filter pattern definition. {flaw}"))
+            })?);
+        }
+        Ok(Self(Arc::new(Parsed {
+            texts,
+            patterns,
+            names,
+        })))
     }
 }
 
@@ -92,25 +115,6 @@ enum Pattern {
 }
 
 impl Pattern {
-    fn of_object(object: &Value) -> Option<Self> {
-        let fields = object.as_object()?.iter().map(|(name, value)| {
-            let inner = match value {
-                _ if name == "$or" => return each(value, Self::of_object).map(Self::Any),
-                Value::Object(fields) if !fields.is_empty() => Self::of_object(value)?,
-                _ => Self::Any(each(value, Self::of_alternative)?),
-            };
-            Some(Self::Field(name.clone(), Box::new(inner)))
-        });
-        fields.collect::<Option<_>>().map(Self::All)
-    }
-
-    fn of_alternative(value: &Value) -> Option<Self> {
-        match single(value) {
-            Some(("exists", wanted)) => wanted.as_bool().map(Self::Exists),
-            _ => Operator::parse(value).map(Self::Leaf),
-        }
-    }
-
     fn matches(&self, value: Option<&Value>, budget: &mut Budget) -> bool {
         if !budget.spend(1) {
             return false;
@@ -129,12 +133,6 @@ impl Pattern {
             Self::Leaf(operator) => leaf.is_some_and(|it| operator.matches(it, budget)),
         }
     }
-}
-
-/// Parses the elements of a list, which must have some.
-fn each<T>(list: &Value, parse: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
-    let list = list.as_array().filter(|it| !it.is_empty())?;
-    list.iter().map(parse).collect()
 }
 
 /// The member of an object that has exactly one.

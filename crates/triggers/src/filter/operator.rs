@@ -5,7 +5,7 @@ use std::ops::{Bound, RangeBounds};
 
 use serde_json::Value;
 
-use super::{Budget, each, single};
+use super::{Budget, single};
 
 /// Reading this much text counts as one step.
 const BYTES_PER_STEP: usize = 16;
@@ -121,7 +121,7 @@ impl Operator {
 
 fn one_or_more(value: &Value, parse: impl Fn(&Value) -> Option<Operator>) -> Option<Vec<Operator>> {
     match value {
-        Value::Array(_) => each(value, parse),
+        Value::Array(all) if !all.is_empty() => all.iter().map(parse).collect(),
         _ => Some(vec![parse(value)?]),
     }
 }

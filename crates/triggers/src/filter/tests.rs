@@ -63,26 +63,71 @@ fn each_operator_accepts_and_rejects() {
 }
 
 #[test]
-fn malformed_patterns_are_refused() {
-    let deep = format!("{}[1]{}", r#"{"a":"#.repeat(500), "}".repeat(500));
-    for pattern in [
-        "[]",
-        r#"{"a": "x"}"#,
-        r#"{"a": []}"#,
-        r#"{"a": {}}"#,
-        r#"{"a": [[1]]}"#,
-        r#"{"a": [{"prefx": "x"}]}"#,
-        r#"{"a": [{"prefix": "x", "suffix": "x"}]}"#,
-        r#"{"a": [{"exists": "yes"}]}"#,
-        r#"{"a": [{"numeric": [">", 5, "<", 1]}]}"#,
-        r#"{"a": [{"wildcard": "**"}]}"#,
-        r#"{"a": [{"cidr": "10.0.0.0/33"}]}"#,
-        r#"{"$or": [1]}"#,
-        &deep,
-    ] {
-        let error = filters(&[pattern]).unwrap_err();
-        assert_eq!(error.message, "Invalid filter pattern definition.");
+fn a_dot_in_a_name_means_nesting() {
+    let passes = |pattern, record: &str| filters(&[pattern]).unwrap().pass(record.as_bytes());
+    let spellings = [
+        r#"{"a": {"b": {"c": [1]}}}"#,
+        r#"{"a.b": {"c": [1]}}"#,
+        r#"{"a": {"b.c": [1]}}"#,
+        r#"{"a.b.c": [1]}"#,
+    ];
+    for pattern in spellings {
+        for record in spellings {
+            assert!(passes(pattern, record), "{pattern} {record}");
+            assert!(!passes(pattern, &record.replace('1', "2")), "{pattern}");
+        }
     }
+    let both = r#"{"a.b": [1], "a": {"c": [2]}}"#;
+    for (pattern, record, expected) in [
+        (both, r#"{"a": {"b": 1}, "a.c": 2}"#, true),
+        (both, r#"{"a": [{"b": 1}, {"c": 2}]}"#, false),
+        (r#"{"a.b": [1]}"#, r#"{"a": {"b": 1}, "a.b": 2}"#, true),
+        (r#"{"a.b": [2]}"#, r#"{"a": {"b": 1}, "a.b": 2}"#, true),
+        (r#"{"a.b": [{"exists": false}]}"#, r#"{"a.b": 1}"#, false),
+        (r#"{"a.b": [{"exists": false}]}"#, r#"{"a.c": 1}"#, true),
+        (r#"{"a.$or": [1]}"#, r#"{"a.$or": 1}"#, true),
+    ] {
+        assert_eq!(passes(pattern, record), expected, "{pattern} {record}");
+    }
+}
+
+#[test]
+fn names_with_thousands_of_dots_match_only_themselves() {
+    let with_dots = |count| json!({".".repeat(count): [1]}).to_string();
+    let filters = filters(&[&with_dots(4000)]).unwrap();
+    assert!(filters.pass(with_dots(4000).as_bytes()));
+    assert!(!filters.pass(with_dots(60_000).as_bytes()));
+}
+
+#[test]
+fn the_error_of_a_malformed_pattern_names_the_field_and_the_reason() {
+    let deep = format!("{}[1]{}", r#"{"a":"#.repeat(500), "}".repeat(500));
+    for (pattern, said) in [
+        ("[]", "The pattern must be an object"),
+        ("{a", "no valid JSON"),
+        (
+            r#"{"a": "x"}"#,
+            r#"`a`: a value must be in a list, so write ["x"]"#,
+        ),
+        (r#"{"a.b": {"c\n": []}}"#, r"`a.b.c\n`: the list is empty"),
+        (r#"{"a": {}}"#, "`a`: the object is empty"),
+        (r#"{"a": [[1]]}"#, "only values"),
+        (r#"{"a": [{"prefx": "x"}]}"#, "`prefx` is no operator"),
+        (r#"{"a": [{"prefix": "x", "suffix": "x"}]}"#, "exactly one"),
+        (r#"{"a": [{"exists": "yes"}]}"#, "true or false"),
+        (r#"{"a": [{"numeric": [">", 5, "<", 1]}]}"#, "a range"),
+        (r#"{"a": [{"wildcard": "**"}]}"#, "without `**`"),
+        (r#"{"a": [{"cidr": "10.0.0.0/33"}]}"#, "`cidr` takes"),
+        (r#"{"a": [{"anything-but": []}]}"#, "`anything-but` takes"),
+        (r#"{"$or": [1]}"#, "`$or`: give a list"),
+        (deep.as_str(), "no valid JSON"),
+    ] {
+        let message = filters(&[pattern]).unwrap_err().message;
+        assert!(message.starts_with("Invalid filter pattern definition. "));
+        assert!(message.contains(said), "{message}");
+    }
+    let second = filters(&["{}", r#"{"a": 1}"#]).unwrap_err();
+    assert!(second.message.contains("Pattern 2 is wrong at `a`"));
 }
 
 #[test]
