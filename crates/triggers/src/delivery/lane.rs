@@ -183,7 +183,11 @@ impl Lane {
             self.batch = self.batch.div_ceil(2);
         }
         if !bisects {
-            self.calls = self.calls.saturating_add(1);
+            // The rest is a new batch, with all its retries.
+            self.calls = match accepted {
+                0 => self.calls.saturating_add(1),
+                _ => 0,
+            };
             if self.calls <= rules.max_retries {
                 self.pause(now);
             }

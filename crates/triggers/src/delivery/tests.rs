@@ -155,6 +155,19 @@ fn a_partial_failure_repeats_from_its_lowest_record_unless_one_is_unknown() {
 }
 
 #[test]
+fn a_partial_failure_that_makes_progress_restarts_the_retries() {
+    let it = &mut delivery(|it| it.max_retries = Some(1));
+    push(it, 1..=3, 0);
+    assert_eq!(call(it, partial(&[1]), 0), [1, 2, 3]);
+    assert_eq!(call(it, partial(&[2]), 100), [1, 2, 3]);
+    assert_eq!(call(it, partial(&[3]), 200), [2, 3]);
+    assert_eq!(call(it, partial(&[3]), 300), [3]);
+    assert_eq!(call(it, partial(&[3]), 500), [3]);
+    let expected = (vec![3], Condition::RetryAttemptsExhausted, 2);
+    assert_eq!(dropped(it, 500), expected);
+}
+
+#[test]
 fn only_old_records_are_dropped_and_no_window_makes_them_old() {
     let it = &mut delivery(|it| (it.max_age_seconds, it.window_seconds) = (Some(60), 300));
     push(it, 1..=2, 0);
