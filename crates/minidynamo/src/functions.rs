@@ -15,13 +15,14 @@ use reqwest::{Certificate, Client, Response, Url, redirect};
 use router::{Function, Functions};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
-use triggers::{MAX_ANSWER_BYTES, Outcome, is_function_name};
+use triggers::{MAX_ANSWER_BYTES, Outcome, function_name};
 use zookeeper::small_file;
 
 #[cfg(test)]
 mod tests;
+pub(crate) mod timeouts;
 
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const DEFAULT_MAX_CALLS: usize = 16;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shorter than that of common servers. If one closed a connection as a call began, the call would
@@ -33,6 +34,9 @@ const EMULATOR_PATH: &str = "/functions/function/invocations";
 const LARGE_ANSWER_BYTES: usize = 16 << 10;
 /// Only so many of those are in memory at a time, for all functions together.
 static LARGE_ANSWERS: Semaphore = Semaphore::const_new(8);
+/// SAM sends the same for a call that timed out, and for a .NET handler without a result.
+const EMPTY_JSON: &str = "the answer is empty, as SAM's is after a time-out: raise the \
+    function's Timeout, or let its handler return a value";
 
 /// See the [module](self).
 pub(crate) struct HttpFunctions {
@@ -51,6 +55,8 @@ pub(crate) struct Target {
     pub(crate) max_calls: Option<usize>,
     pub(crate) header_file: Option<PathBuf>,
     pub(crate) tables: Vec<String>,
+    /// Whether it may be `sam local start-lambda`, whose empty answer is no success.
+    pub(crate) may_be_sam: bool,
 }
 
 impl Target {
@@ -94,6 +100,7 @@ impl Target {
             max_calls: None,
             header_file: None,
             tables: Vec::new(),
+            may_be_sam: false,
         })
     }
 
@@ -106,12 +113,12 @@ impl Target {
 }
 
 impl HttpFunctions {
-    fn target(&self, name: &str) -> Option<(&Target, Url)> {
-        if let Some(target) = self.named.get(name) {
+    fn target(&self, id: &str) -> Option<(&Target, Url)> {
+        if let Some(target) = self.named.get(&function_name(id)?) {
             return Some((target, target.url.clone()));
         }
-        let endpoint = self.endpoint.as_ref().filter(|_| is_function_name(name))?;
-        Some((endpoint, endpoint.url_of(name)))
+        let endpoint = self.endpoint.as_ref()?;
+        Some((endpoint, endpoint.url_of(id)))
     }
 }
 
@@ -167,6 +174,9 @@ impl Functions for HttpFunctions {
             request = request.header(name, value);
         }
         match async { Answer::read(request.send().await?, target).await }.await {
+            Ok(answer) if target.may_be_sam && answer.is_empty_json() => {
+                Outcome::failed(EMPTY_JSON)
+            }
             Ok(answer) if answer.body.len() <= LARGE_ANSWER_BYTES => {
                 answer.outcome(partial_failures, secret)
             }
@@ -188,6 +198,7 @@ struct Answer {
     status: u16,
     /// The header `X-Amz-Function-Error`.
     error: Option<String>,
+    is_json: bool,
     body: Vec<u8>,
     _permit: Option<SemaphorePermit<'static>>,
 }
@@ -197,6 +208,8 @@ impl Answer {
     async fn read(mut response: Response, target: &Target) -> reqwest::Result<Self> {
         let error = response.headers().get("x-amz-function-error");
         let error = error.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
+        let kind = response.headers().get(CONTENT_TYPE);
+        let is_json = kind.is_some_and(|it| it.as_bytes().starts_with(b"application/json"));
         let (status, mut body) = (response.status().as_u16(), Vec::new());
         let (mut own, mut permit) = (None, None);
         while body.len() <= MAX_ANSWER_BYTES
@@ -211,9 +224,15 @@ impl Answer {
         Ok(Self {
             status,
             error,
+            is_json,
             body,
             _permit: permit,
         })
+    }
+
+    /// The empty successes of serverless-offline have another type.
+    fn is_empty_json(&self) -> bool {
+        self.status == 200 && self.error.is_none() && self.is_json && self.body.is_empty()
     }
 
     fn outcome(self, partial_failures: bool, secret: Option<String>) -> Outcome {

@@ -32,6 +32,8 @@ pub struct Mapping {
     pub is_deleted: bool,
     /// How its last call ended.
     pub last_result: LastResult,
+    /// Whether an error holds it up now, if known.
+    pub is_failing: Option<bool>,
     /// The age of its oldest undelivered record, if known.
     pub lag_seconds: Option<u64>,
     /// Its last error.
@@ -41,7 +43,7 @@ pub struct Mapping {
 }
 
 impl Mapping {
-    /// Lambda's `EventSourceMappingConfiguration`, with three members of our own.
+    /// Lambda's `EventSourceMappingConfiguration`, with four members of our own.
     pub fn answer(&self) -> Value {
         let settings = &self.settings;
         let state = match (self.is_deleted, settings.enabled) {
@@ -79,6 +81,7 @@ impl Mapping {
             "StateTransitionReason": "User action",
             "LastModified": self.modified_millis as f64 / 1000.0,
             "LastProcessingResult": result,
+            "Failing": self.is_failing,
             "LagSeconds": self.lag_seconds,
             "LastError": self.last_error,
             "DroppedBatches": self.dropped_batches,

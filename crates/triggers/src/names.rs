@@ -3,14 +3,30 @@
 use crate::Error;
 use crate::error::excerpt;
 
+/// The tag of a trigger with the whole id of a function whose [name](function_name) is shortened.
+pub const FUNCTION_ID_TAG: &str = "minidynamo:function";
+const MAX_NAME_BYTES: usize = 64;
+/// The limit of a logical id in a template.
+const MAX_ID_BYTES: usize = 255;
+
 fn is_word(text: &str, max_bytes: usize) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     (1..=max_bytes).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
-/// Whether Lambda allows this name. Such a name is safe as part of a URL's path.
-pub fn is_function_name(name: &str) -> bool {
-    is_word(name, 64)
+/// Whether Lambda allows this name.
+fn is_function_name(name: &str) -> bool {
+    is_word(name, MAX_NAME_BYTES)
+}
+
+/// The name that triggers have for a function with this name or logical id. An id that is too long
+/// for Lambda keeps its start, and gets a checksum. An id with a name is safe in a URL's path.
+pub fn function_name(id: &str) -> Option<String> {
+    if is_function_name(id) {
+        return Some(id.to_owned());
+    }
+    let start = id.get(..MAX_NAME_BYTES - 9)?;
+    is_word(id, MAX_ID_BYTES).then(|| format!("{start}-{:08x}", crc32fast::hash(id.as_bytes())))
 }
 
 /// The function and its version or alias, from a name, an ARN, or the end of an ARN.

@@ -8,8 +8,10 @@ use crate::member::Member;
 use crate::{Destination, Error, Filters, Mapping, Settings, Start, names};
 
 pub(crate) const PARTIAL_FAILURES: &str = "ReportBatchItemFailures";
+/// A member of our own. If it is true, a creation takes no function that only an endpoint serves.
+pub const OWN_URL: &str = "RequireOwnUrl";
 /// The members that only a creation has.
-const FIXED: [&str; 3] = ["EventSourceArn", "StartingPosition", "Tags"];
+const FIXED: [&str; 4] = ["EventSourceArn", "StartingPosition", "Tags", OWN_URL];
 const MAX_FILTERS: usize = 5;
 const MAX_PATTERN_CHARS: usize = 4096;
 const MAX_TAGS: usize = 50;

@@ -49,7 +49,7 @@ pub struct Settings {
     pub filters: Filters,
     /// The ARN of the destination for dropped batches.
     pub on_failure: Option<String>,
-    /// The client's tags. They have no effect.
+    /// The client's tags. Only one has an effect: see [`Self::function_id`].
     pub tags: BTreeMap<String, String>,
 }
 
@@ -110,6 +110,14 @@ impl Settings {
             Some(qualifier) => format!("{arn}:{qualifier}"),
             None => arn,
         }
+    }
+
+    /// What to call: the whole id if the function's name is its short form, or else the name.
+    pub fn function_id(&self) -> &str {
+        // Rights are checked for the name, so a tag must not lead to another function.
+        let is_ours = |id: &&String| names::function_name(id).as_ref() == Some(&self.function);
+        let id = self.tags.get(names::FUNCTION_ID_TAG).filter(is_ours);
+        id.unwrap_or(&self.function)
     }
 
     /// Whether both connect the same stream and function.

@@ -132,6 +132,7 @@ mod tests {
             triggers: triggers::Settings {
                 function: Some(Vec::new()),
                 lambda_endpoint: Some(String::new()),
+                function_timeout: Some(Duration::from_secs(1)),
             },
             server: server::Settings {
                 zookeeper: Some(String::new()),

@@ -102,6 +102,35 @@ async fn bad_answers_fail_the_call_and_show_no_secret() {
 }
 
 #[tokio::test]
+async fn only_an_empty_answer_of_the_type_json_from_sam_is_a_failure() {
+    for (may_be_sam, status, kind, body, is_failure) in [
+        (true, 200, "application/json", "", true),
+        (true, 200, "application/json", "null", false),
+        (true, 200, "text/html; charset=utf-8", "", false),
+        (true, 204, "application/json", "", false),
+        (false, 200, "application/json", "", false),
+    ] {
+        let server = Server::with(|address| {
+            let target = Target::new(&format!("http://{address}"), None, None)?;
+            Ok(Target {
+                may_be_sam,
+                ..target
+            })
+        });
+        let server = server.await;
+        let call = server.invoke();
+        let answer = format!("HTTP/1.0 {status} OK\r\ncontent-type: {kind}\r\n\r\n{body}");
+        drop(server.answer(&answer).await);
+        let expected = if is_failure {
+            Outcome::failed(EMPTY_JSON)
+        } else {
+            Outcome::Success
+        };
+        assert_eq!(call.await.unwrap(), expected, "{answer}");
+    }
+}
+
+#[tokio::test]
 async fn an_endless_answer_is_cut_off() {
     let server = Server::start().await;
     let call = server.invoke();

@@ -87,10 +87,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         ]);
     }
     let security = Security::new(&security, &dynamodb)?;
+    let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?;
     let plan = Plan {
         stores: backup.open()?,
-        functions: triggers.open(file.functions)?,
-        ..Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?
+        functions: triggers.open_for_development(file.functions, &plan.seed, &plan.parameters)?,
+        ..plan
     };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     check_ports(&plan, admin_listen, settings.port)?;

@@ -56,7 +56,11 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             &dynamodb::Settings::default(),
         )?),
         stores: args.backup.open()?,
-        functions: args.triggers.open(Sections::new())?,
+        functions: args.triggers.open_for_development(
+            Sections::new(),
+            &args.seed,
+            &args.parameter,
+        )?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
         split_bytes: 0,

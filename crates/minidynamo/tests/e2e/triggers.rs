@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::splits::split;
-use crate::support::{Cli, ClusterOptions, Http, Process, eventually, metrics_of};
+use crate::support::{
+    Cli, ClusterOptions, Directory, Http, Machine, Process, eventually, metrics_of,
+};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const KEYS: usize = 8;
@@ -206,4 +208,92 @@ async fn a_trigger_outlasts_a_failing_function_a_split_and_its_router() {
         .ok(&["trigger", "list", "--output=json"])
         .await;
     assert_eq!(listed.trim(), r#"{"EventSourceMappings":[]}"#);
+}
+
+/// Notes each call's path. Answers as SAM does after a time-out.
+async fn serve_as_sam(listener: TcpListener, paths: Arc<Mutex<Vec<String>>>) {
+    let respond = service_fn(move |request: Request<Incoming>| {
+        paths.lock().push(request.uri().path().to_owned());
+        async move {
+            request.into_body().collect().await?;
+            let response = Response::builder().header("content-type", "application/json");
+            Ok::<_, hyper::Error>(response.body(String::new()).unwrap())
+        }
+    });
+    while let Ok((stream, _)) = listener.accept().await {
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), respond.clone()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sam_is_called_by_logical_id_and_its_empty_answer_is_a_failure() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let paths = Arc::<Mutex<Vec<String>>>::default();
+    tokio::spawn(serve_as_sam(listener, Arc::clone(&paths)));
+    let own = format!("--function=mail={url}/own");
+    let flags = [
+        "local",
+        "-port",
+        "0",
+        "-inMemory",
+        &own,
+        "--lambda-endpoint",
+        &url,
+    ];
+    let mut local = Process::new(&directory, "local", flags);
+    local.start().await;
+    let (cli, http) = (
+        Cli::new(local.address()),
+        Http(local.dynamodb_address().replace("http://", "")),
+    );
+    create_table(&http).await;
+
+    let function = |name: &str| {
+        let properties = json!({
+            "Stream": "arn:aws:dynamodb:local:000000000000:table/orders/stream/1",
+            "StartingPosition": "TRIM_HORIZON",
+            "MaximumRetryAttempts": 1,
+        });
+        let events = json!({"New": {"Type": "DynamoDB", "Properties": properties}});
+        let properties = json!({"FunctionName": name, "Events": events});
+        json!({"Type": "AWS::Serverless::Function", "Properties": properties})
+    };
+    let (long, file) = ("Ship".repeat(20), directory.path().join("t.json"));
+    let resources = json!({long.as_str(): function("ship"), "Mail": function("mail")});
+    std::fs::write(&file, json!({"Resources": resources}).to_string()).unwrap();
+    for created in [2, 0] {
+        let said = cli.run(&["import", file.to_str().unwrap()]).await.stderr;
+        assert_eq!(
+            said.matches("created the trigger").count(),
+            created,
+            "{said}"
+        );
+    }
+    let item = json!({"TableName": "orders", "Item": {"id": {"S": "1"}}});
+    assert_eq!(http.call("PutItem", item, "").await, json!({}));
+
+    eventually(
+        "the batch is dropped, and nothing fails",
+        WITHIN,
+        || async {
+            let text = cli.ok(&["trigger", "list", "--output=json"]).await;
+            let is_done = text.contains(r#""DroppedBatches":1"#) && text.contains(r#""OK""#);
+            is_done.then_some(()).ok_or(text)?;
+            for command in [&["status"][..], &["trigger", "list"]] {
+                let text = cli.ok(command).await;
+                (text.contains("return a value") && !text.contains("FAILING"))
+                    .then_some(())
+                    .ok_or(text)?;
+            }
+            Ok::<_, String>(())
+        },
+    )
+    .await;
+    let mut paths = paths.lock().clone();
+    paths.sort();
+    let at_sam = format!("/2015-03-31/functions/{long}/invocations");
+    assert_eq!(paths, [at_sam.as_str(), at_sam.as_str(), "/own"]);
 }

@@ -30,7 +30,7 @@ pub trait Functions: Send + Sync + 'static {
         false
     }
 
-    /// `None` if the name has no address.
+    /// `None` if the name has no address. It may be the whole id of a shortened name.
     fn find(&self, name: &str) -> Option<Function>;
 
     /// Calls a function once. The caller enforces the time-out and the limit of calls.

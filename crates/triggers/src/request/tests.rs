@@ -22,6 +22,7 @@ fn mapping(uuid: &str, settings: Settings) -> Mapping {
         modified_millis: 0,
         is_deleted: false,
         last_result: LastResult::NoRecords,
+        is_failing: None,
         lag_seconds: None,
         last_error: None,
         dropped_batches: None,
@@ -61,6 +62,20 @@ fn settings_are_stored_and_answered_and_terraform_can_reset_them() {
         created(&json!({"Tags": {"a": "b"}})).unwrap().tags["a"],
         "b"
     );
+}
+
+#[test]
+fn a_long_id_gets_a_short_name_and_only_its_own_tag_restores_it() {
+    let [id, other] = ["A", "B"].map(|end| "Ship".repeat(20) + end);
+    let name = crate::function_name(&id).unwrap();
+    assert_eq!(name.len(), 64);
+    for (tag, called) in [(&id, &id), (&other, &name)] {
+        let members = json!({"FunctionName": name, "Tags": {crate::FUNCTION_ID_TAG: tag}});
+        assert_eq!(created(&members).unwrap().function_id(), called);
+    }
+    for bad in ["x".repeat(256), format!("{id}/.."), "ö".repeat(40)] {
+        assert_eq!(crate::function_name(&bad), None);
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use client::{Client, Reason};
 use serde_json::{Value, json};
 use transfer::Trigger;
-use triggers::{Operation, Request};
+use triggers::{FUNCTION_ID_TAG, OWN_URL, Operation, Request, function_name};
 
 use super::tables;
 use crate::commands::attributes::run as execute;
@@ -31,6 +31,55 @@ fn request(trigger: &Trigger, stream: &str, function: &str) -> Value {
     request.into()
 }
 
+/// A way to call a function.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Candidate<'a> {
+    /// The name or logical id in the template.
+    id: &'a str,
+    /// The id, shortened if it is too long for Lambda.
+    name: String,
+    /// Whether it counts only if `--function` gives it a URL.
+    needs_own_url: bool,
+}
+
+impl Candidate<'_> {
+    fn request(&self, trigger: &Trigger, stream: &str) -> Value {
+        let mut request = request(trigger, stream, &self.name);
+        if self.name != self.id {
+            request["Tags"] = json!({ FUNCTION_ID_TAG: self.id });
+        }
+        if self.needs_own_url {
+            request[OWN_URL] = true.into();
+        }
+        request
+    }
+}
+
+/// The best one first. A URL for one of the names wins over an endpoint, which takes any name.
+/// There the logical id is the safest, because SAM may resolve `FunctionName` differently.
+fn candidates(trigger: &Trigger) -> Vec<Candidate<'_>> {
+    let ids = trigger.function_names.iter();
+    let others = ids
+        .clone()
+        .filter(|id| trigger.logical_id.as_ref() != Some(*id));
+    let has_choice = trigger.function_names.len() > 1;
+    let own = ids.filter(|_| has_choice).map(|id| (id, true));
+    let any = trigger
+        .logical_id
+        .iter()
+        .chain(others)
+        .map(|id| (id, false));
+    own.chain(any)
+        .filter_map(|(id, needs_own_url)| {
+            Some(Candidate {
+                id,
+                name: function_name(id)?,
+                needs_own_url,
+            })
+        })
+        .collect()
+}
+
 /// Checks the settings as a router would.
 pub(super) fn check(trigger: &Trigger) -> Result<(), Failure> {
     let checked = Request::parse(Operation::Create, &request(trigger, ANY_STREAM, "any"));
@@ -56,9 +105,9 @@ pub(super) async fn create(
         warn("is left out, because there is no such table with a stream");
         return Ok(None);
     };
-    let names = trigger.function_names.iter();
-    let names: Vec<_> = names.filter(|it| triggers::is_function_name(it)).collect();
-    for name in &names {
+    let candidates = candidates(trigger);
+    // Each name is once among these.
+    for Candidate { name, .. } in candidates.iter().filter(|it| !it.needs_own_url) {
         let query = json!({ "EventSourceArn": stream, "FunctionName": name });
         let listed = execute(client, "ListEventSourceMappings", &query).await?;
         if let Some(existing) = listed["EventSourceMappings"].get(0) {
@@ -72,27 +121,31 @@ pub(super) async fn create(
         }
     }
     let mut refusals = Vec::new();
-    for name in &names {
-        let request = request(trigger, &stream, name);
-        match submit(
-            client,
-            &request,
-            trigger.settings.get(DESTINATION),
-            &mut warn,
-        )
-        .await
+    let destination = trigger.settings.get(DESTINATION);
+    for candidate in &candidates {
+        let (name, mut request) = (&candidate.name, candidate.request(trigger, &stream));
+        let mut answer = submit(client, &request, destination, &mut warn).await;
+        if answer
+            .as_ref()
+            .is_err_and(|it| it.message.contains(OWN_URL))
         {
+            // A router of an older release lacks this member.
+            request[OWN_URL] = Value::Null;
+            answer = submit(client, &request, destination, &mut warn).await;
+        }
+        match answer {
             Ok(answer) => {
                 return Ok(Some(Created {
                     uuid: answer["UUID"].as_str().unwrap_or_default().to_owned(),
                     table: trigger.table.clone(),
-                    function: (*name).clone(),
+                    function: name.clone(),
                 }));
             }
             // Another import was faster.
             Err(failure) if failure.reason == Reason::ConditionFailed.as_str() => return Ok(None),
             Err(failure) if is_denied(&failure) => {
-                refusals.push(format!("as {name} ({})", failure.message));
+                let refusal = format!("as {name} ({})", failure.message);
+                refusals.extend((!candidate.needs_own_url).then_some(refusal));
             }
             Err(failure)
                 if failure
@@ -106,7 +159,9 @@ pub(super) async fn create(
         warn(&format!("is left out, because it is refused {refusals}"));
         return Ok(None);
     }
-    let name = names.last().map_or("NAME", |it| it.as_str());
+    let mut ids = trigger.function_names.iter();
+    let id = ids.rfind(|it| function_name(it).is_some());
+    let name = id.map_or("NAME", String::as_str);
     warn(&format!(
         "is left out, because the function has no address: start the server with --function {name}=URL"
     ));

@@ -157,6 +157,12 @@ pub(crate) fn anyone_has_function(admin: &Admin, name: &str) -> bool {
         || roster.anyone_has(ALL_FUNCTIONS)
 }
 
+/// Whether a router has an address for this very name, not only an endpoint for all names.
+pub(crate) fn anyone_names_function(admin: &Admin, name: &str) -> bool {
+    let (own, roster) = (&admin.options.functions, admin.shared.share.roster.borrow());
+    own.iter().flat_map(|it| it.names()).any(|it| it == name) || roster.anyone_has(&function(name))
+}
+
 /// If no router has the function, one gets the trigger anyway, and reports its lag.
 pub(crate) fn router_of_trigger(
     admin: &Admin,

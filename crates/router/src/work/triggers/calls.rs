@@ -5,13 +5,14 @@
 
 use ::dynamodb::access::{Right, matches};
 use ::triggers::{
-    Destination, Error, Exception, Operation, Request, Settings, parse_tags, uuid_of_arn,
+    Destination, Error, Exception, OWN_URL, Operation, Request, Settings, parse_tags, uuid_of_arn,
 };
 use serde_json::{Map, Value, json};
 use tokio::time::timeout_at;
 
 use super::catalog::Catalog;
 use super::{Trigger, Triggers};
+use crate::core::background::share;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 
@@ -120,6 +121,11 @@ impl Calls<'_> {
                 let table = settings.stream()?.table;
                 self.permit(table.as_str(), Right::Admin)?;
                 self.permit_targets(table.as_str(), &settings)?;
+                if request[OWN_URL] == true
+                    && !share::anyone_names_function(catalog.admin, &settings.function)
+                {
+                    return Err(Error::no_function());
+                }
                 catalog.create_trigger(settings, self.call.deadline).await?
             }
             Request::List(list) => {

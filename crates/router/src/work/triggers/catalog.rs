@@ -49,6 +49,7 @@ impl Catalog<'_> {
                 Some(health) if health.is_failing => LastResult::Failed,
                 health => health.map(|it| it.last_result).unwrap_or_default(),
             },
+            is_failing: report.map(|it| it.health.is_failing),
             lag_seconds: report.map(|it| it.lag(self.admin.now_millis()).as_secs()),
             last_error: report.and_then(|it| it.health.last_error.clone()),
             dropped_batches: report.map(|it| it.health.dropped_batches),

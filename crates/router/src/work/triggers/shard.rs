@@ -110,7 +110,7 @@ impl<'a> Shard<'a> {
                     Action::Call(call) => {
                         let outcome = sender::invoke(
                             run,
-                            &settings.function,
+                            settings.function_id(),
                             || call.event(),
                             settings.partial_failures,
                         );
