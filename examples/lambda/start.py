@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Starts `minidynamo local` with template.yaml, and gives handler.py an address. Arguments go to `local`."""
 
+import argparse
+import importlib
 import json
 import os
 import signal
@@ -10,8 +12,6 @@ import traceback
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from handler import handle
-
 
 class Invocation(BaseHTTPRequestHandler):
     """Passes an event to the handler, and answers as Lambda does."""
@@ -20,7 +20,8 @@ class Invocation(BaseHTTPRequestHandler):
         event = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         self.send_response_only(200)
         try:
-            handle(event, None)
+            # Not at the top: a client that the module creates must find the variables of `keep_from_aws`.
+            importlib.import_module("handler").handle(event, None)
             body = b"null"
         except Exception as error:
             traceback.print_exc()
@@ -31,7 +32,28 @@ class Invocation(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
+def keep_from_aws() -> None:
+    """Gives SDKs dummy keys, the database's address, and a dead address for all other services."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("-port", "--port", default="8000")
+    port = parser.parse_known_args()[0].port
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        del os.environ[name]
+    os.environ.update(
+        AWS_ACCESS_KEY_ID="dummy",
+        AWS_SECRET_ACCESS_KEY="dummy",
+        AWS_REGION="us-east-1",
+        AWS_DEFAULT_REGION="us-east-1",
+        AWS_CONFIG_FILE=os.devnull,
+        AWS_SHARED_CREDENTIALS_FILE=os.devnull,
+        AWS_EC2_METADATA_DISABLED="true",
+        AWS_ENDPOINT_URL="http://127.0.0.1:9",
+        AWS_ENDPOINT_URL_DYNAMODB=f"http://127.0.0.1:{port}",
+    )
+
+
 def main() -> None:
+    keep_from_aws()
     server = ThreadingHTTPServer(("127.0.0.1", 0), Invocation)
     # This process becomes the database. Its child serves the handler until the pipe between them closes.
     reader, writer = os.pipe()

@@ -6,6 +6,15 @@ Parameters:
     Type: String
     Default: dev
 
+# `sam local` passes on only variables that are declared. env.json has their values on a laptop.
+Globals:
+  Function:
+    Environment:
+      Variables:
+        AWS_ENDPOINT_URL: !Ref AWS::NoValue
+        AWS_ENDPOINT_URL_DYNAMODB: !Ref AWS::NoValue
+        TABLE: !Ref Orders
+
 Resources:
   Orders:
     Type: AWS::DynamoDB::Table
