@@ -223,7 +223,7 @@ fn a_failed_persist_is_final() {
     store.write(put("a", "1")).unwrap();
     store.persist().unwrap();
     let swap = |file| std::mem::replace(&mut store.shared.writer.lock().journal.file, file);
-    let good = swap(Arc::new(File::open(dir.path()).unwrap()));
+    let good = swap(Arc::new(std::fs::File::open(dir.path()).unwrap()));
     store.write(put("b", "2")).unwrap();
     assert!(matches!(store.persist(), Err(StoreError::Io { .. })));
     swap(good);
