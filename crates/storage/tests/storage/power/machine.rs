@@ -1,6 +1,6 @@
 //! Runs the child process again and again on one disk, and checks crashes at random calls.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::resume_unwind;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -69,7 +69,9 @@ impl Machine {
     /// Keeps the files of a failure, because a seed does not fix the order of the store's threads.
     fn check(&self, image: &Image) {
         let root = image.write();
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.expected.check(root.path()))) {
+        // A new thread has no mutant, so the check itself loses nothing.
+        let check = || self.expected.check(root.path());
+        if let Err(panic) = std::thread::scope(|scope| scope.spawn(check).join()) {
             #[cfg(feature = "mutants")]
             if mutants::active().is_some() {
                 resume_unwind(panic);
