@@ -14,6 +14,8 @@ impl Stack<'_> {
                 self.reference(at, &self.join(self.resolve(argument)?.one_or_more(), ".")?)
             }
             "Fn::ImportValue" => self.import(at, &self.text(argument)?),
+            "Fn::GetStackOutput" => self.get_stack_output(at, argument),
+            "Fn::Transform" => self.file(at, &self.transform(argument)?),
             "Fn::Sub" => self.substitute(&self.expand(argument)?),
             "Fn::FindInMap" => self.find_in_map(&self.expand(argument)?),
             "Fn::Length" => Ok(at.with(Kind::Plain(self.list(argument)?.len().to_string()))),
@@ -151,8 +153,8 @@ impl Stack<'_> {
         }
     }
 
-    /// `Fn::Equals` compares texts, and an unquoted `True` is the text `true`.
-    fn comparable(&self, node: &Node) -> Result<String> {
+    /// The text that `Fn::Equals` compares, or that a parameter gets. An unquoted `True` is `true`.
+    pub(crate) fn comparable(&self, node: &Node) -> Result<String> {
         let node = self.resolve(node)?;
         match &*node.kind {
             Kind::Null => Ok(String::new()),

@@ -1,19 +1,28 @@
-//! Finds the tables and triggers in templates of CloudFormation, SAM, CDK and Serverless.
+//! Finds the tables and triggers in templates of CloudFormation, SAM, CDK and Serverless, and in
+//! plans of Terraform.
 //!
 //! A template describes a whole application, and many of its values exist only at AWS. So values
 //! are resolved on demand: `tables` and `triggers` ask for what they need, one level at a time.
 //! Serverless's `variables` are expanded first, then CloudFormation's `functions` are applied.
-//! All this work has one budget, which also ends cycles.
+//! Each template becomes a `stack`, and so does each one that is `nested` in it. The stacks of a
+//! `project` ask each other for their `outputs`. All work for a template has one budget.
 //!
 //! The crate runs no code and uses no network. It reads only the files and the environment
-//! variables that a `serverless.yml` names.
+//! variables that a template names, and the `.env` beside a `serverless.yml`.
 
+mod dotenv;
 mod functions;
+mod names;
+mod nested;
 mod node;
+mod outputs;
+mod project;
 mod references;
 mod resources;
+mod serverless;
 mod stack;
 mod tables;
+mod terraform;
 #[cfg(test)]
 mod tests;
 mod triggers;
@@ -27,7 +36,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::stack::Stack;
+pub use crate::dotenv::Secrets;
+use crate::project::Project;
 
 /// The size of the largest template. CloudFormation allows 1 MB.
 pub const MAX_BYTES: usize = 4 << 20;
@@ -44,6 +54,12 @@ pub struct Place {
     pub file: Arc<str>,
     /// The line, from 1.
     pub line: u64,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, line {}", self.file, self.line)
+    }
 }
 
 impl Place {
@@ -66,11 +82,23 @@ pub struct Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, line {}: {}", self.at.file, self.at.line, self.text)
+        write!(f, "{}: {}", self.at, self.text)
     }
 }
 
 impl std::error::Error for Error {}
+
+/// The tool that has written a template, as far as the text does not tell it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// CloudFormation, SAM or Serverless.
+    #[default]
+    Any,
+    /// CDK, for the stack with this name.
+    Cdk(String),
+    /// `terraform show -json`.
+    Terraform,
+}
 
 /// A template that is not parsed yet.
 #[derive(Debug)]
@@ -79,6 +107,8 @@ pub struct Template {
     pub at: Place,
     /// YAML or JSON.
     pub text: String,
+    /// How to read it.
+    pub origin: Origin,
 }
 
 /// A table in a template.
@@ -86,7 +116,7 @@ pub struct Template {
 pub struct Table {
     /// Where it is defined.
     pub at: Place,
-    /// Its `TableName`, or else its logical id.
+    /// Its `TableName`, or else a name from its logical id.
     pub name: String,
     /// The properties of an equivalent `AWS::DynamoDB::Table`.
     pub properties: Value,
@@ -118,6 +148,8 @@ pub struct Application {
     pub triggers: Vec<Trigger>,
     /// What is left out, and why.
     pub warnings: Vec<String>,
+    /// What messages about these tables and triggers must not show.
+    pub secrets: Secrets,
 }
 
 /// Whether a text has the sections of a template in YAML. It may still have errors.
@@ -132,47 +164,15 @@ pub fn is_yaml_template(text: &str) -> bool {
     })
 }
 
-/// Reads templates, which may import each other's exports.
+/// Reads templates, which may use each other's outputs.
 pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Application> {
-    let stacks = templates.iter().map(|it| Stack::new(it, parameters));
-    let mut stacks = stacks.collect::<Result<Vec<_>>>()?;
-    let mut exports = Parameters::new();
-    if stacks.len() > 1 {
-        exports.extend(stacks.iter().flat_map(Stack::exports));
-    }
-    let mut found = Application::default();
-    for stack in &mut stacks {
-        stack.imports = Some(&exports);
-        found.tables.extend(stack.tables()?);
-        found.triggers.extend(stack.triggers()?);
-        // Values that are optional ignore errors, but an exhausted budget must not go unnoticed.
-        stack.spend(&stack.root, 0)?;
-        found.warnings.extend(stack.warnings.take());
-    }
-    let mut places = BTreeMap::new();
-    for table in &found.tables {
-        if let Some(Place { file, line }) = places.insert(&table.name, &table.at) {
-            let name = quoted(&table.name);
-            let text = format!(
-                "table {name} is also defined in {file}, line {line}: both become one table"
-            );
-            found.warnings.push(table.at.error(text).to_string());
-        }
-    }
-    for name in parameters.keys() {
-        if !stacks.iter().any(|stack| stack.knows_parameter(name)) {
-            let name = quoted(name);
-            found
-                .warnings
-                .push(format!("no table or trigger uses the parameter {name}"));
-        }
-    }
-    if found.tables.is_empty() && found.triggers.is_empty() {
-        let files = templates.iter().map(|it| &it.at.file);
-        found
-            .warnings
-            .extend(files.map(|it| format!("{it} defines no table and no trigger")));
-    }
+    let project = Project::new(parameters);
+    let found = project.read(templates);
+    let secrets = project.secrets.take();
+    let mut found = found.map_err(|it| it.at.error(secrets.hide(&it.text)))?;
+    let warnings = project.warnings.take();
+    found.warnings = warnings.iter().map(|it| secrets.hide(it)).collect();
+    found.secrets = secrets;
     Ok(found)
 }
 

@@ -1,6 +1,7 @@
 //! The tree of a template. Aliases and references share their nodes.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use crate::{Error, Place, Result};
@@ -44,6 +45,15 @@ impl Node {
 
     pub(crate) fn error(&self, text: impl Into<String>) -> Error {
         self.at.error(text)
+    }
+
+    pub(crate) fn file(&self) -> &Path {
+        Path::new(&*self.at.file)
+    }
+
+    /// A path that is relative to this node's file.
+    pub(crate) fn beside(&self, name: &str) -> PathBuf {
+        self.file().with_file_name(name.trim_start_matches("./"))
     }
 
     pub(crate) fn is_null(&self) -> bool {

@@ -1,9 +1,10 @@
-//! What the names in `Ref`, `Fn::GetAtt`, `Fn::Sub` and `Fn::ImportValue` stand for.
+//! What the names in `Ref`, `Fn::GetAtt` and `Fn::Sub` stand for.
 
+use crate::names::{Naming, bare_function};
 use crate::node::{Kind, Node};
 use crate::resources::{Resource, SAM_FUNCTION, SERVERLESS_FUNCTION};
 use crate::stack::{Stack, boolean};
-use crate::{Parameters, Result, quoted};
+use crate::{Result, quoted};
 
 pub(crate) const ACCOUNT: &str = "000000000000";
 pub(crate) const REGION: &str = "us-east-1";
@@ -27,6 +28,9 @@ impl Stack<'_> {
                 None => self.required(at, name, "is only known at AWS"),
             };
         }
+        if name == "AWS::StackName" && self.project.naming.get() == Naming::Distinct {
+            return Ok(at.with_text(self.stack_name()));
+        }
         if let Some(value) = self.given(name) {
             return Ok(at.with_text(value));
         }
@@ -36,12 +40,7 @@ impl Stack<'_> {
             "AWS::Partition" => at.with_text("aws"),
             "AWS::URLSuffix" => at.with_text("amazonaws.com"),
             "AWS::Region" => at.with_text(self.region()?),
-            "AWS::StackName" if self.is_serverless => {
-                match self.own("provider.stackName")?.present() {
-                    Some(name) => name,
-                    None => at.with_text(self.service_and_stage()?),
-                }
-            }
+            "AWS::StackName" if self.is_serverless => at.with_text(self.service_stack()?),
             "AWS::StackName" => at.with_text("local"),
             "AWS::StackId" => {
                 let stack = self.text(&self.reference(at, "AWS::StackName")?)?;
@@ -55,20 +54,22 @@ impl Stack<'_> {
     fn parameter(&self, at: &Node, name: &str, declaration: &Node) -> Result<Node> {
         let kind = declaration.get("Type");
         let kind = kind.as_str().unwrap_or_default();
-        let default = declaration.get("Default").present();
-        let mut value = match default.filter(|_| self.given(name).is_none()) {
-            // Its default is not the value, but says where that is stored.
-            _ if kind.starts_with("AWS::SSM::Parameter::Value") => {
-                self.required(at, name, "is stored at AWS")?
-            }
-            Some(default) => default,
-            None => self.required(at, name, "has no default")?,
+        // Its default, or what a parent gives, is not the value, but says where that is stored.
+        let mut value = if kind.starts_with("AWS::SSM::Parameter::Value") {
+            self.required(at, name, "is stored at AWS")?
+        } else if let Some(argument) = self.argument(name)? {
+            at.with_text(argument)
+        } else if let Some(default) = declaration.get("Default").present() {
+            default
+        } else {
+            self.required(at, name, "has no default")?
         };
         if kind.contains("List") {
             return self.list_of(at, self.text(&value)?.split(',').map(str::trim));
         }
         let allowed = self.list(&declaration.get("AllowedValues"))?;
-        if let Some(given) = self.given(name).filter(|_| !allowed.is_empty()) {
+        let given = self.given(name).filter(|it| value.as_str() == Some(it));
+        if let Some(given) = given.filter(|_| !allowed.is_empty()) {
             let is_given = |it: &Node| {
                 it.as_str() == Some(given)
                     || matches!(&*it.kind, Kind::Plain(text) if boolean(text).is_some_and(|it| it.to_string() == given))
@@ -85,7 +86,7 @@ impl Stack<'_> {
     fn attribute(&self, at: &Node, resource: &Resource, attribute: &str) -> Result<Option<String>> {
         let (kind, properties) = (resource.kind.as_str(), resource.properties());
         if resource.is_table() {
-            let name = self.name(resource, "TableName")?;
+            let name = self.name(resource)?;
             return Ok(match attribute {
                 "" => Some(name),
                 "Arn" => Some(arn("dynamodb", &format!("table/{name}"))),
@@ -99,25 +100,41 @@ impl Stack<'_> {
                 _ => None,
             });
         }
+        if let Some(output) = attribute.strip_prefix("Outputs.")
+            && let Some(number) = self.children.get(&resource.key)
+            && let Some(child) = self.project.stacks().get(*number)
+            && self
+                .given(&format!("{}.{attribute}", resource.key))
+                .is_none()
+        {
+            let missing = || {
+                let (file, output) = (&child.root.at.file, quoted(output));
+                at.error(format!("{file} has no output {output}"))
+            };
+            return child.output(output)?.ok_or_else(missing).map(Some);
+        }
         let service = kind
             .strip_prefix("AWS::")
             .and_then(|it| it.split("::").next());
         Ok(match (kind, service, attribute) {
+            ("AWS::Lambda::Function" | SAM_FUNCTION | SERVERLESS_FUNCTION, _, "") => {
+                Some(self.function_name(resource)?)
+            }
             ("AWS::Lambda::Function" | SAM_FUNCTION | SERVERLESS_FUNCTION, ..) => {
-                let name = self.function_name(resource)?;
-                Some(if attribute.is_empty() {
-                    name
-                } else {
-                    arn("lambda", &format!("function:{name}"))
-                })
+                Some(self.function_arn(resource)?)
             }
+            ("AWS::Lambda::Version", _, "Version") => Some("1".to_owned()),
             ("AWS::Lambda::Alias" | "AWS::Lambda::Version", ..) => {
-                Some(self.text(&self.member(&properties, "FunctionName")?)?)
+                let function = self.text(&self.member(&properties, "FunctionName")?)?;
+                let alias = self.text(&properties.get("Name"));
+                let (function, alias) = (bare_function(&function), alias.as_deref().unwrap_or("1"));
+                Some(arn("lambda", &format!("function:{function}:{alias}")))
             }
-            ("AWS::S3::Bucket", _, "Arn") => Some(format!(
-                "arn:aws:s3:::{}",
-                self.name(resource, "BucketName")?
-            )),
+            ("AWS::S3::Bucket", _, "Arn") => {
+                let name = self.member(&properties, "BucketName")?.present();
+                let name = name.map_or_else(|| Ok(resource.key.clone()), |it| self.final_text(&it));
+                Some(format!("arn:aws:s3:::{}", name?))
+            }
             // A trigger only needs to know which service its source or destination belongs to.
             (
                 _,
@@ -130,61 +147,8 @@ impl Stack<'_> {
             _ => None,
         })
     }
-
-    /// The name in a property, or else the logical id.
-    pub(crate) fn name(&self, resource: &Resource, property: &str) -> Result<String> {
-        self.spend(&resource.node, resource.key.len())?;
-        let name = self.member(&resource.properties(), property)?.present();
-        name.map_or_else(|| Ok(resource.key.clone()), |it| self.final_text(&it))
-    }
-
-    /// A function's name at AWS. If that can't be resolved, its name in the template is enough.
-    pub(crate) fn function_name(&self, function: &Resource) -> Result<String> {
-        let key = &function.key;
-        self.spend(&function.node, key.len())?;
-        let name = if function.kind != SERVERLESS_FUNCTION {
-            self.name(function, "FunctionName")
-        } else if let Some(name) = function.node.get("name").present() {
-            self.text(&name)
-        } else {
-            self.service_and_stage().map(|it| format!("{it}-{key}"))
-        };
-        let name = name.unwrap_or_else(|_| key.clone());
-        self.function_keys
-            .borrow_mut()
-            .insert(name.clone(), key.clone());
-        Ok(name)
-    }
-
-    pub(crate) fn import(&self, at: &Node, name: &str) -> Result<Node> {
-        match self.imports.and_then(|it| it.get(name)) {
-            Some(value) => Ok(at.with_text(self.given(name).unwrap_or(value))),
-            None => self.required(at, name, "is exported by none of these templates"),
-        }
-    }
-
-    /// The exports that can be resolved. Any other one fails where it is imported.
-    pub(crate) fn exports(&self) -> Parameters {
-        let export = |output: &Node| {
-            self.exists(output).ok().filter(|exists| *exists)?;
-            let name = self.text(&output.get("Export").get("Name")).ok()?;
-            Some((name, self.text(&output.get("Value")).ok()?))
-        };
-        let mut exports = Parameters::new();
-        let sections = self.sections.get("Outputs").into_iter().flatten();
-        for section in sections.filter_map(|it| self.expand(it).ok()) {
-            exports.extend(
-                section
-                    .members()
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|(_, it)| export(it)),
-            );
-        }
-        exports
-    }
 }
 
-fn arn(service: &str, resource: &str) -> String {
+pub(crate) fn arn(service: &str, resource: &str) -> String {
     format!("arn:aws:{service}:{REGION}:{ACCOUNT}:{resource}")
 }

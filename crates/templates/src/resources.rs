@@ -1,5 +1,7 @@
 //! Lists a template's resources, without resolving their properties.
 
+use std::collections::BTreeMap;
+
 use crate::node::{Kind, Members, Node};
 use crate::stack::Stack;
 use crate::{Result, quoted};
@@ -9,9 +11,23 @@ pub(crate) const GLOBAL_TABLE: &str = "AWS::DynamoDB::GlobalTable";
 pub(crate) const SIMPLE_TABLE: &str = "AWS::Serverless::SimpleTable";
 pub(crate) const SAM_FUNCTION: &str = "AWS::Serverless::Function";
 pub(crate) const MAPPING: &str = "AWS::Lambda::EventSourceMapping";
+const STACK: &str = "AWS::CloudFormation::Stack";
+const APPLICATION: &str = "AWS::Serverless::Application";
 /// Our type for an entry of Serverless's `functions`.
 pub(crate) const SERVERLESS_FUNCTION: &str = "function";
 
+pub(crate) const SECTIONS: [&str; 7] = [
+    "Parameters",
+    "Mappings",
+    "Conditions",
+    "Resources",
+    "Outputs",
+    "Rules",
+    "extensions",
+];
+/// The transforms that need no macro.
+const TRANSFORMS: [&str; 2] = ["AWS::Serverless-2016-10-31", "AWS::LanguageExtensions"];
+const TRANSFORM: &str = "Fn::Transform";
 const LOOP: &str = "Fn::ForEach::";
 
 pub(crate) struct Resource {
@@ -26,55 +42,61 @@ impl Resource {
         matches!(self.kind.as_str(), TABLE | GLOBAL_TABLE | SIMPLE_TABLE)
     }
 
+    pub(crate) fn is_lambda(&self) -> bool {
+        matches!(self.kind.as_str(), "AWS::Lambda::Function" | SAM_FUNCTION)
+    }
+
+    pub(crate) fn is_stack(&self) -> bool {
+        matches!(self.kind.as_str(), STACK | APPLICATION)
+    }
+
     pub(crate) fn properties(&self) -> Node {
         self.node.get("Properties")
     }
 }
 
 impl Stack<'_> {
-    pub(crate) fn list_resources(&mut self) -> Result<()> {
+    pub(crate) fn list_sections(&self) -> Result<BTreeMap<&'static str, Vec<Node>>> {
         let parts = if self.is_serverless {
             self.expand(&self.root.get("resources"))?
         } else {
             self.root.clone()
         };
+        let mut sections: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for part in parts.one_or_more() {
             let part = self.expand(part)?;
-            for name in [
-                "Parameters",
-                "Mappings",
-                "Conditions",
-                "Resources",
-                "Outputs",
-            ] {
-                self.sections
+            self.warn_of_merge_plugin(&part);
+            for name in SECTIONS {
+                sections
                     .entry(name)
                     .or_default()
                     .extend(part.get(name).present());
             }
         }
-        for section in self.sections.remove("Resources").unwrap_or_default() {
-            self.add_resources(&self.expand(&section)?, 0)?;
-        }
-        let functions = self.expand(&self.root.get("functions"));
-        let functions = self.or_warn("`functions`", functions);
-        for part in functions.iter().flat_map(Node::one_or_more) {
-            let Some(part) = self.or_warn("a part of `functions`", self.expand(part)) else {
-                continue;
-            };
-            for (key, node) in part.members()? {
-                self.spend(node, key.len())?;
-                if let Some(node) = self.or_warn(&quoted(key), self.expand(node)) {
-                    let (key, kind) = (key.clone(), SERVERLESS_FUNCTION.to_owned());
-                    self.resources
-                        .insert(function_id(&key), Resource { key, kind, node });
-                }
-            }
-        }
-        Ok(())
+        Ok(sections)
     }
 
-    fn add_resources(&mut self, section: &Node, loops: usize) -> Result<()> {
+    pub(crate) fn list_resources(&self) -> Result<BTreeMap<String, Resource>> {
+        let mut nodes = Members::new();
+        for section in self.sections.get("Resources").into_iter().flatten() {
+            self.add_resources(&self.expand(section)?, 0, &mut nodes)?;
+        }
+        let mut resources = BTreeMap::new();
+        for (key, node) in nodes {
+            let node = self.extended(&key, node)?;
+            let kind = self.expand(&node.get("Type"))?;
+            let kind = kind.as_str().unwrap_or_default().to_owned();
+            self.spend(&node, kind.len())?;
+            resources.insert(key.clone(), Resource { key, kind, node });
+        }
+        if self.is_serverless {
+            self.add_functions(&mut resources)?;
+        }
+        Ok(resources)
+    }
+
+    fn add_resources(&self, section: &Node, loops: usize, nodes: &mut Members) -> Result<()> {
+        self.warn_of_merge_plugin(section);
         for (id, node) in section.members()? {
             self.spend(node, id.len())?;
             if id.starts_with(LOOP) {
@@ -82,27 +104,77 @@ impl Stack<'_> {
                     return Err(node.error("the loops are nested too deep"));
                 }
                 for copy in self.unroll(node)? {
-                    self.add_resources(&copy, loops + 1)?;
+                    self.add_resources(&copy, loops + 1, nodes)?;
                 }
-                continue;
+            } else if id == TRANSFORM {
+                if let Some(included) = self.included("a part of `Resources`", node)? {
+                    self.nested(node, || self.add_resources(&included, loops, nodes))?;
+                }
+            } else {
+                let node = self.with_included(id, &self.expand(node)?)?;
+                self.merge_into(nodes, id, node)?;
             }
-            let node = self.expand(node)?;
-            let kind = self.expand(&node.get("Type"))?;
-            let kind = kind.as_str().unwrap_or_default().to_owned();
-            self.spend(&node, kind.len())?;
-            let is_stack = ["AWS::CloudFormation::Stack", "AWS::Serverless::Application"]
-                .contains(&kind.as_str());
-            if is_stack || id == "Fn::Transform" {
-                let id = quoted(id);
-                self.warn(&node.error(format!(
-                    "{id} is not followed: if its template has tables, import that too"
-                )));
-            }
-            let key = id.clone();
-            self.resources
-                .insert(id.clone(), Resource { key, kind, node });
         }
         Ok(())
+    }
+
+    /// A resource with the members that its `Fn::Transform` gives.
+    fn with_included(&self, id: &str, node: &Node) -> Result<Node> {
+        let Some(transform) = node.get(TRANSFORM).present() else {
+            return Ok(node.clone());
+        };
+        match self.included(&format!("the transform of {}", quoted(id)), &transform)? {
+            Some(included) => {
+                let included = self.nested(&transform, || self.with_included(id, &included))?;
+                self.merged(node, &included)
+            }
+            None => Ok(node.clone()),
+        }
+    }
+
+    /// An error in an included file stops all. A transform that needs AWS only warns.
+    fn included(&self, part: &str, transform: &Node) -> Result<Option<Node>> {
+        let path = self.or_warn(part, self.transform(transform));
+        path.map(|it| self.file(transform, &it)).transpose()
+    }
+
+    /// Names what may have a table or a trigger, but is not understood.
+    pub(crate) fn warn_of_omissions(&self) {
+        for transform in self.root.get("Transform").one_or_more() {
+            if !transform
+                .as_str()
+                .is_some_and(|it| TRANSFORMS.contains(&it))
+            {
+                self.warn(&transform.error("macros are not run, so tables may be left out"));
+            }
+        }
+        for (id, resource) in &self.resources {
+            let (kind, source) = (
+                &resource.kind,
+                resource.properties().get("SourceParameters"),
+            );
+            let is_table = kind.to_ascii_lowercase().contains("dynamo") && kind.ends_with("Table");
+            let problem = if resource.is_stack() && !self.children.contains_key(id) {
+                "its template is not found here. If that has tables, import it too".to_owned()
+            } else if is_table && !resource.is_table() {
+                format!("the type {} is not supported", quoted(kind))
+            } else if !source.get("DynamoDBStreamParameters").is_null() {
+                "pipes are not supported".to_owned()
+            } else {
+                continue;
+            };
+            if self.exists(&resource.node) != Ok(false) {
+                let id = quoted(id);
+                self.warn(&resource.node.error(format!("{id} is left out: {problem}")));
+            }
+        }
+        if self.is_given && self.is_deployed() == Ok(false) {
+            let text = "the template is left out: its condition in the outer stack is false";
+            self.warn(&self.root.error(text));
+        }
+        if self.is_serverless {
+            self.warn_of_plugins();
+        }
     }
 
     /// The copies that `Fn::ForEach` makes of its body, if that may have a table or a trigger.
@@ -129,7 +201,15 @@ impl Stack<'_> {
             Kind::Map(members) => members.values().find_map(decide).unwrap_or(Ok(false)),
             _ => Ok(matches!(
                 node.as_str(),
-                Some(TABLE | GLOBAL_TABLE | SIMPLE_TABLE | MAPPING | "DynamoDB")
+                Some(
+                    TABLE
+                        | GLOBAL_TABLE
+                        | SIMPLE_TABLE
+                        | MAPPING
+                        | "DynamoDB"
+                        | STACK
+                        | APPLICATION
+                )
             )),
         }
     }
@@ -169,29 +249,29 @@ impl Stack<'_> {
 
     /// An entry of a section such as `Conditions`.
     pub(crate) fn declared(&self, section: &str, name: &str) -> Result<Option<Node>> {
-        for part in self.sections.get(section).into_iter().flatten().rev() {
+        let mut found: Option<Node> = None;
+        for part in self.sections.get(section).into_iter().flatten() {
             if let Some(entry) = self.expand(part)?.get(name).present() {
-                return self.expand(&entry).map(Some);
+                found = Some(match found {
+                    Some(earlier) => self.merged(&earlier, &entry)?,
+                    None => entry,
+                });
             }
         }
-        Ok(None)
+        found.map(|it| self.expand(&it)).transpose()
     }
 
-    /// Whether the condition of a resource or an output holds.
+    /// Whether the condition of a resource or an output holds, and those of the outer stacks.
     pub(crate) fn exists(&self, node: &Node) -> Result<bool> {
         let name = node
             .get("Condition")
             .present()
             .or_else(|| node.get("condition").present());
-        name.map_or(Ok(true), |name| self.condition(&name))
+        Ok(self.is_deployed()? && name.map_or(Ok(true), |name| self.condition(&name))?)
     }
-}
 
-/// The logical id that Serverless gives a function.
-fn function_id(key: &str) -> String {
-    let mut id = key.replace('-', "Dash").replace('_', "Underscore");
-    if let Some(first) = id.get_mut(..1) {
-        first.make_ascii_uppercase();
+    fn is_deployed(&self) -> Result<bool> {
+        let parent = self.parent();
+        parent.map_or(Ok(true), |(parent, resource)| parent.exists(&resource.node))
     }
-    id + "LambdaFunction"
 }

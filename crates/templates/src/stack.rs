@@ -1,69 +1,83 @@
 //! One template with its parameters, and the ways to ask it for a value.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use serde_json::{Map, Value};
 
+use crate::dotenv::Dotenv;
 use crate::node::{Kind, Members, Node};
-use crate::resources::Resource;
-use crate::{Error, Parameters, Result, Template, quoted, yaml};
+use crate::project::Project;
+use crate::resources::{Resource, SECTIONS};
+use crate::{Error, Origin, Result, quoted};
 
-/// How many values may wait for each other.
-const MAX_DEPTH: usize = 80;
-/// The work for one template: the bytes of all texts that are handled, plus `STEP` for each value.
+/// The work for one template with all that it nests: the bytes of all texts that are handled, plus
+/// `STEP` for each value.
 const BUDGET: usize = 32 << 20;
 const STEP: usize = 64;
 
 pub(crate) struct Stack<'a> {
+    pub(crate) project: &'a Project<'a>,
     pub(crate) root: Node,
+    pub(crate) origin: Origin,
     pub(crate) is_serverless: bool,
-    /// CloudFormation's sections, such as `Conditions`.
+    /// Whether the user has named its file, and not only another template.
+    pub(crate) is_given: bool,
+    /// Its name in CDK, or else one from its file or its parent.
+    pub(crate) label: String,
+    /// The number of the stack that nests it, and its logical id there.
+    pub(crate) parent: Option<(usize, String)>,
+    /// The numbers of its nested stacks, by their logical ids.
+    pub(crate) children: BTreeMap<String, usize>,
+    /// CloudFormation's sections, such as `Conditions`. Serverless may have several parts of each.
     pub(crate) sections: BTreeMap<&'static str, Vec<Node>>,
     pub(crate) resources: BTreeMap<String, Resource>,
-    /// The exports of all templates that are read together.
-    pub(crate) imports: Option<&'a Parameters>,
-    /// The included files, by path.
-    pub(crate) files: RefCell<Members>,
-    /// The template's names for the functions that were resolved, by their names at AWS.
-    pub(crate) function_keys: RefCell<BTreeMap<String, String>>,
-    pub(crate) warnings: RefCell<Vec<String>>,
-    parameters: &'a Parameters,
-    used_parameters: RefCell<BTreeSet<&'a str>>,
-    depth: Cell<usize>,
-    spent: Cell<usize>,
+    /// The names that replace colliding ones, by logical id.
+    pub(crate) renamed: RefCell<BTreeMap<String, String>>,
+    pub(crate) dotenv: Dotenv,
+    pub(crate) spent: Rc<Cell<usize>>,
 }
 
 impl<'a> Stack<'a> {
-    pub(crate) fn new(template: &Template, parameters: &'a Parameters) -> Result<Self> {
-        let root = yaml::parse(&template.text, &template.at)?;
-        let is_serverless = root.get("Resources").is_null();
-        if is_serverless && root.get("service").is_null() {
+    pub(crate) fn new(
+        project: &'a Project<'a>,
+        root: Node,
+        origin: &Origin,
+        spent: Rc<Cell<usize>>,
+    ) -> Result<Self> {
+        let has = |name| !root.get(name).is_null();
+        let is_serverless = has("service") && !has("Resources");
+        // CDK writes no section that is empty.
+        if !is_serverless && *origin == Origin::Any && !SECTIONS.into_iter().any(has) {
             return Err(root.error("a template needs `Resources`, or Serverless's `service`"));
         }
         let mut stack = Self {
+            project,
             root,
+            origin: origin.clone(),
             is_serverless,
+            is_given: true,
+            label: String::new(),
+            parent: None,
+            children: BTreeMap::new(),
             sections: BTreeMap::new(),
             resources: BTreeMap::new(),
-            imports: None,
-            files: RefCell::default(),
-            function_keys: RefCell::default(),
-            warnings: RefCell::default(),
-            parameters,
-            used_parameters: RefCell::default(),
-            depth: Cell::new(0),
-            spent: Cell::new(0),
+            renamed: RefCell::default(),
+            dotenv: Dotenv::default(),
+            spent,
         };
-        stack.list_resources()?;
+        if is_serverless {
+            stack.dotenv = stack.read_dotenv()?;
+        }
+        stack.sections = stack.list_sections()?;
+        stack.resources = stack.list_resources()?;
         Ok(stack)
     }
 
     /// The value that the user gives for this name.
     pub(crate) fn given(&self, name: &str) -> Option<&'a str> {
-        let (name, value) = self.parameters.get_key_value(name)?;
-        self.used_parameters.borrow_mut().insert(name);
-        Some(value)
+        self.project.given(name)
     }
 
     /// A value that only the user can give.
@@ -75,13 +89,20 @@ impl<'a> Stack<'a> {
         })
     }
 
-    pub(crate) fn knows_parameter(&self, name: &str) -> bool {
-        let is_declared = matches!(self.declared("Parameters", name), Ok(Some(_)));
-        is_declared || self.used_parameters.borrow().contains(name)
+    pub(crate) fn declares(&self, parameter: &str) -> bool {
+        matches!(self.declared("Parameters", parameter), Ok(Some(_)))
     }
 
     pub(crate) fn warn(&self, warning: &Error) {
-        self.warnings.borrow_mut().push(warning.to_string());
+        self.project.warn(warning);
+    }
+
+    /// An error in a table or a trigger stops all, unless the user has not asked for its file.
+    pub(crate) fn or_fail<T: Default>(&self, part: &str, result: Result<T>) -> Result<T> {
+        if self.is_given || self.project.has_cycle.get() {
+            return result.map_err(|it| it.at.error(format!("{part}: {}", it.text)));
+        }
+        Ok(self.or_warn(part, result).unwrap_or_default())
     }
 
     /// Turns an error in a part that may not matter into a warning.
@@ -102,18 +123,7 @@ impl<'a> Stack<'a> {
     /// Every recursion passes through here.
     pub(crate) fn nested<T>(&self, at: &Node, work: impl FnOnce() -> Result<T>) -> Result<T> {
         self.spend(at, at.as_str().map_or(0, str::len))?;
-        let depth = self.depth.get();
-        if depth == MAX_DEPTH {
-            let name = at.as_call().map_or(at, |(_, argument)| argument).as_str();
-            let name = name.map_or_else(|| "the value".to_owned(), quoted);
-            return Err(at.error(format!(
-                "{name} depends on itself, or on too long a chain of values"
-            )));
-        }
-        self.depth.set(depth + 1);
-        let result = work();
-        self.depth.set(depth);
-        result
+        self.project.descend(at, work)
     }
 
     /// Resolves the top of a value. Its members and elements stay as they are written.
@@ -127,6 +137,16 @@ impl<'a> Stack<'a> {
                 None => Ok(node),
             }
         })
+    }
+
+    /// The members of a map, as they are written.
+    pub(crate) fn copy(&self, map: &Node) -> Result<Members> {
+        let mut members = Members::new();
+        for (name, member) in map.members()? {
+            self.spend(member, name.len())?;
+            members.insert(name.clone(), member.clone());
+        }
+        Ok(members)
     }
 
     /// The resolved member of a map.

@@ -38,19 +38,16 @@ impl Stack<'_> {
     pub(crate) fn tables(&self) -> Result<Vec<Table>> {
         let (mut tables, mut taken) = (Vec::new(), BTreeSet::new());
         for resource in self.resources.values().filter(|it| it.is_table()) {
-            let named = |text| format!("table {}: {text}", quoted(&resource.key));
-            let Some(table) = self
-                .table(resource)
-                .map_err(|it| it.at.error(named(it.text)))?
-            else {
+            let part = format!("table {}", quoted(&resource.key));
+            let Some(table) = self.or_fail(&part, self.table(resource))? else {
                 continue;
             };
             if !taken.insert(table.name.clone()) {
-                return Err(table.at.error(named(format!(
-                    "another table has the name {} too",
-                    quoted(&table.name)
-                ))));
+                let name = quoted(&table.name);
+                let text = format!("{part}: another table has the name {name} too");
+                return Err(table.at.error(text));
             }
+            self.warn_if_renamed(resource);
             tables.push(table);
         }
         Ok(tables)
@@ -60,7 +57,7 @@ impl Stack<'_> {
         if !self.exists(&resource.node)? {
             return Ok(None);
         }
-        let (name, properties) = (self.name(resource, "TableName")?, resource.properties());
+        let (name, properties) = (self.name(resource)?, resource.properties());
         let mode = self.member(&properties, "BillingMode")?;
         let is_on_demand = match mode.as_str() {
             Some("PAY_PER_REQUEST") => true,
@@ -120,12 +117,7 @@ impl Stack<'_> {
     }
 
     fn copy_members(&self, node: &Node) -> Result<Members> {
-        let mut members = Members::new();
-        for (name, member) in self.resolve(node)?.members()? {
-            self.spend(member, name.len())?;
-            members.insert(name.clone(), member.clone());
-        }
-        Ok(members)
+        self.copy(&self.resolve(node)?)
     }
 
     fn simple_table(&self, properties: &Node) -> Result<Value> {

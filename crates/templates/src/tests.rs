@@ -1,5 +1,7 @@
 //! Templates, and the tables, triggers and errors that they give.
 
+mod projects;
+
 use std::fmt::Write as _;
 
 use serde_json::json;
@@ -13,6 +15,7 @@ fn template(file: &str, text: &str) -> Template {
             line: 1,
         },
         text: text.to_owned(),
+        origin: Origin::Any,
     }
 }
 
@@ -130,6 +133,8 @@ resources:
             ("${self:custom.${sls:stage}}-${param:size}", "small-big"),
             ("${opt:Given, 'x'}${env:NO_SUCH_VARIABLE, 'a,}'}", "bluea,}"),
             ("${opt:a, ${opt:b}, 5}", "5"),
+            ("${opt:stage, self:provider.stage, 'qa'}", "qa"),
+            ("${self:provider.region, opt:a}", "us-east-1"),
             ("${env:PATH}", &std::env::var("PATH").unwrap()),
             ("!Sub ${AWS::StackName}-${aws:region}", "zoo-dev-us-east-1"),
             ("${file(missing.yml):a, 'none'}", "none"),
@@ -186,17 +191,6 @@ fn each_use_of_a_large_value_counts() {
 }
 
 #[test]
-fn a_table_in_two_templates_gives_a_warning() {
-    let text = "Resources: {Birds: {Type: 'AWS::DynamoDB::Table'}}";
-    let found = read(
-        &[template("a", text), template("b", text)],
-        &Parameters::new(),
-    );
-    let expected = "b, line 1: table `Birds` is also defined in a, line 1: both become one table";
-    assert_eq!(found.unwrap().warnings, [expected]);
-}
-
-#[test]
 fn all_types_of_tables_get_their_settings() {
     let text = "Metadata: &shared
   TableName: replaced
@@ -238,7 +232,16 @@ Resources:
     for (old, new, expected) in [
         ("'True'", "maybe", "`Enabled` must be true or false"),
         ("AttributeName: 2030, ", "", "needs `AttributeName`"),
-        ("world", "Simples", "another table has the name"),
+        (
+            "Tags:",
+            "TableName: world, Tags:",
+            "another table has the name",
+        ),
+        (
+            "  Fn::ForEach::Each:",
+            "  Global:",
+            "line 16: `Global` is also defined in line 5",
+        ),
     ] {
         assert!(outcome(&text.replace(old, new)).contains(expected), "{new}");
     }

@@ -1,13 +1,10 @@
 //! Serverless's variables: `${SOURCE:ADDRESS, FALLBACK, …}`. Each part may contain variables too.
 
-use std::fs::File;
-use std::io::Read as _;
-use std::path::Path;
-
+use crate::names::Naming;
 use crate::node::{Kind, Node};
 use crate::references::{ACCOUNT, REGION};
 use crate::stack::Stack;
-use crate::{MAX_BYTES, Place, Result, quoted, yaml};
+use crate::{Result, quoted};
 
 const STAGE: &str = "dev";
 
@@ -50,16 +47,26 @@ impl Stack<'_> {
     }
 
     fn first_of(&self, at: &Node, alternatives: &[&str]) -> Result<Found> {
-        let mut first_error = None;
+        let (mut first_error, mut default) = (None, None);
         for alternative in alternatives {
             match self.alternative(at, alternative)? {
+                Ok(value) if self.is_default(alternative)? => _ = default.get_or_insert(value),
                 Ok(value) => return Ok(Ok(value)),
                 Err(error) => _ = first_error.get_or_insert(error),
             }
         }
-        Ok(Err(
-            first_error.unwrap_or_else(|| at.error("the variable is empty"))
-        ))
+        Ok(default.ok_or_else(|| first_error.unwrap_or_else(|| at.error("the variable is empty"))))
+    }
+
+    /// In Serverless, a fallback wins against the default of the provider's stage or region.
+    fn is_default(&self, variable: &str) -> Result<bool> {
+        let Some(path @ ("provider.stage" | "provider.region")) = variable.strip_prefix("self:")
+        else {
+            return Ok(false);
+        };
+        Ok(self.project.naming.get() != Naming::Earlier
+            && self.given(variable).is_none()
+            && self.follow(&self.root, path)?.is_null())
     }
 
     fn alternative(&self, at: &Node, text: &str) -> Result<Found> {
@@ -97,7 +104,7 @@ impl Stack<'_> {
             .strip_prefix("file(")
             .and_then(|it| it.split_once(')'))
         {
-            return self.included(
+            return self.in_file(
                 at,
                 path.trim_matches([' ', '\'', '"']),
                 address.trim_start_matches([':', ' ']),
@@ -105,7 +112,11 @@ impl Stack<'_> {
         }
         let value = match (source, address) {
             ("self", _) => self.own(address)?.present(),
-            ("env", _) => std::env::var(address).ok().map(|it| at.with_text(it)),
+            ("env", _) => self.environment(address)?.map(|it| at.with_text(it)),
+            _ if source.split(['(', '.']).next() == Some("cf") => {
+                let (stack, id) = address.split_once('.').unwrap_or((address, ""));
+                self.output_of(at, stack, id)?.map(|it| at.with_text(it))
+            }
             ("param", _) => self.stage_parameter(address)?,
             ("sls", "stage") => Some(at.with_text(self.stage()?)),
             ("aws", "region") => Some(at.with_text(self.region()?)),
@@ -130,6 +141,14 @@ impl Stack<'_> {
             let service = self.follow(&self.root, "service")?;
             return self.expand(&service.get("name").present().unwrap_or(service));
         }
+        if let Some(stage) = self
+            .dotenv
+            .stage
+            .as_ref()
+            .filter(|_| path == "provider.stage")
+        {
+            return Ok(stage.clone());
+        }
         let value = self.follow(&self.root, path)?;
         Ok(match path {
             "provider.stage" if value.is_null() => {
@@ -149,7 +168,7 @@ impl Stack<'_> {
         })
     }
 
-    fn stage(&self) -> Result<String> {
+    pub(crate) fn stage(&self) -> Result<String> {
         match self.given("stage") {
             Some(stage) => Ok(stage.to_owned()),
             None => self.text(&self.own("provider.stage")?),
@@ -171,6 +190,13 @@ impl Stack<'_> {
         ))
     }
 
+    pub(crate) fn service_stack(&self) -> Result<String> {
+        match self.own("provider.stackName")?.present() {
+            Some(name) => self.text(&name),
+            None => self.service_and_stage(),
+        }
+    }
+
     fn stage_parameter(&self, name: &str) -> Result<Option<Node>> {
         for stage in [self.stage()?.as_str(), "default"] {
             for path in [
@@ -185,12 +211,9 @@ impl Stack<'_> {
         Ok(None)
     }
 
-    fn included(&self, at: &Node, name: &str, address: &str) -> Result<Found> {
+    fn in_file(&self, at: &Node, name: &str, address: &str) -> Result<Found> {
         let problem = |text: &str| at.error(format!("the file {} {text}", quoted(name)));
-        let folder = Path::new(&*self.root.at.file)
-            .parent()
-            .unwrap_or(Path::new(""));
-        let path = folder.join(name.trim_start_matches("./"));
+        let path = self.root.beside(name);
         if !matches!(
             path.extension().and_then(|it| it.to_str()),
             Some("yml" | "yaml" | "json")
@@ -202,24 +225,7 @@ impl Stack<'_> {
         if !path.is_file() {
             return Ok(Err(problem("is missing")));
         }
-        let known = self.files.borrow().get(name).cloned();
-        let root = if let Some(root) = known {
-            root
-        } else {
-            let mut text = String::new();
-            let read = File::open(&path)
-                .and_then(|it| it.take(MAX_BYTES as u64 + 1).read_to_string(&mut text));
-            // A tree is larger than its text.
-            self.spend(at, 8 * text.len())?;
-            read.map_err(|error| problem(&format!("can't be read: {error}")))?;
-            let file = path.to_string_lossy().into();
-            let root = yaml::parse(&text, &Place { file, line: 1 })?;
-            self.files
-                .borrow_mut()
-                .insert(name.to_owned(), root.clone());
-            root
-        };
-        let value = self.follow(&root, address)?;
+        let value = self.follow(&self.file(at, &path)?, address)?;
         if value.is_null() && !address.is_empty() {
             return Ok(Err(problem(&format!("has no value {}", quoted(address)))));
         }

@@ -13,7 +13,8 @@ const MAX_SIZE: usize = 32 << 20;
 /// What a node counts, besides its text.
 const NODE_SIZE: usize = 64;
 
-pub(crate) fn parse(text: &str, start: &Place) -> Result<Node> {
+/// Returns the tree and its size.
+pub(crate) fn parse(text: &str, start: &Place) -> Result<(Node, usize)> {
     if text.len() > MAX_BYTES {
         return Err(start.error("the template is larger than 4 MiB"));
     }
@@ -24,14 +25,14 @@ pub(crate) fn parse(text: &str, start: &Place) -> Result<Node> {
         size: 0,
     };
     let mut root = Node::new(start.clone(), Kind::Null);
-    while let Some((document, _)) = builder.next(0)? {
+    while let Some((document, _)) = builder.next(0, false)? {
         if root.is_null() {
             root = document;
         } else if !document.is_null() {
             return Err(document.error("a second document begins: give each template its own file"));
         }
     }
-    Ok(root)
+    Ok((root, builder.size))
 }
 
 struct Builder<'a> {
@@ -86,8 +87,8 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// The next node, and the number of levels below it.
-    fn next(&mut self, depth: usize) -> Result<Option<(Node, usize)>> {
+    /// The next node, and the number of levels below it. `has_ids` is for the section `Resources`.
+    fn next(&mut self, depth: usize, has_ids: bool) -> Result<Option<(Node, usize)>> {
         let Some((event, at)) = self.event()? else {
             return Ok(None);
         };
@@ -110,12 +111,16 @@ impl<'a> Builder<'a> {
             scalar(text, matches!(style, ScalarStyle::Plain { .. }) && !is_text)
         } else {
             let mut children = Vec::new();
-            while let Some((child, below)) = self.next(depth + 1)? {
+            let are_ids_next = |children: &[Node]| {
+                let name = children.last().filter(|_| children.len() % 2 == 1);
+                depth < 3 && name.and_then(Node::as_str) == Some("Resources")
+            };
+            while let Some((child, below)) = self.next(depth + 1, are_ids_next(&children))? {
                 height = height.max(below + 1);
                 children.push(child);
             }
             match event {
-                Event::MappingStart { .. } => Kind::Map(members(&children)?),
+                Event::MappingStart { .. } => Kind::Map(members(&children, has_ids)?),
                 _ => Kind::List(children),
             }
         };
@@ -137,10 +142,17 @@ fn scalar(text: &str, is_plain: bool) -> Kind {
     }
 }
 
-/// Pairs names and values. The later of two equal names wins, and `<<` adds those that are missing.
-fn members(children: &[Node]) -> Result<Members> {
-    let mut members = Members::new();
+/// Pairs names and values. The later of two equal names wins, unless they are logical ids. `<<` adds
+/// those that are missing.
+fn members(children: &[Node], has_ids: bool) -> Result<Members> {
+    let (mut members, mut lines) = (Members::new(), HashMap::new());
     for [name, value] in children.as_chunks().0 {
+        if let Some(id) = name.as_str().filter(|it| has_ids && *it != "<<")
+            && let Some(line) = lines.insert(id, name.at.line)
+        {
+            let id = quoted(id);
+            return Err(name.error(format!("{id} is also defined in line {line}: rename one")));
+        }
         match name.as_str() {
             Some("<<") => {
                 for merged in value.one_or_more() {

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use templates::Origin;
+
 use crate::definition::Definition;
 use crate::error::Problem;
 use crate::input::Receiver;
@@ -21,7 +23,7 @@ const MAX_ARRAYS: usize = 4;
 pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Problem> {
     let mut scanner = Scanner::new(text);
     if let Some(text) = template::yaml(&mut scanner, to.skipped())? {
-        to.template(1, text)?;
+        to.template(1, text, Origin::Any)?;
         scanner.advance(scanner.unread().len());
     }
     while let Some(first) = scanner.peek()? {
@@ -87,9 +89,9 @@ fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> R
             return Err(Problem::at(line, "the model is larger than 16 MiB"));
         }
         Shape::Model => model(line, scanner.value(length)?, to)?,
-        Shape::Template => {
+        Shape::Template(origin) => {
             let text = scanner.value(length).map_err(Problem::in_template)?;
-            to.template(line, text.to_owned())?;
+            to.template(line, text.to_owned(), origin)?;
         }
         Shape::Page => return page(scanner, to),
         Shape::Batch(tables) => return batch(scanner, to, tables),

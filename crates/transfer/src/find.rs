@@ -5,7 +5,7 @@
 //! | `export.json` and `tables`, or `table.json` | an export of ours, or one table of it |
 //! | `manifest-summary.json` | DynamoDB's export to S3 |
 //! | `schema.json` and `data` | a table of dynamodump |
-//! | `cdk.out` and `manifest.json` | what CDK synthesises: only its templates count |
+//! | `cdk.out` and `manifest.json` | what CDK synthesises: only the stacks in its manifest count |
 //! | none of these | its files and folders, in the order of their names |
 
 use std::collections::BTreeSet;
@@ -16,11 +16,12 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use templates::Origin;
 
 use crate::definition::Definition;
 use crate::error::{Error, quoted};
 use crate::s3::{DATA, DataFile, FILES, STARTED, SUMMARY, Summary};
-use crate::{folder, shape, text};
+use crate::{assembly, folder, shape, text};
 
 /// Ends the search in folders that link to each other.
 const MAX_DEPTH: usize = 8;
@@ -37,6 +38,8 @@ pub(crate) struct Source {
     pub(crate) files: Vec<(PathBuf, Option<u64>)>,
     /// Whether the files must be all pages of a scan.
     pub(crate) is_whole_scan: bool,
+    /// What a manifest says about a template.
+    pub(crate) origin: Origin,
 }
 
 pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Result<(), Error> {
@@ -60,13 +63,11 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
             path.display(),
             "the folders are nested too deep",
         ));
+    } else if assembly::is_assembly(path) {
+        assembly::sources(path, depth, found)?;
     } else {
         // A definition comes before the items beside it.
         let mut entries = entries(path)?;
-        if is_from_cdk(path) {
-            entries
-                .retain(|it| it.to_string_lossy().ends_with(".template.json") || is_from_cdk(it));
-        }
         entries.sort_by_key(|entry| !entry.ends_with("schema.json"));
         for entry in entries {
             sources(&entry, depth + 1, found)?;
@@ -75,16 +76,12 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
     Ok(())
 }
 
-fn is_from_cdk(path: &Path) -> bool {
-    path.join("cdk.out").is_file() && path.join("manifest.json").is_file()
-}
-
 fn unreadable(path: &Path, error: impl std::fmt::Display) -> Error {
     Error::new(path.display(), format!("can't read it: {error}"))
 }
 
 /// Leaves out hidden files and Markdown. `page-9` comes before `page-10`.
-fn entries(folder: &Path) -> Result<Vec<PathBuf>, Error> {
+pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(folder).map_err(|error| unreadable(folder, error))? {
         let entry = entry.map_err(|error| unreadable(folder, error))?;
@@ -112,7 +109,7 @@ fn manifests<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
     values.map_err(|error| unreadable(path, error))
 }
 
-fn manifest<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
+pub(crate) fn manifest<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let last = manifests(path)?.pop();
     last.ok_or_else(|| unreadable(path, "it is empty"))
 }
@@ -122,7 +119,7 @@ fn missing(path: &Path) -> Error {
 }
 
 /// A file or folder that a manifest names. It must be in this folder, and may be unzipped.
-fn part(folder: &Path, name: &str) -> Result<PathBuf, Error> {
+pub(crate) fn part(folder: &Path, name: &str) -> Result<PathBuf, Error> {
     if name.contains('/') || matches!(name, "" | "." | "..") {
         let problem = format!("the manifest names {}, which is not in it", quoted(name));
         return Err(Error::new(folder.display(), problem));

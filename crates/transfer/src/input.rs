@@ -164,7 +164,7 @@ impl Input {
             if let (Format::Json, None, [(path, _)]) =
                 (&options.format, &source.name, &source.files[..])
                 && path != Path::new(STDIN)
-                && let Some(template) = template::in_file(path, options.skip)?
+                && let Some(template) = template::in_file(path, &source.origin, options.skip)?
             {
                 templates.push(template);
             } else {

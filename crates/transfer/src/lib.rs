@@ -7,6 +7,7 @@
 //! The routers use the same parts for `ExportTableToPointInTime` and `ImportTable`: [`PartWriter`],
 //! the manifests in [`s3`], and [`Lines`] for files that arrive in pieces.
 
+mod assembly;
 mod definition;
 mod documents;
 mod error;
@@ -37,4 +38,4 @@ pub use lines::{Lines, Pause, Piece, Record};
 pub use part::PartWriter;
 pub use schema::Schema;
 pub use template::{Application, Trigger};
-pub use templates::Parameters;
+pub use templates::{Parameters, Secrets};

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use templates::Origin;
+
 use crate::{item, json};
 
 /// What tools add to any request or response.
@@ -49,6 +51,19 @@ const SECTIONS: [&str; 11] = [
     "Transform",
 ];
 
+/// The settings of a Serverless service that are no sections.
+const SERVICE: [&str; 9] = [
+    "app",
+    "configValidationMode",
+    "deprecationNotificationMode",
+    "frameworkVersion",
+    "functions",
+    "org",
+    "resources",
+    "service",
+    "useDotenv",
+];
+
 pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
 pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
 pub(crate) const MANIFEST: &str =
@@ -67,8 +82,8 @@ pub(crate) enum Shape {
     Request(Vec<String>),
     /// A model of NoSQL Workbench.
     Model,
-    /// A template of CloudFormation, SAM or CDK.
-    Template,
+    /// A template of CloudFormation, SAM, CDK or Serverless, or a plan of Terraform.
+    Template(Origin),
     Refused(&'static str),
 }
 
@@ -138,8 +153,8 @@ pub(crate) fn of(text: &str) -> Shape {
         Shape::Definition(0..text.len())
     } else if is_list("DataModel") && has("ModelName") && is_model {
         Shape::Model
-    } else if has_only(&SECTIONS) && get("Resources").is_some_and(has_resources) {
-        Shape::Template
+    } else if let Some(origin) = template(&members) {
+        Shape::Template(origin)
     } else if is_change && has("Metadata") && has("Keys") {
         Shape::Refused(INCREMENTAL)
     } else if has("DeleteRequest") && members.len() == 1 {
@@ -153,6 +168,34 @@ pub(crate) fn of(text: &str) -> Shape {
     } else {
         Shape::Item(0..text.len())
     }
+}
+
+/// The tool whose template has these members. They must not be those of an item that is about one.
+fn template(members: &[(&str, &str)]) -> Option<Origin> {
+    let get = |wanted: &str| members.iter().find(|it| it.0 == wanted).map(|it| it.1);
+    // Such a value can't be an item's key.
+    let is_section = |value: &str| value.starts_with(['{', '[']) && item::typed(value).is_none();
+    let has_only = |names: &[&str]| {
+        let mut members = members.iter();
+        members.all(|(name, value)| names.contains(name) || is_section(value))
+    };
+    if get("terraform_version").is_some() && get("format_version").is_some() {
+        let values = get("planned_values").or_else(|| get("values"))?;
+        return json::member(values, "root_module").map(|_| Origin::Terraform);
+    }
+    let is_template = if get("service").is_some() {
+        let provider = get("provider").and_then(|it| json::member(it, "name"));
+        provider == Some("\"aws\"") && has_only(&SERVICE)
+    } else if get("Resources").is_some_and(has_resources) {
+        has_only(&SECTIONS)
+    } else {
+        let has_section = ["Parameters", "Resources", "Rules"]
+            .into_iter()
+            .any(|it| get(it).is_some());
+        let has_version = get("AWSTemplateFormatVersion") == Some("\"2010-09-09\"");
+        has_section && (has_only(&[]) || has_version && has_only(&SECTIONS))
+    };
+    is_template.then_some(Origin::Any)
 }
 
 fn has_resources(section: &str) -> bool {

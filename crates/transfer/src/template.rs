@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
-use templates::{MAX_BYTES, Template};
+use templates::{MAX_BYTES, Origin, Secrets, Template};
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem};
@@ -24,6 +24,8 @@ pub struct Application {
     pub tables: Vec<(String, Definition, Place)>,
     /// The triggers of these tables, and of tables that must exist already.
     pub triggers: Vec<Trigger>,
+    /// What messages about them must not show.
+    pub secrets: Secrets,
 }
 
 /// A trigger in a template.
@@ -43,12 +45,12 @@ pub struct Trigger {
     pub at: Place,
 }
 
-pub(crate) fn new(file: &str, line: u64, text: String) -> Template {
+pub(crate) fn new(file: &str, line: u64, text: String, origin: Origin) -> Template {
     let at = templates::Place {
         file: file.into(),
         line,
     };
-    Template { at, text }
+    Template { at, text, origin }
 }
 
 /// The whole text, if it is a template in YAML. The scanner stays at its start.
@@ -91,7 +93,13 @@ fn is_json_below_header(text: &str, skip: u64) -> bool {
 
 /// The template, if a regular file has one and nothing else. Other files get their errors when it
 /// is their turn.
-pub(crate) fn in_file(path: &Path, skip: u64) -> Result<Option<Template>, Error> {
+pub(crate) fn in_file(path: &Path, origin: &Origin, skip: u64) -> Result<Option<Template>, Error> {
+    if let Some(advice) = needs_tool(path) {
+        return Err(Error {
+            is_in_template: true,
+            ..Error::new(path.display(), advice)
+        });
+    }
     let opened = path
         .is_file()
         .then(|| text::decode(Box::new(File::open(path)?)));
@@ -99,8 +107,8 @@ pub(crate) fn in_file(path: &Path, skip: u64) -> Result<Option<Template>, Error>
         return Ok(None);
     };
     let (mut scanner, file) = (Scanner::new(text), path.to_string_lossy());
-    match whole(&mut scanner, skip) {
-        Ok(found) => Ok(found.map(|(line, text)| new(&file, line, text))),
+    match whole(&mut scanner, origin, skip) {
+        Ok(found) => Ok(found.map(|(line, text, origin)| new(&file, line, text, origin))),
         Err(problem) if problem.spoils_file => Ok(None),
         Err(problem) => Err(Error {
             is_in_template: problem.is_in_template,
@@ -109,31 +117,63 @@ pub(crate) fn in_file(path: &Path, skip: u64) -> Result<Option<Template>, Error>
     }
 }
 
-/// The first line and the text of a template.
-fn whole(scanner: &mut Scanner<'_>, skip: u64) -> Result<Option<(u64, String)>, Problem> {
+/// What to do with a file that only its own tool can evaluate.
+fn needs_tool(path: &Path) -> Option<&'static str> {
+    let name = path.file_name()?.to_str()?;
+    Some(match name.split_once('.').unwrap_or((name, "")) {
+        ("serverless", "ts" | "js" | "mjs" | "cjs" | "mts" | "cts") => {
+            "only Serverless can run this file: run `serverless print > printed.yml`, and import that"
+        }
+        ("serverless-compose", _) => {
+            "this file of Serverless Compose only lists services: import the serverless.yml of each, all in one command"
+        }
+        ("cdk", "json") => "only CDK can run this program: run `cdk synth`, and import cdk.out",
+        ("terraform", "tfstate") => {
+            "this is Terraform's own state: run `terraform show -json > state.json`, and import that"
+        }
+        ("tfplan", "") | (_, "tf" | "tf.json" | "tofu" | "tfplan") => {
+            "only Terraform can evaluate this file: run `terraform plan -out=tfplan` and `terraform show -json tfplan > plan.json`, and import plan.json"
+        }
+        _ => return None,
+    })
+}
+
+/// The first line, the text and the origin of a template.
+fn whole(
+    scanner: &mut Scanner<'_>,
+    origin: &Origin,
+    skip: u64,
+) -> Result<Option<(u64, String, Origin)>, Problem> {
     if let Some(text) = yaml(scanner, skip)? {
-        return Ok(Some((1, text)));
+        return Ok(Some((1, text, origin.clone())));
     }
     if scanner.peek()? != Some(b'{') {
         return Ok(None);
     }
     let (line, length) = (scanner.line, scanner.measure()?);
-    if !matches!(shape::of(scanner.preview(length)), Shape::Template) {
-        return Ok(None);
-    }
+    let origin = match (origin, shape::of(scanner.preview(length))) {
+        (Origin::Cdk(_), _) => origin.clone(),
+        (_, Shape::Template(origin)) => origin,
+        _ => return Ok(None),
+    };
     let text = scanner
         .value(length)
         .map_err(Problem::in_template)?
         .to_owned();
     scanner.advance(length);
-    Ok(scanner.peek()?.is_none().then_some((line, text)))
+    Ok(scanner.peek()?.is_none().then_some((line, text, origin)))
 }
 
 impl Receiver<'_> {
     /// Takes a template that begins in this line of the current file.
-    pub(crate) fn template(&mut self, line: u64, text: String) -> Result<(), Problem> {
+    pub(crate) fn template(
+        &mut self,
+        line: u64,
+        text: String,
+        origin: Origin,
+    ) -> Result<(), Problem> {
         let here = self.place(line);
-        let taken = self.templates(&[new(&here.file, line, text)], here.offset);
+        let taken = self.templates(&[new(&here.file, line, text, origin)], here.offset);
         taken.map_err(|error| {
             if error.at.file == here.file {
                 Problem::at(error.at.line, error.text).in_template()
@@ -157,14 +197,17 @@ impl Receiver<'_> {
             line: at.line,
             offset,
         };
-        let error = |at: &templates::Place, text| templates::Error {
-            at: at.clone(),
-            text,
-        };
         let found = templates::read(all, self.parameters)?;
+        let error = |at: &templates::Place, text: String| templates::Error {
+            at: at.clone(),
+            text: found.secrets.hide(&text),
+        };
         self.selection
             .announce(found.tables.iter().map(|it| it.name.clone()));
-        let mut application = Application::default();
+        let mut application = Application {
+            secrets: found.secrets.clone(),
+            ..Application::default()
+        };
         for table in &found.tables {
             let error = |text| error(&table.at, text);
             if let Some(name) = self.selection.table(Some(&table.name)).map_err(error)? {

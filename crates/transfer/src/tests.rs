@@ -378,3 +378,102 @@ fn templates_come_before_items_and_their_triggers_follow_a_renamed_table() {
     let latin = [("file", b"\n  Resources:\n# \xe4\n".to_vec())];
     assert!(read_folder(&latin, &into("t")).contains("line 3: the text is neither"));
 }
+
+#[test]
+fn an_assembly_of_cdk_goes_by_its_manifests() {
+    let stack = |file: &str| json!({"type": "aws:cloudformation:stack", "properties": {"templateFile": file}});
+    let table = |name: &str| {
+        let properties =
+            json!({"TableName": name, "StreamSpecification": {"StreamViewType": "KEYS_ONLY"}});
+        json!({
+            "Resources": {"T": {"Type": "AWS::DynamoDB::Table", "Properties": properties}},
+            "Outputs": {"S": {"Value": {"Fn::GetAtt": ["T", "StreamArn"]}}},
+        })
+    };
+    let url = json!({"Fn::Join": ["", ["https://", {"Ref": "Bucket"}, "/5e1f.json"]]});
+    let parent = json!({"Resources": {"N": {"Type": "AWS::CloudFormation::Stack", "Properties": {"TemplateURL": url}}}});
+    let stream = json!({"Fn::GetStackOutput": {"StackName": "Data", "OutputName": "S"}});
+    let mapping = json!({"FunctionName": "f", "EventSourceArn": stream});
+    let child = json!({"Resources": {"M": {"Type": "AWS::Lambda::EventSourceMapping", "Properties": mapping}}});
+    let stage = json!({"type": "cdk:cloud-assembly", "properties": {"directoryName": "stage"}});
+    let mut named = stack("B.template.json");
+    named["properties"]["stackName"] = "Data".into();
+    let (jobs, empty) = (stack("A.template.json"), stack("Empty.template.json"));
+    let files = [
+        ("cdk.out", json!({})),
+        (
+            "manifest.json",
+            json!({"artifacts": {"A": jobs, "B": named, "E": empty, "S": stage}}),
+        ),
+        ("A.template.json", parent),
+        (
+            "A.assets.json",
+            json!({"files": {"5e1f": {"source": {"path": "AN.nested.template.json"}}}}),
+        ),
+        ("AN.nested.template.json", child),
+        ("B.template.json", table("near")),
+        ("Empty.template.json", json!({})),
+        ("Removed.template.json", table("stale")),
+        ("stage/cdk.out", json!({})),
+        (
+            "stage/manifest.json",
+            json!({"artifacts": {"Data": stack("Data.template.json")}}),
+        ),
+        ("stage/Data.template.json", table("far")),
+    ];
+    let files = files.map(|(name, json)| (name, json.to_string().into_bytes()));
+    assert_eq!(
+        read_folder(&files, &Options::default()),
+        "near defined far defined near watched"
+    );
+}
+
+#[test]
+fn files_of_other_tools_are_read_or_name_the_command() {
+    let table = r#"{"Resources": {"Birds": {"Type": "AWS::DynamoDB::Table"}}"#;
+    let plan =
+        r#"{"format_version": "1.2", "terraform_version": "1", "values": {"root_module": {}}}"#;
+    for (name, text, expected) in [
+        (
+            "t.json",
+            format!(r#"{table}, "Hooks": {{}}}}"#),
+            "t defined",
+        ),
+        ("t.json", format!(r#"{table}, "id": "an item"}}"#), "t {"),
+        (
+            "t.json",
+            r#"{"Parameters": {}, "Rules": {}}"#.into(),
+            "warning",
+        ),
+        (
+            "t.json",
+            r#"{"id": "a", "service": "s", "provider": {"name": "aws"}}"#.into(),
+            "t {",
+        ),
+        (
+            "serverless.json",
+            format!(r#"{{"service": "s", "provider": {{"name": "aws"}}, "resources": {table}}}}}"#),
+            "t defined",
+        ),
+        ("state.json", plan.into(), "warning"),
+        (
+            "state.json",
+            plan.replace("1.2", "2.0"),
+            "format `2.0` is not supported",
+        ),
+        (
+            "serverless.ts",
+            "  service: 's',".into(),
+            "`serverless print",
+        ),
+        (
+            "serverless-compose.yml",
+            "services:".into(),
+            "serverless.yml of each",
+        ),
+        ("main.tf", "resource".into(), "`terraform show -json"),
+    ] {
+        let found = read_folder(&[(name, text.into_bytes())], &into("t"));
+        assert!(found.contains(expected), "{name}, {expected}: {found}");
+    }
+}

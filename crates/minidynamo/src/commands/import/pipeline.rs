@@ -6,7 +6,7 @@ use client::{Client, Reason};
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
 use serde_json::Value;
-use transfer::{Application, Definition, Input, Options, Place, Schema, Trigger};
+use transfer::{Application, Definition, Input, Options, Place, Schema, Secrets, Trigger};
 
 use super::batches::{self, Batch, Event};
 use super::{left_out, mappings, tables, write};
@@ -34,6 +34,7 @@ pub(super) struct Import<'a> {
     pub(super) done: u64,
     /// Whether an error in a template has ended the import.
     pub(super) has_bad_template: bool,
+    secrets: Secrets,
 }
 
 pub(super) struct Table {
@@ -91,6 +92,7 @@ impl<'a> Import<'a> {
             warnings: Vec::new(),
             done: 0,
             has_bad_template: false,
+            secrets: Secrets::default(),
         }
     }
 
@@ -101,6 +103,20 @@ impl<'a> Import<'a> {
 
     /// Calls `show` with the number of items after each batch.
     pub(super) async fn run(
+        &mut self,
+        input: Input,
+        options: Options,
+        show: &dyn Fn(usize),
+    ) -> Result<(), Failure> {
+        let mut result = self.import(input, options, show).await;
+        let failure = result.as_mut().err().map(|it| &mut it.message);
+        for message in self.warnings.iter_mut().chain(failure) {
+            *message = self.secrets.hide(message);
+        }
+        result
+    }
+
+    async fn import(
         &mut self,
         input: Input,
         options: Options,
@@ -198,6 +214,7 @@ impl<'a> Import<'a> {
 
     /// Checks all that templates define, and then creates their missing tables.
     async fn deploy(&mut self, application: Application, skip: u64) -> Result<(), Failure> {
+        self.secrets.extend(application.secrets.clone());
         check(&application).inspect_err(|_| self.has_bad_template = true)?;
         self.triggers.extend(application.triggers);
         for (name, mut definition, at) in application.tables {

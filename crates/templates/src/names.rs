@@ -1,0 +1,226 @@
+//! The names of tables and functions.
+//!
+//! AWS makes up a missing name, and gives each stack its own. Here such names are short and
+//! predictable: the logical id, and the stack `local`. If two of them collide, the later one gets
+//! its stack's label.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::project::Project;
+use crate::references::arn;
+use crate::resources::{Resource, SERVERLESS_FUNCTION};
+use crate::stack::Stack;
+use crate::{Application, Result, quoted};
+
+const SHORTEST_TABLE_NAME: usize = 3;
+/// Begins the `Description` of the templates that `serverless package` writes.
+const PACKAGED: &str = "The AWS CloudFormation template for this Serverless";
+
+/// The rules by which names are resolved.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Naming {
+    #[default]
+    Usual,
+    /// Each stack is named by its label, which also precedes a missing name.
+    Distinct,
+    /// Those of release 0.2.0: no `.env`, and the provider's defaults hide a fallback.
+    Earlier,
+}
+
+/// What a trigger needs to know of a function.
+#[derive(Clone)]
+pub(crate) struct Function {
+    /// Its name in the template.
+    pub(crate) key: String,
+    pub(crate) has_logical_id: bool,
+    pub(crate) timeout: Option<Duration>,
+}
+
+impl Project<'_> {
+    pub(crate) fn with_naming<T>(&self, naming: Naming, work: impl FnOnce() -> T) -> T {
+        let outer = self.naming.replace(naming);
+        let result = work();
+        self.naming.set(outer);
+        result
+    }
+
+    /// Decides the names of all stacks. One that can't be resolved fails where it is needed.
+    pub(crate) fn settle_names(&self) {
+        self.separate(Resource::is_table);
+        self.separate(Resource::is_lambda);
+        for stack in self.stacks() {
+            // A mapping may spell a function's name out.
+            for function in stack.resources.values().filter(|it| it.is_lambda()) {
+                let _ = stack.function_name(function);
+            }
+        }
+    }
+
+    fn separate(&self, is_wanted: fn(&Resource) -> bool) {
+        let mut owners: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        for stack in self.stacks() {
+            for resource in stack.resources.values().filter(|it| is_wanted(it)) {
+                if stack.exists(&resource.node) == Ok(true)
+                    && let Ok(name) = stack.name(resource)
+                {
+                    owners.entry(name).or_default().push((stack, resource));
+                }
+            }
+        }
+        let mut taken: BTreeSet<String> = owners.keys().cloned().collect();
+        for (name, owners) in owners.iter().filter(|it| it.1.len() > 1) {
+            let movable = owners.iter().filter_map(|(stack, resource)| {
+                let distinct = self.with_naming(Naming::Distinct, || stack.name(resource));
+                Some((stack, resource, distinct.ok().filter(|it| it != name)?))
+            });
+            let movable: Vec<_> = movable.collect();
+            let stay = usize::from(movable.len() == owners.len());
+            for (stack, resource, distinct) in movable.into_iter().skip(stay) {
+                let (mut new, mut number) = (distinct.clone(), 1);
+                while !taken.insert(new.clone()) && stack.spend(&resource.node, 0).is_ok() {
+                    number += 1;
+                    new = format!("{distinct}-{number}");
+                }
+                if resource.is_table() {
+                    let (key, new, name) = (quoted(&resource.key), quoted(&new), quoted(name));
+                    let text = format!("table {key} is named {new}, because {name} is taken");
+                    stack.warn(&resource.node.error(text));
+                }
+                stack.renamed.borrow_mut().insert(resource.key.clone(), new);
+            }
+        }
+    }
+
+    pub(crate) fn warn_of_shared_names(&self, found: &Application) {
+        let mut places = BTreeMap::new();
+        for table in &found.tables {
+            if let Some(other) = places.insert(&table.name, &table.at) {
+                let name = quoted(&table.name);
+                let text =
+                    format!("table {name} is also defined in {other}: both become one table");
+                self.warn(&table.at.error(text));
+            }
+        }
+        let mut firsts = BTreeMap::new();
+        for trigger in &found.triggers {
+            if let (Some(id), Some(name)) = (&trigger.logical_id, trigger.function_names.first())
+                && *firsts.entry(id).or_insert(name) != name
+            {
+                let (id, flag) = (quoted(id), quoted(&format!("--function {name}=URL")));
+                let text = format!(
+                    "another stack has a function {id} too: give this one its own address with {flag}"
+                );
+                self.warn(&trigger.at.error(text));
+            }
+        }
+    }
+}
+
+impl Stack<'_> {
+    /// The name by which other stacks know this one.
+    pub(crate) fn stack_name(&self) -> String {
+        let name = self.is_serverless.then(|| self.service_stack());
+        name.and_then(Result::ok)
+            .unwrap_or_else(|| self.label.clone())
+    }
+
+    /// The name of a table or a function.
+    pub(crate) fn name(&self, resource: &Resource) -> Result<String> {
+        let key = &resource.key;
+        self.spend(&resource.node, key.len())?;
+        if let Some(name) = self.renamed.borrow().get(key) {
+            return Ok(name.clone());
+        }
+        if resource.kind == SERVERLESS_FUNCTION {
+            return match resource.node.get("name").present() {
+                Some(name) => self.text(&name),
+                None => Ok(format!("{}-{key}", self.service_and_stage()?)),
+            };
+        }
+        let property = if resource.is_table() {
+            "TableName"
+        } else {
+            "FunctionName"
+        };
+        Ok(
+            match self.member(&resource.properties(), property)?.present() {
+                Some(name) => self.final_text(&name)?,
+                None if self.project.naming.get() == Naming::Distinct => {
+                    format!("{}-{key}", self.stack_name())
+                }
+                None if resource.is_table() && key.len() < SHORTEST_TABLE_NAME => {
+                    format!("{key}-table")
+                }
+                None => key.clone(),
+            },
+        )
+    }
+
+    /// A function's name at AWS. If that can't be resolved, its name in the template is enough.
+    pub(crate) fn function_name(&self, function: &Resource) -> Result<String> {
+        let key = function.key.clone();
+        self.spend(&function.node, key.len())?;
+        let name = self.name(function).unwrap_or_else(|_| key.clone());
+        let description = self.root.get("Description");
+        let is_packaged = description
+            .as_str()
+            .is_some_and(|it| it.starts_with(PACKAGED));
+        let known = Function {
+            key,
+            has_logical_id: !self.is_serverless && !is_packaged,
+            timeout: self.timeout(function),
+        };
+        self.project
+            .functions
+            .borrow_mut()
+            .insert(name.clone(), known);
+        Ok(name)
+    }
+
+    pub(crate) fn function_arn(&self, function: &Resource) -> Result<String> {
+        let name = self.function_name(function)?;
+        Ok(arn("lambda", &format!("function:{name}")))
+    }
+
+    /// A time-out that can't be resolved counts as none.
+    fn timeout(&self, function: &Resource) -> Option<Duration> {
+        let own = function.properties().get("Timeout").present();
+        let own = own.or_else(|| function.node.get("timeout").present());
+        let seconds = match own {
+            Some(own) => own,
+            None if function.kind == SERVERLESS_FUNCTION => self.own("provider.timeout").ok()?,
+            None => self.root.get("Globals").get("Function").get("Timeout"),
+        };
+        self.text(&seconds)
+            .ok()?
+            .parse()
+            .ok()
+            .map(Duration::from_secs)
+    }
+
+    /// Warns if a program for release 0.2.0 knows a table or a function by another name.
+    pub(crate) fn warn_if_renamed(&self, resource: &Resource) {
+        let earlier = || {
+            self.project
+                .with_naming(Naming::Earlier, || self.name(resource))
+        };
+        if self.is_serverless
+            && let (Ok(name), Ok(earlier)) = (self.name(resource), earlier())
+            && name != earlier
+        {
+            let (key, earlier) = (quoted(&resource.key), quoted(&earlier));
+            self.warn(&resource.node.error(format!(
+                "{key} gets the name that Serverless gives it, from `.env` or a fallback. Version 0.2.0 names it {earlier}"
+            )));
+        }
+    }
+}
+
+/// Takes a function's name or ARN, also with a version or an alias.
+pub(crate) fn bare_function(function: &str) -> &str {
+    let name = function
+        .split_once(":function:")
+        .map_or(function, |it| it.1);
+    name.split_once(':').map_or(name, |it| it.0)
+}

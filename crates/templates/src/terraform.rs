@@ -1,0 +1,390 @@
+//! Reads what `terraform show -json` prints for a plan or a state.
+//!
+//! Terraform has evaluated all that it can. A plan lacks the values that only AWS knows, such as
+//! the ARN of a new stream. For those, `references` finds the resource in the configuration.
+
+mod references;
+
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use self::references::{Instance, Plan};
+use crate::names::bare_function;
+use crate::project::Project;
+use crate::stack::put;
+use crate::{Application, Place, Table, Template, Trigger, quoted};
+
+const TABLE: &str = "aws_dynamodb_table";
+const FUNCTION: &str = "aws_lambda_function";
+const ALIAS: &str = "aws_lambda_alias";
+const MAPPING: &str = "aws_lambda_event_source_mapping";
+/// The types of resources that a mapping with a starting position can read.
+const SOURCES: [&str; 4] = [
+    TABLE,
+    "aws_kinesis_stream",
+    "aws_kinesis_stream_consumer",
+    "aws_msk_cluster",
+];
+/// Lambda's names of a mapping's simple settings, and Terraform's.
+const SETTINGS: [(&str, &str); 9] = [
+    ("BatchSize", "batch_size"),
+    (
+        "BisectBatchOnFunctionError",
+        "bisect_batch_on_function_error",
+    ),
+    ("Enabled", "enabled"),
+    ("FunctionResponseTypes", "function_response_types"),
+    (
+        "MaximumBatchingWindowInSeconds",
+        "maximum_batching_window_in_seconds",
+    ),
+    ("MaximumRecordAgeInSeconds", "maximum_record_age_in_seconds"),
+    ("MaximumRetryAttempts", "maximum_retry_attempts"),
+    ("ParallelizationFactor", "parallelization_factor"),
+    ("StartingPosition", "starting_position"),
+];
+
+/// A value, or why it is left out.
+type Found<T> = Result<T, String>;
+
+struct Reader<'a, 'p> {
+    project: &'a Project<'p>,
+    plan: Plan<'a>,
+    at: &'a Place,
+}
+
+pub(crate) fn read(
+    project: &Project<'_>,
+    template: &Template,
+    found: &mut Application,
+) -> crate::Result<()> {
+    let at = &template.at;
+    let root: Value = serde_json::from_str(&template.text)
+        .map_err(|error| at.error(format!("the plan is no valid JSON: {error}")))?;
+    let version = root["format_version"].as_str().unwrap_or_default();
+    if !matches!(version.split('.').next(), Some("0" | "1")) {
+        let version = quoted(version);
+        return Err(at.error(format!("Terraform's format {version} is not supported")));
+    }
+    let plan = Plan::new(&root);
+    let reader = Reader { project, plan, at };
+    for instance in &reader.plan.instances {
+        let added = match instance.kind {
+            TABLE => reader.table(instance).map(|it| found.tables.push(it)),
+            MAPPING => reader.trigger(instance).map(|it| found.triggers.extend(it)),
+            "aws_dynamodb_global_secondary_index" => Err("put the index into its table".to_owned()),
+            "aws_dynamodb_table_item" => Err("import the item from a file".to_owned()),
+            "awscc_dynamodb_table" | "awscc_dynamodb_global_table" => {
+                Err(format!("only the type {TABLE} is supported"))
+            }
+            _ => Ok(()),
+        };
+        if let Err(reason) = added {
+            reader.warn(instance.address, &format!("is left out: {reason}"));
+        }
+        if reader.plan.is_exhausted() {
+            return Err(at.error("the plan has too many references between its resources"));
+        }
+    }
+    Ok(())
+}
+
+impl Reader<'_, '_> {
+    fn warn(&self, address: &str, text: &str) {
+        self.project
+            .warn(&self.at.error(format!("{} {text}", quoted(address))));
+    }
+
+    /// An argument that the user or the plan gives.
+    fn known(&self, instance: &Instance<'_>, name: &str) -> Option<String> {
+        let given = self.project.given(&format!("{}.{name}", instance.address));
+        given.or(instance.values[name].as_str()).map(str::to_owned)
+    }
+
+    /// Fails if the configuration sets one of these arguments to a value that the plan lacks.
+    fn check_known<'n>(
+        &self,
+        instance: &Instance<'_>,
+        names: impl IntoIterator<Item = &'n str>,
+    ) -> Found<()> {
+        let expressions = &self.plan.configuration(instance)["expressions"];
+        let is_unknown =
+            |name: &&str| instance.values.get(name).is_none() && !expressions[name].is_null();
+        let unknown = names.into_iter().find(is_unknown);
+        unknown.map_or(Ok(()), |it| {
+            Err(format!("the plan does not know its `{it}`"))
+        })
+    }
+
+    /// The resource of one of these types from which an unknown argument comes.
+    fn origin(&self, of: &Instance<'_>, name: &str, kinds: &[&str]) -> Found<&Instance<'_>> {
+        let Some((origin, is_certain)) = self.plan.origin(of, name, kinds) else {
+            let flag = quoted(&format!("--parameter {}.{name}=NAME", of.address));
+            return Err(format!("the plan does not tell its `{name}`. Add {flag}"));
+        };
+        if !is_certain {
+            let address = format!("{}.{}", of.kind, of.name);
+            let text = format!(
+                "gets its `{name}` from the instance with the same key, because the plan does not tell it"
+            );
+            self.warn(&address, &text);
+        }
+        Ok(origin)
+    }
+
+    fn table_name(&self, table: &Instance<'_>) -> String {
+        self.known(table, "name").unwrap_or_else(|| {
+            let words = table
+                .address
+                .split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+            let words = words.filter(|it| !matches!(*it, "" | "module" | TABLE));
+            let name = words.chain(["table"]).collect::<Vec<_>>().join("-");
+            let flag = quoted(&format!("--parameter {}.name=NAME", table.address));
+            let text = format!("is named `{name}`, because the plan lacks its name. Add {flag}");
+            self.warn(table.address, &text);
+            name
+        })
+    }
+
+    fn table(&self, table: &Instance<'_>) -> Found<Table> {
+        let needed = [
+            "attribute",
+            "global_secondary_index",
+            "hash_key",
+            "local_secondary_index",
+            "range_key",
+            "stream_enabled",
+            "ttl",
+        ];
+        self.check_known(table, needed)?;
+        let (name, values) = (self.table_name(table), table.values);
+        let is_on_demand = values["billing_mode"] == "PAY_PER_REQUEST";
+        let mut properties = keys_and_capacity(values, &values["hash_key"], is_on_demand);
+        let mut set = |name, value| put(&mut properties, name, value);
+        set("TableName", name.as_str().into());
+        set("BillingMode", values["billing_mode"].clone());
+        set(
+            "DeletionProtectionEnabled",
+            values["deletion_protection_enabled"].clone(),
+        );
+        set("TableClass", values["table_class"].clone());
+        let attribute =
+            |it: &Value| json!({ "AttributeName": it["name"], "AttributeType": it["type"] });
+        set(
+            "AttributeDefinitions",
+            each(&values["attribute"], attribute),
+        );
+        let global = |it: &Value| index(it, &it["hash_key"], is_on_demand);
+        set(
+            "GlobalSecondaryIndexes",
+            each(&values["global_secondary_index"], global),
+        );
+        let local = |it: &Value| index(it, &values["hash_key"], true);
+        set(
+            "LocalSecondaryIndexes",
+            each(&values["local_secondary_index"], local),
+        );
+        if values["stream_enabled"] == true {
+            set(
+                "StreamSpecification",
+                json!({ "StreamViewType": values["stream_view_type"] }),
+            );
+        }
+        if values["ttl"][0]["enabled"] == true {
+            let attribute = &values["ttl"][0]["attribute_name"];
+            set(
+                "TimeToLiveSpecification",
+                json!({ "Enabled": true, "AttributeName": attribute }),
+            );
+        }
+        if values["point_in_time_recovery"][0]["enabled"] == true {
+            set(
+                "PointInTimeRecoverySpecification",
+                json!({ "PointInTimeRecoveryEnabled": true }),
+            );
+        }
+        if values["server_side_encryption"][0]["enabled"] == true {
+            set("SSESpecification", json!({ "SSEEnabled": true }));
+        }
+        set(
+            "Replicas",
+            each(
+                &values["replica"],
+                |it| json!({ "Region": it["region_name"] }),
+            ),
+        );
+        let tags = values["tags_all"]
+            .as_object()
+            .or(values["tags"].as_object());
+        let tags = tags.into_iter().flatten().filter(|it| it.1.is_string());
+        let tags: Value = tags
+            .map(|(key, value)| json!({ "Key": key, "Value": value }))
+            .collect();
+        set("Tags", each(&tags, Value::clone));
+        Ok(Table {
+            at: self.at.clone(),
+            name,
+            properties: properties.into(),
+        })
+    }
+
+    /// `None` for a mapping of another service.
+    fn trigger(&self, mapping: &Instance<'_>) -> Found<Option<Trigger>> {
+        let values = mapping.values;
+        self.check_known(mapping, ["starting_position"])?;
+        // Queues have no starting position, and Kafka has topics.
+        if text(&values["starting_position"]).is_none() || !values["topics"][0].is_null() {
+            return Ok(None);
+        }
+        let table = match self.known(mapping, "event_source_arn") {
+            Some(arn) if arn.starts_with("arn:") => arn
+                .split_once(":table/")
+                .and_then(|it| it.1.split('/').next())
+                .map(str::to_owned),
+            Some(name) => Some(name),
+            None => {
+                let source = self.origin(mapping, "event_source_arn", &SOURCES)?;
+                (source.kind == TABLE).then(|| self.table_name(source))
+            }
+        };
+        let Some(table) = table else { return Ok(None) };
+        if values["tumbling_window_in_seconds"].as_i64() > Some(0) {
+            return Err("tumbling windows are not supported".to_owned());
+        }
+        let (name, function) = self.function(mapping)?;
+        let mut function_names = vec![name];
+        // Modules name each of their functions `this`.
+        let in_root = function.filter(|it| it.address == format!("{FUNCTION}.{}", it.name));
+        function_names.extend(in_root.map(|it| it.name.to_owned()));
+        function_names.dedup();
+        let seconds = function.and_then(|it| it.values["timeout"].as_u64());
+        Ok(Some(Trigger {
+            at: self.at.clone(),
+            table,
+            function_names,
+            logical_id: None,
+            timeout: seconds.map(Duration::from_secs),
+            settings: self.settings(mapping)?,
+        }))
+    }
+
+    /// The name of the function that a mapping or an alias calls, and its resource.
+    fn function(&self, caller: &Instance<'_>) -> Found<(String, Option<&Instance<'_>>)> {
+        if let Some(name) = self.known(caller, "function_name") {
+            let name = bare_function(&name);
+            return Ok((name.to_owned(), self.plan.function(name)));
+        }
+        let kinds: &[&str] = if caller.kind == ALIAS {
+            &[FUNCTION]
+        } else {
+            &[FUNCTION, ALIAS]
+        };
+        let origin = self.origin(caller, "function_name", kinds)?;
+        if origin.kind == ALIAS {
+            return self.function(origin);
+        }
+        let name = self.known(origin, "function_name");
+        Ok((name.unwrap_or_else(|| origin.name.to_owned()), Some(origin)))
+    }
+
+    fn settings(&self, mapping: &Instance<'_>) -> Found<Value> {
+        let (values, mut settings) = (mapping.values, Map::new());
+        let names = SETTINGS.into_iter().map(|it| it.1);
+        self.check_known(mapping, names.chain(["filter_criteria"]))?;
+        for (name, key) in SETTINGS {
+            put(&mut settings, name, values[key].clone());
+        }
+        let filters = &values["filter_criteria"][0]["filter"];
+        if elements(filters).any(|it| text(&it["pattern"]).is_none()) {
+            return Err("the plan does not know its filters".to_owned());
+        }
+        if !filters[0].is_null() {
+            let filters = each(filters, |it| json!({ "Pattern": it["pattern"] }));
+            put(
+                &mut settings,
+                "FilterCriteria",
+                json!({ "Filters": filters }),
+            );
+        }
+        let on_failure = &values["destination_config"][0]["on_failure"][0];
+        if let Some(arn) = text(&on_failure["destination_arn"]) {
+            put(
+                &mut settings,
+                "DestinationConfig",
+                json!({ "OnFailure": { "Destination": arn } }),
+            );
+        } else if !on_failure.is_null() {
+            let text = "gets no destination for dropped batches: the plan does not know its ARN";
+            self.warn(mapping.address, text);
+        }
+        Ok(settings.into())
+    }
+}
+
+/// A text that is set. Terraform also writes an empty one for none.
+fn text(value: &Value) -> Option<&str> {
+    value.as_str().filter(|it| !it.is_empty())
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The translated elements, or null if there are none.
+fn each(list: &Value, translate: impl Fn(&Value) -> Value) -> Value {
+    let translated: Vec<_> = elements(list).map(translate).collect();
+    (!translated.is_empty()).then_some(translated).into()
+}
+
+fn index(values: &Value, hash_key: &Value, is_on_demand: bool) -> Value {
+    let mut index = keys_and_capacity(values, hash_key, is_on_demand);
+    let mut projection = Map::new();
+    put(
+        &mut projection,
+        "ProjectionType",
+        values["projection_type"].clone(),
+    );
+    put(
+        &mut projection,
+        "NonKeyAttributes",
+        each(&values["non_key_attributes"], Value::clone),
+    );
+    put(&mut index, "IndexName", values["name"].clone());
+    put(&mut index, "Projection", projection.into());
+    index.into()
+}
+
+/// What a table and an index have in common.
+fn keys_and_capacity(values: &Value, hash_key: &Value, is_on_demand: bool) -> Map<String, Value> {
+    let key = |name: &Value, role: &Value| json!({ "AttributeName": name, "KeyType": role });
+    let mut keys = each(&values["key_schema"], |it| {
+        key(&it["attribute_name"], &it["key_type"])
+    });
+    if keys.is_null() {
+        let simple = [(hash_key, "HASH"), (&values["range_key"], "RANGE")];
+        let simple = simple.into_iter().filter(|it| text(it.0).is_some());
+        keys = simple.map(|(name, role)| key(name, &role.into())).collect();
+    }
+    let mut settings = Map::new();
+    put(&mut settings, "KeySchema", keys);
+    if !is_on_demand {
+        let (read, write) = (&values["read_capacity"], &values["write_capacity"]);
+        let units = json!({ "ReadCapacityUnits": read, "WriteCapacityUnits": write });
+        put(&mut settings, "ProvisionedThroughput", units);
+    }
+    let mut limits = Map::new();
+    for (name, key) in [
+        ("MaxReadRequestUnits", "max_read_request_units"),
+        ("MaxWriteRequestUnits", "max_write_request_units"),
+    ] {
+        let limit = values["on_demand_throughput"][0][key].as_i64();
+        put(&mut limits, name, limit.filter(|it| *it > 0).into());
+    }
+    put(
+        &mut settings,
+        "OnDemandThroughput",
+        (!limits.is_empty()).then_some(limits).into(),
+    );
+    settings
+}
