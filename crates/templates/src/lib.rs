@@ -131,7 +131,7 @@ pub struct Trigger {
     pub table: String,
     /// The function's name at AWS, then its name in the template.
     pub function_names: Vec<String>,
-    /// The function's logical id, if a template defines it. Serverless's functions have none.
+    /// The logical id by which SAM knows the function. `None` if its name is better for that.
     pub logical_id: Option<String>,
     /// How long the template lets the function run.
     pub timeout: Option<Duration>,

@@ -49,11 +49,17 @@ impl Project<'_> {
     pub(crate) fn settle_names(&self) {
         self.separate(Resource::is_table);
         self.separate(Resource::is_lambda);
+        let mut functions = Vec::new();
         for stack in self.stacks() {
-            // A mapping may spell a function's name out.
             for function in stack.resources.values().filter(|it| it.is_lambda()) {
-                let _ = stack.function_name(function);
+                let mut ids = self.function_ids.borrow_mut();
+                *ids.entry(function.key.clone()).or_default() += 1;
+                functions.push((stack, function));
             }
+        }
+        // A mapping may spell a function's name out.
+        for (stack, function) in functions {
+            let _ = stack.function_name(function);
         }
     }
 
@@ -166,9 +172,13 @@ impl Stack<'_> {
         let is_packaged = description
             .as_str()
             .is_some_and(|it| it.starts_with(PACKAGED));
+        // If stacks share an id, only a function's own name tells it from the others.
+        let is_shared = self.project.function_ids.borrow().get(&key) > Some(&1);
+        let has_name = !function.properties().get("FunctionName").is_null();
+        let is_known_by_name = self.is_serverless || is_packaged || is_shared && has_name;
         let known = Function {
             key,
-            has_logical_id: !self.is_serverless && !is_packaged,
+            has_logical_id: !is_known_by_name,
             timeout: self.timeout(function),
         };
         self.project

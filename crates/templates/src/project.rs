@@ -25,6 +25,8 @@ pub(crate) struct Project<'a> {
     pub(crate) exports: Exports,
     /// The functions of all stacks, by their names at AWS.
     pub(crate) functions: RefCell<BTreeMap<String, Function>>,
+    /// How many functions have each logical id.
+    pub(crate) function_ids: RefCell<BTreeMap<String, usize>>,
     pub(crate) naming: Cell<Naming>,
     pub(crate) secrets: RefCell<Secrets>,
     pub(crate) warnings: RefCell<Vec<String>>,

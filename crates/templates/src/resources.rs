@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::node::{Kind, Members, Node};
+use crate::serverless::MERGE_PLUGIN;
 use crate::stack::Stack;
 use crate::{Result, quoted};
 
@@ -97,7 +98,7 @@ impl Stack<'_> {
 
     fn add_resources(&self, section: &Node, loops: usize, nodes: &mut Members) -> Result<()> {
         self.warn_of_merge_plugin(section);
-        for (id, node) in section.members()? {
+        for (id, node) in section.members()?.filter(|it| it.0 != MERGE_PLUGIN) {
             self.spend(node, id.len())?;
             if id.starts_with(LOOP) {
                 if loops == 8 {
@@ -134,7 +135,10 @@ impl Stack<'_> {
 
     /// An error in an included file stops all. A transform that needs AWS only warns.
     fn included(&self, part: &str, transform: &Node) -> Result<Option<Node>> {
-        let path = self.or_warn(part, self.transform(transform));
+        let path = match self.transform(transform) {
+            Err(error) if self.project.has_cycle.get() => return Err(error),
+            path => self.or_warn(part, path),
+        };
         path.map(|it| self.file(transform, &it)).transpose()
     }
 

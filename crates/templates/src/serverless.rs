@@ -9,7 +9,7 @@ use crate::triggers::{DESTINATION, SETTINGS};
 use crate::{Result, quoted};
 
 /// The key with which the plugin `serverless-merge-config` adds members to a map.
-const MERGE_PLUGIN: &str = "$<<";
+pub(crate) const MERGE_PLUGIN: &str = "$<<";
 
 impl Stack<'_> {
     /// Merges maps by their names and lists by their positions. Any other later value wins.
@@ -198,7 +198,7 @@ impl Stack<'_> {
     pub(crate) fn warn_of_merge_plugin(&self, map: &Node) {
         if let Some(part) = map.get(MERGE_PLUGIN).present() {
             self.warn(&part.error(
-                "`$<<` is left out, because plugins are not run: import the output of `serverless print`",
+                "`$<<` is left out, because plugins are not run: import the template that `serverless package` writes",
             ));
         }
     }

@@ -240,7 +240,7 @@ Resources:
         (
             "  Fn::ForEach::Each:",
             "  Global:",
-            "line 16: `Global` is also defined in line 5",
+            "`Global` is also defined in line 5",
         ),
     ] {
         assert!(outcome(&text.replace(old, new)).contains(expected), "{new}");

@@ -37,7 +37,7 @@ enum Types {
 impl Item {
     /// Reads valid JSON. A key attribute without a type is no object. So an item has types if all
     /// its attributes are objects.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         Self::read(text, Types::All)
     }
 

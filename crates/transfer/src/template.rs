@@ -35,7 +35,7 @@ pub struct Trigger {
     pub table: String,
     /// The names under which the function may have an address, the best one first.
     pub function_names: Vec<String>,
-    /// The function's logical id, if a template defines it. Serverless's functions have none.
+    /// The logical id by which SAM knows the function. `None` if its name is better for that.
     pub logical_id: Option<String>,
     /// How long the template lets the function run.
     pub timeout: Option<Duration>,

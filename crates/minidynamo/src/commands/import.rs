@@ -42,7 +42,8 @@ types. Files may be gzipped. A missing table is created if the input defines it.
 same keys are replaced, and the later one stays. If the import fails, the error has the option \
 that continues it.
 
-Templates of CloudFormation, SAM, CDK and Serverless give their tables and triggers.";
+Templates of CloudFormation, SAM, CDK and Serverless give their tables and triggers. So does a
+plan of Terraform, as `terraform show -json` prints it.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]

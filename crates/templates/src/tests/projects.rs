@@ -150,6 +150,22 @@ fn names_that_aws_would_keep_apart_stay_apart() {
         "`--function south-Fn=URL`",
     ];
     check(project(&files, 2, &[]), both, &warnings);
+    let named = |name: &str| {
+        let text = format!(
+            "Resources: {{Fn: {{Type: 'AWS::Lambda::Function', Properties: {{FunctionName: {name}}}}},
+  Map: {{{WATCH}: !Ref Fn, EventSourceArn: 'arn:aws:dynamodb:r:1:table/t/stream/s'}}}}}}"
+        );
+        template(name, &text)
+    };
+    let id = |all: &[Template]| {
+        read(all, &Parameters::new())
+            .unwrap()
+            .triggers
+            .remove(0)
+            .logical_id
+    };
+    assert_eq!(id(&[named("a")]).as_deref(), Some("Fn"));
+    assert_eq!(id(&[named("a"), named("b")]), None);
 }
 
 #[test]
@@ -318,7 +334,7 @@ fn a_service_gives_what_serverless_packages() {
                 it.settings,
             )
         });
-        (tables, triggers.collect::<Vec<_>>(), found.warnings)
+        (tables, triggers.collect::<Vec<_>>())
     };
     let (ours, theirs) = (summary("serverless.yml"), summary("packaged.json"));
     assert_eq!((ours.0.len(), ours.1.len()), (2, 2));

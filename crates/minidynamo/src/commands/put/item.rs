@@ -1,9 +1,6 @@
 //! The argument of `--item`, with or without types. The rule is that of `import`.
 
-use std::collections::BTreeMap;
-
-use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::failure::Failure;
 
@@ -20,35 +17,15 @@ pub(super) fn parse(text: &str) -> Result<Value, Failure> {
     if item.values().all(Value::is_object) {
         return Ok(item.into());
     }
-    members_with_types(text).map_err(invalid)
-}
-
-fn members_with_types(object: &str) -> serde_json::Result<Value> {
-    let members: BTreeMap<String, &RawValue> = serde_json::from_str(object)?;
-    let typed = |(name, value)| with_type(value).map(|value| (name, value));
-    let members: serde_json::Result<Map<_, _>> = members.into_iter().map(typed).collect();
-    members.map(Value::Object)
-}
-
-/// It works on the text, so that a number keeps all its digits.
-fn with_type(value: &RawValue) -> serde_json::Result<Value> {
-    let text = value.get();
-    Ok(match text.as_bytes() {
-        [b'"', ..] => json!({ "S": serde_json::from_str::<String>(text)? }),
-        [b'{', ..] => json!({ "M": members_with_types(text)? }),
-        [b'[', ..] => {
-            let elements: Vec<&RawValue> = serde_json::from_str(text)?;
-            let elements: Result<Vec<_>, _> = elements.into_iter().map(with_type).collect();
-            json!({ "L": elements? })
-        }
-        b"true" | b"false" => json!({ "BOOL": text == "true" }),
-        b"null" => json!({ "NULL": true }),
-        _ => json!({ "N": text }),
-    })
+    let typed = transfer::Item::parse(text.trim());
+    let typed = typed.map_err(|problem| Failure::usage(format!("--item: {problem}")))?;
+    serde_json::from_str(&typed.json).map_err(invalid)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
