@@ -94,8 +94,13 @@ pub enum Origin {
     /// CloudFormation, SAM or Serverless.
     #[default]
     Any,
-    /// CDK, for the stack with this name.
-    Cdk(String),
+    /// CDK, whose manifest describes the stack.
+    Cdk {
+        /// The stack's name.
+        name: String,
+        /// `AWS::AccountId` and `AWS::Region`, if the program fixes them.
+        environment: Parameters,
+    },
     /// `terraform show -json`.
     Terraform,
 }

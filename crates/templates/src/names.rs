@@ -11,7 +11,7 @@ use crate::project::Project;
 use crate::references::arn;
 use crate::resources::{Resource, SERVERLESS_FUNCTION};
 use crate::stack::Stack;
-use crate::{Application, Result, quoted};
+use crate::{Application, Origin, Result, quoted};
 
 const SHORTEST_TABLE_NAME: usize = 3;
 /// Begins the `Description` of the templates that `serverless package` writes.
@@ -24,6 +24,8 @@ pub(crate) enum Naming {
     Usual,
     /// Each stack is named by its label, which also precedes a missing name.
     Distinct,
+    /// A stack of CDK has the region and the account in its manifest.
+    Deployed,
     /// Those of release 0.2.0: no `.env`, and the provider's defaults hide a fallback.
     Earlier,
 }
@@ -209,20 +211,25 @@ impl Stack<'_> {
             .map(Duration::from_secs)
     }
 
-    /// Warns if a program for release 0.2.0 knows a table or a function by another name.
+    /// Warns if a table or a function has another name at AWS, or in release 0.2.0.
     pub(crate) fn warn_if_renamed(&self, resource: &Resource) {
-        let earlier = || {
-            self.project
-                .with_naming(Naming::Earlier, || self.name(resource))
+        let (naming, text) = match self.origin {
+            Origin::Cdk { .. } => (
+                Naming::Deployed,
+                "needs `--parameter AWS::Region=VALUE` or `AWS::AccountId` to get its name at AWS,",
+            ),
+            _ if self.is_serverless => (
+                Naming::Earlier,
+                "gets the name that Serverless gives it, from `.env` or a fallback. Version 0.2.0 names it",
+            ),
+            _ => return,
         };
-        if self.is_serverless
-            && let (Ok(name), Ok(earlier)) = (self.name(resource), earlier())
-            && name != earlier
+        let other = self.project.with_naming(naming, || self.name(resource));
+        if let (Ok(name), Ok(other)) = (self.name(resource), other)
+            && name != other
         {
-            let (key, earlier) = (quoted(&resource.key), quoted(&earlier));
-            self.warn(&resource.node.error(format!(
-                "{key} gets the name that Serverless gives it, from `.env` or a fallback. Version 0.2.0 names it {earlier}"
-            )));
+            let (key, other) = (quoted(&resource.key), quoted(&other));
+            self.warn(&resource.node.error(format!("{key} {text} {other}")));
         }
     }
 }

@@ -234,7 +234,7 @@ fn has_usual_name(path: &Path) -> bool {
 /// What tells a given template's stack from the others.
 fn label(file: &Path, origin: &Origin) -> String {
     let name = match (origin, file.parent()) {
-        (Origin::Cdk(name), _) => name,
+        (Origin::Cdk { name, .. }, _) => name,
         (_, Some(folder)) if has_usual_name(file) => stem(folder),
         _ => stem(file),
     };

@@ -131,7 +131,7 @@ impl<'a> Stack<'a> {
         self.spend(at, 8 * outputs.len())?;
         outputs.retain(|it| !std::ptr::eq(it.0, self));
         let is_near = |it: &(&Self, String)| it.0.root.file().parent() == self.root.file().parent();
-        if matches!(self.origin, Origin::Cdk(_)) && outputs.iter().any(is_near) {
+        if matches!(self.origin, Origin::Cdk { .. }) && outputs.iter().any(is_near) {
             outputs.retain(is_near);
         }
         let Some((stack, id)) = outputs.pop() else {

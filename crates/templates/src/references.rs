@@ -4,7 +4,7 @@ use crate::names::{Naming, bare_function};
 use crate::node::{Kind, Node};
 use crate::resources::{Resource, SAM_FUNCTION, SERVERLESS_FUNCTION};
 use crate::stack::{Stack, boolean};
-use crate::{Result, quoted};
+use crate::{Origin, Result, quoted};
 
 pub(crate) const ACCOUNT: &str = "000000000000";
 pub(crate) const REGION: &str = "us-east-1";
@@ -28,11 +28,20 @@ impl Stack<'_> {
                 None => self.required(at, name, "is only known at AWS"),
             };
         }
-        if name == "AWS::StackName" && self.project.naming.get() == Naming::Distinct {
+        let naming = self.project.naming.get();
+        if name == "AWS::StackName" && naming == Naming::Distinct {
             return Ok(at.with_text(self.stack_name()));
         }
         if let Some(value) = self.given(name) {
             return Ok(at.with_text(value));
+        }
+        if let (Naming::Deployed, Origin::Cdk { environment, .. }) = (naming, &self.origin)
+            && let Some(value) = environment.get(name)
+        {
+            return Ok(at.with_text(value));
+        }
+        if let Some((function, alias)) = self.generated_alias(id) {
+            return Ok(at.with_text(format!("{}:{alias}", self.function_arn(function)?)));
         }
         Ok(match name {
             "AWS::NoValue" => at.with(Kind::Null),
@@ -49,6 +58,21 @@ impl Stack<'_> {
             }
             _ => self.required(at, name, "is not defined")?,
         })
+    }
+
+    /// The function and the name of an alias that SAM or Serverless adds under this logical id.
+    fn generated_alias<'i>(&self, id: &'i str) -> Option<(&Resource, &'i str)> {
+        let (function, alias) = if let Some(start) = id.strip_suffix("ProvConcLambdaAlias") {
+            (format!("{start}LambdaFunction"), "provisioned")
+        } else if let Some(start) = id.strip_suffix("SnapStartLambdaAlias") {
+            (format!("{start}LambdaFunction"), "snapstart")
+        } else {
+            let (function, alias) = id.rsplit_once("Alias")?;
+            (function.to_owned(), alias)
+        };
+        let function = self.resources.get(&function)?;
+        let has_aliases = matches!(function.kind.as_str(), SAM_FUNCTION | SERVERLESS_FUNCTION);
+        has_aliases.then_some((function, alias))
     }
 
     fn parameter(&self, at: &Node, name: &str, declaration: &Node) -> Result<Node> {

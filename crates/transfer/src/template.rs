@@ -152,7 +152,7 @@ fn whole(
     }
     let (line, length) = (scanner.line, scanner.measure()?);
     let origin = match (origin, shape::of(scanner.preview(length))) {
-        (Origin::Cdk(_), _) => origin.clone(),
+        (Origin::Cdk { .. }, _) => origin.clone(),
         (_, Shape::Template(origin)) => origin,
         _ => return Ok(None),
     };

@@ -391,3 +391,39 @@ fn a_plan_of_terraform_gives_its_tables_and_the_mappings_that_it_determines() {
     assert!(paired.contains("mapping.by_index` gets its `event_source_arn` from the instance"));
     assert!(choice.contains("mapping.choice` is left out"));
 }
+
+#[test]
+fn a_name_that_depends_on_the_region_of_cdk_gives_a_warning() {
+    let text = format!("Resources: {{T: {{{TABLE}, TableName: !Sub 't-${{AWS::Region}}'}}}}}}");
+    let environment = Parameters::from([("AWS::Region".into(), "eu-west-1".into())]);
+    let origin = Origin::Cdk {
+        name: "App".into(),
+        environment: environment.clone(),
+    };
+    let stack = [Template {
+        origin,
+        ..template("t", &text)
+    }];
+    let found = read(&stack, &Parameters::new()).unwrap();
+    assert_eq!(found.tables[0].name, "t-us-east-1");
+    assert!(found.warnings[0].ends_with("its name at AWS, `t-eu-west-1`"));
+    let found = read(&stack, &environment).unwrap();
+    assert_eq!(
+        (&*found.tables[0].name, found.warnings.len()),
+        ("t-eu-west-1", 0)
+    );
+}
+
+#[test]
+fn a_mapping_may_use_an_alias_that_its_tool_generates() {
+    let map = "Map: {WATCH: !Ref ID, EventSourceArn: 'arn:aws:dynamodb:r:1:table/t/stream/s'}}";
+    let sam = "Resources: {Fn: {Type: 'AWS::Serverless::Function'}, MAP}";
+    let service = "service: s\nfunctions: {fn: {}}\nresources: {Resources: {MAP}}";
+    for (text, id, expected) in [
+        (sam, "FnAliaslive", "t>Fn"),
+        (service, "FnProvConcLambdaAlias", "t>s-dev-fn"),
+    ] {
+        let text = text.replace("MAP", &map.replace("ID", id));
+        check(project(&[("t.yml", &text)], 1, &[]), expected, &[]);
+    }
+}
