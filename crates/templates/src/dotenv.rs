@@ -1,113 +1,69 @@
 //! The environment of a Serverless service, with the values of its `.env` file.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeMap;
 
 use crate::names::Naming;
+use crate::nested::read;
 use crate::node::{Kind, Node};
 use crate::stack::{Stack, boolean};
 use crate::{Place, Result, quoted};
 
-/// A shorter value is hidden only if it stands alone in quotes. It would match too many words.
-const SHORTEST_SECRET: usize = 3;
-/// A message may cut a value short, so this many characters identify it.
-const SECRET_START: usize = 16;
-
-/// The values that were taken from `.env` files, with their names.
-#[derive(Default, Clone)]
-pub struct Secrets(BTreeMap<String, String>);
-
-impl fmt::Debug for Secrets {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.values()).finish()
-    }
-}
-
-impl Secrets {
-    /// Replaces each value in a message by its variable.
-    pub fn hide(&self, message: &str) -> String {
-        let mut message = message.to_owned();
-        // A value comes before those that are its beginning.
-        for (value, name) in self.0.iter().rev() {
-            let variable = format!("${{env:{name}}}");
-            if value.len() < SHORTEST_SECRET {
-                message = message.replace(&quoted(value), &quoted(&variable));
-                continue;
-            }
-            let shown = quoted(value);
-            let escaped = value.escape_debug().to_string();
-            for spelling in BTreeSet::from([value, &shown[1..shown.len() - 1], &escaped]) {
-                message = replace_starts(&message, spelling, &variable);
-            }
-        }
-        message
-    }
-
-    /// Adds those of further templates.
-    pub fn extend(&mut self, other: Self) {
-        self.0.extend(other.0);
-    }
-}
-
-fn replace_starts(mut rest: &str, value: &str, by: &str) -> String {
-    let start: String = value.chars().take(SECRET_START).collect();
-    let mut done = String::new();
-    while let Some(at) = rest.find(&start) {
-        let pairs = rest[at..].chars().zip(value.chars());
-        let common: usize = pairs
-            .take_while(|it| it.0 == it.1)
-            .map(|it| it.0.len_utf8())
-            .sum();
-        done.extend([&rest[..at], by]);
-        rest = &rest[at + common..];
-    }
-    done + rest
-}
-
-/// A service's file of variables.
+/// The variables in a service's files.
 #[derive(Default)]
 pub(crate) struct Dotenv {
-    /// Each variable's name with its place, and its value as it is written.
-    values: BTreeMap<String, (Node, String)>,
-    /// Whether the service has `useDotenv`.
-    is_used: bool,
-    /// The value of `provider.stage`, which Serverless resolves before it reads the file.
+    variables: BTreeMap<String, Variable>,
+    /// The value of `provider.stage`, which Serverless resolves before it reads a file.
     pub(crate) stage: Option<Node>,
 }
 
+struct Variable {
+    /// Its name, at its place.
+    at: Node,
+    /// Its value, as it is written.
+    text: String,
+    /// Why Serverless does not read it.
+    unused: Option<&'static str>,
+}
+
 impl Stack<'_> {
-    /// Reads `.env.STAGE`, or else `.env`.
+    /// Serverless reads `.env.STAGE`, or else `.env`. What it does not read only gives warnings.
     pub(crate) fn read_dotenv(&self) -> Result<Dotenv> {
         let switch = self.own("useDotenv").ok();
         let is_used = switch.is_some_and(|it| it.as_str().and_then(boolean) == Some(true));
-        let of_stage = self.stage().map(|it| format!(".env.{it}"));
-        let names = of_stage.iter().map(String::as_str).chain([".env"]);
         let mut dotenv = Dotenv {
-            values: BTreeMap::new(),
-            is_used,
+            variables: BTreeMap::new(),
             stage: self.own("provider.stage").ok().filter(|_| is_used),
         };
-        let Some(path) = names.map(|it| self.root.beside(it)).find(|it| it.is_file()) else {
-            return Ok(dotenv);
-        };
-        let text = match self.read(&self.root, &path) {
-            Err(_) if !is_used => return Ok(dotenv),
-            text => text?.replace("\r\n", "\n").replace('\r', "\n"),
-        };
-        let mut at = Place {
-            file: path.to_string_lossy().into(),
-            line: 1,
-        };
-        let mut rest = text.trim_start_matches('\u{feff}');
-        while !rest.is_empty() {
-            let (entry, after) = entry(rest);
-            if let Some((name, value)) = entry {
-                let node = Node::new(at.clone(), Kind::Text(name.to_owned()));
-                self.spend(&node, name.len())?;
-                dotenv.values.insert(name.to_owned(), (node, value));
+        let mut unused = (!is_used).then_some("the service lacks `useDotenv: true`");
+        let of_stage = self.stage().map(|it| format!(".env.{it}"));
+        let names = of_stage.iter().map(String::as_str).chain([".env"]);
+        for path in names
+            .map(|it| self.root.beside(it))
+            .filter(|it| it.is_file())
+        {
+            let text = match read(&self.root, &path) {
+                Err(_) if unused.is_some() => continue,
+                text => text?.replace("\r\n", "\n").replace('\r', "\n"),
+            };
+            let mut at = Place {
+                file: path.to_string_lossy().into(),
+                line: 1,
+            };
+            let mut variables = BTreeMap::new();
+            let mut rest = text.trim_start_matches('\u{feff}');
+            while !rest.is_empty() {
+                let (entry, after) = entry(rest);
+                if let Some((name, text)) = entry {
+                    let at = Node::new(at.clone(), Kind::Text(name.to_owned()));
+                    self.spend(&at, name.len())?;
+                    variables.insert(name.to_owned(), Variable { at, text, unused });
+                }
+                at.line += rest[..rest.len() - after.len()].matches('\n').count() as u64;
+                rest = after;
             }
-            at.line += rest[..rest.len() - after.len()].matches('\n').count() as u64;
-            rest = after;
+            variables.append(&mut dotenv.variables);
+            dotenv.variables = variables;
+            unused = unused.or(Some("the stage has its own file"));
         }
         Ok(dotenv)
     }
@@ -117,23 +73,18 @@ impl Stack<'_> {
         if let Ok(value) = std::env::var(name) {
             return Ok(Some(value));
         }
-        let found = self.dotenv.values.get(name);
-        let Some((at, text)) = found.filter(|_| self.project.naming.get() != Naming::Earlier)
-        else {
+        let found = self.dotenv.variables.get(name);
+        let Some(variable) = found.filter(|_| self.project.naming.get() != Naming::Earlier) else {
             return Ok(None);
         };
-        if !self.dotenv.is_used {
+        if let Some(reason) = variable.unused {
             let (flag, name) = (quoted(&format!("--parameter {name}=VALUE")), quoted(name));
-            self.warn(&at.error(format!(
-                "{name} is not used, because the service lacks `useDotenv: true`: add that, or {flag}"
-            )));
+            let text = format!("{name} is not used, because {reason}. To give it, add {flag}");
+            self.warn(&variable.at.error(text));
             return Ok(None);
         }
-        let value = self.expand_dotenv(at, text)?;
-        if !value.is_empty() {
-            let mut secrets = self.project.secrets.borrow_mut();
-            secrets.0.insert(value.clone(), name.to_owned());
-        }
+        let value = self.expand_dotenv(&variable.at, &variable.text)?;
+        self.project.secrets.borrow_mut().add(name, &value);
         Ok(Some(value))
     }
 

@@ -19,6 +19,7 @@ mod outputs;
 mod project;
 mod references;
 mod resources;
+mod secrets;
 mod serverless;
 mod stack;
 mod tables;
@@ -36,8 +37,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-pub use crate::dotenv::Secrets;
 use crate::project::Project;
+pub use crate::secrets::Secrets;
 
 /// The size of the largest template. CloudFormation allows 1 MB.
 pub const MAX_BYTES: usize = 4 << 20;
@@ -174,7 +175,7 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
     let project = Project::new(parameters);
     let found = project.read(templates);
     let secrets = project.secrets.take();
-    let mut found = found.map_err(|it| it.at.error(secrets.hide(&it.text)))?;
+    let mut found = found.map_err(|it| secrets.hide_in(&it.at, &it.text))?;
     let warnings = project.warnings.take();
     found.warnings = warnings.iter().map(|it| secrets.hide(it)).collect();
     found.secrets = secrets;

@@ -35,6 +35,8 @@ pub(crate) enum Naming {
 pub(crate) struct Function {
     /// Its name in the template.
     pub(crate) key: String,
+    /// The `FunctionName` with which a service overrides that of Serverless.
+    pub(crate) overridden: Option<String>,
     pub(crate) has_logical_id: bool,
     pub(crate) timeout: Option<Duration>,
 }
@@ -178,7 +180,11 @@ impl Stack<'_> {
         let is_shared = self.project.function_ids.borrow().get(&key) > Some(&1);
         let has_name = !function.properties().get("FunctionName").is_null();
         let is_known_by_name = self.is_serverless || is_packaged || is_shared && has_name;
+        let is_overridden = function.kind == SERVERLESS_FUNCTION && has_name;
+        let overridden =
+            is_overridden.then(|| self.text(&function.properties().get("FunctionName")));
         let known = Function {
+            overridden: overridden.and_then(Result::ok),
             key,
             has_logical_id: !is_known_by_name,
             timeout: self.timeout(function),

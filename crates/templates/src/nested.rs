@@ -1,5 +1,6 @@
 //! Loads the stacks of a project: the given templates, and the files that they nest or include.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read as _;
@@ -7,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use crate::node::{Kind, Node};
+use crate::outputs::Arguments;
 use crate::project::Project;
 use crate::resources::Resource;
 use crate::stack::Stack;
@@ -25,9 +27,28 @@ struct Loader<'a, 'g> {
     /// The files from the given template to the current stack.
     path: Vec<(PathBuf, Place)>,
     nested: BTreeSet<PathBuf>,
+    /// All stacks of one file share a budget.
+    budgets: BTreeMap<PathBuf, Rc<Cell<usize>>>,
 }
 
 impl<'a> Project<'a> {
+    /// Fails if the file can't be read. Returns its tree or its fault, and the work for that.
+    fn parse(&self, at: &Node, path: &Path) -> Result<(Result<Node>, usize)> {
+        let key = canonical(path);
+        if let Some(root) = self.files.borrow().get(&key) {
+            return Ok((root.clone(), 0));
+        }
+        // A fault is kept too, or each use of the file would read it again.
+        let text = read(at, path)
+            .inspect_err(|it| _ = self.files.borrow_mut().insert(key.clone(), Err(it.clone())))?;
+        let file = path.to_string_lossy().into();
+        let parsed = yaml::parse(&text, &Place { file, line: 1 });
+        let size = text.len() + parsed.as_ref().map_or(0, |it| it.1);
+        let root = parsed.map(|it| it.0);
+        self.files.borrow_mut().insert(key, root.clone());
+        Ok((root, size))
+    }
+
     /// A template that another one nests counts only there. So does a second mention of a file.
     pub(crate) fn load(&'a self, templates: &[&Template]) -> Result<Vec<Stack<'a>>> {
         let (mut roots, mut given) = (Vec::new(), BTreeMap::new());
@@ -38,16 +59,21 @@ impl<'a> Project<'a> {
                 roots.push((file, root, &template.origin));
             }
         }
-        self.files.replace(given.clone());
+        let files = given
+            .iter()
+            .map(|(file, root)| (file.clone(), Ok(root.clone())));
+        self.files.replace(files.collect());
         loop {
             let mut loader = Loader {
                 given: &given,
                 stacks: Vec::new(),
                 path: Vec::new(),
                 nested: BTreeSet::new(),
+                budgets: BTreeMap::new(),
             };
             for (file, root, origin) in &roots {
-                let mut stack = Stack::new(self, root.clone(), origin, Rc::default())?;
+                let mut stack =
+                    Stack::new(self, root.clone(), origin, Rc::default(), Arguments::new())?;
                 stack.label = label(file, origin);
                 loader.add(stack, file.clone(), loader.stacks.len())?;
             }
@@ -77,20 +103,62 @@ impl<'a> Loader<'a, '_> {
             };
             let file = canonical(&path);
             self.check_limits(&resource.node, &file, top)?;
-            let root = parent.file(&resource.node, &path)?;
-            let origin = &self.stacks[top].origin;
-            let mut child = Stack::new(parent.project, root, origin, Rc::clone(&parent.spent))?;
-            // CDK repeats these words in the id.
-            let name = id.split("NestedStack").next().unwrap_or(&id);
-            child.label = format!("{}-{name}", parent.stack_name());
-            child.parent = Some((number, id.clone()));
-            let next = self.stacks.len();
+            let spent = Rc::clone(self.budgets.entry(file.clone()).or_default());
+            let child = self.child(number, &id, &path, spent)?;
+            let next = child.is_some().then_some(self.stacks.len());
             self.stacks[number].children.insert(id, next);
-            self.nested.insert(file.clone());
-            self.add(child, file, top)?;
+            if let Some(child) = child {
+                self.nested.insert(file.clone());
+                self.add(child, file, top)?;
+            }
         }
         self.path.pop();
         Ok(())
+    }
+
+    /// `None` for a faulty template that the user has not asked for.
+    fn child(
+        &self,
+        number: usize,
+        id: &str,
+        path: &Path,
+        spent: Rc<Cell<usize>>,
+    ) -> Result<Option<Stack<'a>>> {
+        let parent = &self.stacks[number];
+        let (project, resource) = (parent.project, &parent.resources[id]);
+        let (root, _) = project.parse(&resource.node, path)?;
+        let arguments = self.arguments(number, resource);
+        let child = root.and_then(|it| Stack::new(project, it, &parent.origin, spent, arguments));
+        let child = match child {
+            Err(error) if project.has_cycle.get() || self.given.contains_key(&canonical(path)) => {
+                return Err(error);
+            }
+            child => parent.or_warn(&quoted(id), child),
+        };
+        // CDK repeats these words in the id.
+        let name = id.split("NestedStack").next().unwrap_or(id);
+        Ok(child.map(|child| Stack {
+            label: format!("{}-{name}", parent.stack_name()),
+            parent: Some((number, id.to_owned())),
+            ..child
+        }))
+    }
+
+    /// What a stack passes to a nested one, as far as that is known without other stacks.
+    fn arguments(&self, number: usize, resource: &Resource) -> Arguments {
+        let parent = &self.stacks[number];
+        let is_overridden = |name: &str| {
+            let next = |it: &&Stack<'_>| self.stacks.get(it.parent.as_ref()?.0);
+            let mut outer = std::iter::successors(Some(parent), next);
+            parent.given(name).is_some() && !outer.any(|it| it.declares(name))
+        };
+        let passed = parent.member(&resource.properties(), "Parameters");
+        let names = passed.iter().flat_map(Node::members).flatten();
+        let names = names.take_while(|(name, it)| parent.spend(it, name.len()).is_ok());
+        let names = names.map(|it| it.0).filter(|it| !is_overridden(it));
+        names
+            .map(|it| (it.clone(), parent.passed(resource, it)))
+            .collect()
     }
 
     fn check_limits(&self, at: &Node, file: &Path, top: usize) -> Result<()> {
@@ -148,31 +216,11 @@ impl<'a> Loader<'a, '_> {
 }
 
 impl Stack<'_> {
-    /// Parses a file of YAML or JSON. Its tree counts against the budget.
+    /// An included file of YAML or JSON. Its tree counts against the budget.
     pub(crate) fn file(&self, at: &Node, path: &Path) -> Result<Node> {
-        let key = canonical(path);
-        if let Some(root) = self.project.files.borrow().get(&key) {
-            return Ok(root.clone());
-        }
-        let text = self.read(at, path)?;
-        let file = path.to_string_lossy().into();
-        let (root, size) = yaml::parse(&text, &Place { file, line: 1 })?;
+        let (root, size) = self.project.parse(at, path)?;
         self.spend(at, size)?;
-        self.project.files.borrow_mut().insert(key, root.clone());
-        Ok(root)
-    }
-
-    pub(crate) fn read(&self, at: &Node, path: &Path) -> Result<String> {
-        let name = quoted(&path.to_string_lossy());
-        let mut bytes = Vec::new();
-        let read =
-            File::open(path).and_then(|it| it.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes));
-        self.spend(at, bytes.len())?;
-        read.map_err(|error| at.error(format!("the file {name} can't be read: {error}")))?;
-        if bytes.len() > MAX_BYTES {
-            return Err(at.error(format!("the file {name} is larger than 4 MiB")));
-        }
-        String::from_utf8(bytes).map_err(|_| at.error(format!("the file {name} is no UTF-8")))
+        root
     }
 
     /// CDK names an uploaded file by a hash, and lists the hashes beside the stack's template.
@@ -202,6 +250,18 @@ impl Stack<'_> {
         }
         Ok(path)
     }
+}
+
+pub(crate) fn read(at: &Node, path: &Path) -> Result<String> {
+    let name = quoted(&path.to_string_lossy());
+    let mut bytes = Vec::new();
+    let read =
+        File::open(path).and_then(|it| it.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes));
+    read.map_err(|error| at.error(format!("the file {name} can't be read: {error}")))?;
+    if bytes.len() > MAX_BYTES {
+        return Err(at.error(format!("the file {name} is larger than 4 MiB")));
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn canonical(path: &Path) -> PathBuf {

@@ -12,6 +12,9 @@ use crate::resources::Resource;
 use crate::stack::Stack;
 use crate::{Origin, Result, quoted};
 
+/// The values of a nested stack's parameters, by name.
+pub(crate) type Arguments = BTreeMap<String, Result<Option<String>>>;
+
 /// The exports whose names can be resolved. Any other one fails where it is imported.
 #[derive(Default)]
 pub(crate) struct Exports {
@@ -100,13 +103,14 @@ impl<'a> Stack<'a> {
     pub(crate) fn get_stack_output(&self, at: &Node, arguments: &Node) -> Result<Node> {
         let stack = self.text(&self.member(arguments, "StackName")?)?;
         let id = self.text(&self.member(arguments, "OutputName")?)?;
-        match self.output_of(at, &stack, &id)? {
-            Some(value) => Ok(at.with_text(value)),
-            None => {
-                let name = format!("{stack}.{id}");
-                self.required(at, &name, "is an output of none of these templates")
-            }
+        if let Some(value) = self.output_of(at, &stack, &id)? {
+            return Ok(at.with_text(value));
         }
+        self.required(
+            at,
+            &format!("{stack}.{id}"),
+            "is an output of none of these templates",
+        )
     }
 
     /// An output of the stack with this name.
@@ -160,18 +164,21 @@ impl<'a> Stack<'a> {
     pub(crate) fn argument(&self, name: &str) -> Result<Option<String>> {
         let given = self.given(name).map(str::to_owned);
         let mut outer = std::iter::successors(self.parent(), |it| it.0.parent());
-        let Some((parent, resource)) = self.parent() else {
-            return Ok(given);
+        let passed = match self.parent() {
+            None => self.arguments.get(name).cloned().unwrap_or(Ok(None)),
+            Some(_) if given.is_some() && !outer.any(|it| it.0.declares(name)) => return Ok(given),
+            Some((parent, resource)) => parent.passed(resource, name),
         };
-        if given.is_some() && !outer.any(|it| it.0.declares(name)) {
-            return Ok(given);
-        }
-        let arguments = parent.member(&resource.properties(), "Parameters");
-        let passed = arguments.and_then(|it| parent.member(&it, name));
-        match passed.and_then(|it| it.present().map(|it| parent.comparable(&it)).transpose()) {
+        match passed {
             Ok(None) => Ok(given.filter(|_| self.is_given)),
             Err(_) if given.is_some() => Ok(given),
             passed => passed,
         }
+    }
+
+    /// The value that this stack gives to a parameter of a nested one.
+    pub(crate) fn passed(&self, child: &Resource, name: &str) -> Result<Option<String>> {
+        let value = self.member(&self.member(&child.properties(), "Parameters")?, name)?;
+        value.present().map(|it| self.comparable(&it)).transpose()
     }
 }

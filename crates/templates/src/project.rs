@@ -21,7 +21,7 @@ pub(crate) struct Project<'a> {
     /// Each stack comes before those that are nested in it.
     stacks: OnceCell<Vec<Stack<'a>>>,
     /// The files that were parsed, by their canonical paths.
-    pub(crate) files: RefCell<BTreeMap<PathBuf, Node>>,
+    pub(crate) files: RefCell<BTreeMap<PathBuf, Result<Node>>>,
     pub(crate) exports: Exports,
     /// The functions of all stacks, by their names at AWS.
     pub(crate) functions: RefCell<BTreeMap<String, Function>>,

@@ -125,7 +125,7 @@ impl Stack<'_> {
             });
         }
         if let Some(output) = attribute.strip_prefix("Outputs.")
-            && let Some(number) = self.children.get(&resource.key)
+            && let Some(Some(number)) = self.children.get(&resource.key)
             && let Some(child) = self.project.stacks().get(*number)
             && self
                 .given(&format!("{}.{attribute}", resource.key))

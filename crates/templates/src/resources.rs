@@ -84,11 +84,14 @@ impl Stack<'_> {
         }
         let mut resources = BTreeMap::new();
         for (key, node) in nodes {
-            let node = self.extended(&key, node)?;
             let kind = self.expand(&node.get("Type"))?;
             let kind = kind.as_str().unwrap_or_default().to_owned();
             self.spend(&node, kind.len())?;
-            resources.insert(key.clone(), Resource { key, kind, node });
+            let mut resource = Resource { key, kind, node };
+            if resource.is_table() || resource.is_stack() || resource.kind == MAPPING {
+                resource.node = self.extended(&resource.key, resource.node)?;
+            }
+            resources.insert(resource.key.clone(), resource);
         }
         if self.is_serverless {
             self.add_functions(&mut resources)?;

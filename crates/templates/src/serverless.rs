@@ -60,7 +60,8 @@ impl Stack<'_> {
 
     /// A resource with its entry in `resources.extensions`, which replaces whole properties.
     pub(crate) fn extended(&self, id: &str, node: Node) -> Result<Node> {
-        let Some(extension) = self.declared("extensions", id)? else {
+        let extension = self.or_warn("`extensions`", self.declared("extensions", id));
+        let Some(extension) = extension.flatten() else {
             return Ok(node);
         };
         let (mut members, mut properties) = (Members::new(), Members::new());

@@ -8,11 +8,12 @@ use serde_json::{Map, Value};
 
 use crate::dotenv::Dotenv;
 use crate::node::{Kind, Members, Node};
+use crate::outputs::Arguments;
 use crate::project::Project;
 use crate::resources::{Resource, SECTIONS};
 use crate::{Error, Origin, Result, quoted};
 
-/// The work for one template with all that it nests: the bytes of all texts that are handled, plus
+/// The work for one template with the files that it includes: the bytes of all texts that are handled, plus
 /// `STEP` for each value.
 const BUDGET: usize = 32 << 20;
 const STEP: usize = 64;
@@ -28,8 +29,10 @@ pub(crate) struct Stack<'a> {
     pub(crate) label: String,
     /// The number of the stack that nests it, and its logical id there.
     pub(crate) parent: Option<(usize, String)>,
-    /// The numbers of its nested stacks, by their logical ids.
-    pub(crate) children: BTreeMap<String, usize>,
+    /// What its parent passes, for the values that are needed while stacks are loaded.
+    pub(crate) arguments: Arguments,
+    /// The numbers of its nested stacks, by their logical ids. `None` for a faulty template.
+    pub(crate) children: BTreeMap<String, Option<usize>>,
     /// CloudFormation's sections, such as `Conditions`. Serverless may have several parts of each.
     pub(crate) sections: BTreeMap<&'static str, Vec<Node>>,
     pub(crate) resources: BTreeMap<String, Resource>,
@@ -45,6 +48,7 @@ impl<'a> Stack<'a> {
         root: Node,
         origin: &Origin,
         spent: Rc<Cell<usize>>,
+        arguments: Arguments,
     ) -> Result<Self> {
         let has = |name| !root.get(name).is_null();
         let is_serverless = has("service") && !has("Resources");
@@ -60,6 +64,7 @@ impl<'a> Stack<'a> {
             is_given: true,
             label: String::new(),
             parent: None,
+            arguments,
             children: BTreeMap::new(),
             sections: BTreeMap::new(),
             resources: BTreeMap::new(),

@@ -141,6 +141,7 @@ impl Stack<'_> {
         let name = bare_function(function);
         let known = self.project.functions.borrow().get(name).cloned();
         let mut function_names = vec![name.to_owned()];
+        function_names.extend(known.as_ref().and_then(|it| it.overridden.clone()));
         function_names.extend(known.as_ref().map(|it| it.key.clone()));
         function_names.dedup();
         self.spend(at, function_names.iter().map(String::len).sum())?;

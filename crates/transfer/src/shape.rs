@@ -185,7 +185,12 @@ fn template(members: &[(&str, &str)]) -> Option<Origin> {
     }
     let is_template = if get("service").is_some() {
         let provider = get("provider").and_then(|it| json::member(it, "name"));
-        provider == Some("\"aws\"") && has_only(&SERVICE)
+        // An item may have the key `service`, and lists or maps with these names.
+        let has = |name: &str, part: &str| {
+            get(name).is_some_and(|it| it.contains(part) || it.contains("\"${"))
+        };
+        let has_parts = has("functions", "\"events\"") || has("resources", "\"Resources\"");
+        provider == Some("\"aws\"") && has_only(&SERVICE) && has_parts
     } else if get("Resources").is_some_and(has_resources) {
         has_only(&SECTIONS)
     } else {

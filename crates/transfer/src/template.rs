@@ -198,10 +198,7 @@ impl Receiver<'_> {
             offset,
         };
         let found = templates::read(all, self.parameters)?;
-        let error = |at: &templates::Place, text: String| templates::Error {
-            at: at.clone(),
-            text: found.secrets.hide(&text),
-        };
+        let error = |at: &templates::Place, text: String| found.secrets.hide_in(at, &text);
         self.selection
             .announce(found.tables.iter().map(|it| it.name.clone()));
         let mut application = Application {

@@ -455,6 +455,11 @@ fn files_of_other_tools_are_read_or_name_the_command() {
             format!(r#"{{"service": "s", "provider": {{"name": "aws"}}, "resources": {table}}}}}"#),
             "t defined",
         ),
+        (
+            "t.json",
+            r#"{"service": "s", "provider": {"name": "aws"}, "resources": ["a"]}"#.into(),
+            "the key attribute `id` is missing",
+        ),
         ("state.json", plan.into(), "warning"),
         (
             "state.json",

@@ -173,6 +173,7 @@ impl<'a> Plan<'a> {
     ) -> Option<()> {
         let mut previous = "";
         for reference in elements(&expression["references"]).filter_map(Value::as_str) {
+            self.steps.set(self.steps.get() + reference.len() / 16);
             (depth < MAX_DEPTH && self.step()).then_some(())?;
             // Each reference is followed by its shorter forms.
             let rest = std::mem::replace(&mut previous, reference).strip_prefix(reference);

@@ -293,7 +293,11 @@ resources: {Resources: {Pens: {TABLE, TableName: \"${env:MD_PENS, 'pens'}\"}}}}"
         (".env", "MD_PENS=north"),
         (".env.qa", "MD_OTHER=1"),
     ];
-    check(project(&files, 1, &[("stage", "qa")]), "pens", &[]);
+    check(
+        project(&files, 1, &[("stage", "qa")]),
+        "pens",
+        &["the stage has its own file"],
+    );
     let unused = service.replace("true", "false");
     files[0].1 = &unused;
     check(project(&files, 1, &[]), "pens", &["`MD_PENS` is not used"]);
@@ -426,4 +430,27 @@ fn a_mapping_may_use_an_alias_that_its_tool_generates() {
         let text = text.replace("MAP", &map.replace("ID", id));
         check(project(&[("t.yml", &text)], 1, &[]), expected, &[]);
     }
+}
+
+#[test]
+fn a_parent_decides_the_loops_and_files_of_a_nested_stack() {
+    let parent = "Resources:
+  Good: {NEST: child.yml, Parameters: {Names: 'one,two', File: store}}}
+  Bad: {NEST: bad.yml}}";
+    let child =
+        "Parameters: {Names: {Type: CommaDelimitedList, Default: wrong}, File: {Type: String}}
+Resources:
+  Fn::ForEach::Tables: [Name, !Ref Names, {'${Name}': {TABLE}}}]
+  Inner: {NEST: !Sub '${File}.yml'}}";
+    let files = [
+        ("app.yml", parent),
+        ("child.yml", child),
+        ("store.yml", STORE),
+        ("bad.yml", "{% if %}"),
+    ];
+    check(
+        project(&files, 1, &[]),
+        "one two plain",
+        &["bad.yml, line 1: `Bad` is left out"],
+    );
 }
