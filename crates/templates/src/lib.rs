@@ -175,8 +175,13 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
     let project = Project::new(parameters);
     let found = project.read(templates);
     let secrets = project.secrets.take();
-    let mut found = found.map_err(|it| secrets.hide_in(&it.at, &it.text))?;
     let warnings = project.warnings.take();
+    let mut found = found.map_err(|Error { at, text }| {
+        // A part that is missing may be the cause.
+        let part = warnings.iter().find(|it| it.contains(": a part of "));
+        let cause = part.map(|it| format!(". Also, {it}")).unwrap_or_default();
+        secrets.hide_in(&at, &(text + &cause))
+    })?;
     found.warnings = warnings.iter().map(|it| secrets.hide(it)).collect();
     found.secrets = secrets;
     Ok(found)

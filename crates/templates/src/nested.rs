@@ -179,9 +179,7 @@ impl<'a> Loader<'a, '_> {
 
     /// The file of a nested stack, if it is on this machine.
     fn find(&self, parent: &Stack<'_>, resource: &Resource, top: &Stack<'_>) -> Option<PathBuf> {
-        let properties = resource.properties();
-        let location = properties.get("TemplateURL").present();
-        let location = location.unwrap_or_else(|| properties.get("Location"));
+        let location = resource.location();
         let local = |name: &Node| {
             let path = name.beside(&parent.text(name).ok()?);
             path.is_file().then_some(path)

@@ -51,6 +51,12 @@ impl Resource {
         matches!(self.kind.as_str(), STACK | APPLICATION)
     }
 
+    /// Where a nested stack's template is.
+    pub(crate) fn location(&self) -> Node {
+        let url = self.properties().get("TemplateURL").present();
+        url.unwrap_or_else(|| self.properties().get("Location"))
+    }
+
     pub(crate) fn properties(&self) -> Node {
         self.node.get("Properties")
     }
@@ -162,7 +168,12 @@ impl Stack<'_> {
             );
             let is_table = kind.to_ascii_lowercase().contains("dynamo") && kind.ends_with("Table");
             let problem = if resource.is_stack() && !self.children.contains_key(id) {
-                "its template is not found here. If that has tables, import it too".to_owned()
+                let name = resource.location();
+                let name = name
+                    .as_str()
+                    .map(|it| format!(" {}", quoted(it)))
+                    .unwrap_or_default();
+                format!("its template{name} is not found here. If that has tables, import it too")
             } else if is_table && !resource.is_table() {
                 format!("the type {} is not supported", quoted(kind))
             } else if !source.get("DynamoDBStreamParameters").is_null() {

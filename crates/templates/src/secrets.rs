@@ -29,7 +29,8 @@ impl Secrets {
         let (variable, shown) = (format!("{VARIABLE}{name}}}"), quoted(value));
         if value.len() >= SHORTEST {
             let escaped = value.escape_debug().to_string();
-            for spelling in [value, &shown[1..shown.len() - 1], &escaped] {
+            let in_one_line = value.replace(char::is_control, " ");
+            for spelling in [value, &shown[1..shown.len() - 1], &escaped, &in_one_line] {
                 self.0.insert(spelling.into(), variable.clone());
             }
         } else if !value.is_empty() {
@@ -104,6 +105,7 @@ mod tests {
             ("B", "1"),
             ("C", "0123456789abcdeféé"),
             ("D", ""),
+            ("E", "two\nlines"),
         ] {
             secrets.add(name, value);
         }
@@ -113,6 +115,7 @@ mod tests {
                 "line 1: `${env:B}` in x-${env:A}, ``",
             ),
             ("the environment", "the environment"),
+            ("two lines, two\\nlines", "${env:E}, ${env:E}"),
             ("x0123456789abcdeféè", "x${env:C}è"),
         ] {
             assert_eq!(secrets.hide(message), expected);

@@ -4,7 +4,7 @@ use crate::names::Naming;
 use crate::node::{Kind, Node};
 use crate::references::{ACCOUNT, REGION};
 use crate::stack::Stack;
-use crate::{Result, quoted};
+use crate::{Error, Result, quoted};
 
 const STAGE: &str = "dev";
 
@@ -48,11 +48,23 @@ impl Stack<'_> {
 
     fn first_of(&self, at: &Node, alternatives: &[&str]) -> Result<Found> {
         let (mut first_error, mut default) = (None, None);
+        let mut at_aws = Vec::<Error>::new();
         for alternative in alternatives {
             match self.alternative(at, alternative)? {
                 Ok(value) if self.is_default(alternative)? => _ = default.get_or_insert(value),
-                Ok(value) => return Ok(Ok(value)),
-                Err(error) => _ = first_error.get_or_insert(error),
+                Ok(value) => {
+                    for error in &at_aws {
+                        let text = format!("a fallback replaces a value of AWS: {}", error.text);
+                        self.warn(&at.error(text));
+                    }
+                    return Ok(Ok(value));
+                }
+                Err(error) => {
+                    let source = alternative.split([':', '(', '.']).next();
+                    at_aws
+                        .extend(matches!(source, Some("cf" | "s3" | "ssm")).then(|| error.clone()));
+                    first_error.get_or_insert(error);
+                }
             }
         }
         Ok(default.ok_or_else(|| first_error.unwrap_or_else(|| at.error("the variable is empty"))))

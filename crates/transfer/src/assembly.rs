@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use templates::Origin;
 
-use crate::error::Error;
+use crate::error::{Error, quoted};
 use crate::find::{self, Source};
 
 const MANIFEST: &str = "manifest.json";
@@ -55,10 +55,14 @@ fn artifacts(folder: &Path) -> Result<BTreeMap<PathBuf, Option<Origin>>, Error> 
             Some("cdk:cloud-assembly") => (&properties["directoryName"], None),
             _ => continue,
         };
-        found.insert(
-            find::part(folder, file.as_str().unwrap_or_default())?,
-            origin,
-        );
+        let file = file.as_str().unwrap_or_default();
+        let missing = |_| {
+            Error::new(
+                folder.display(),
+                format!("{} is missing: run `cdk synth`", quoted(file)),
+            )
+        };
+        found.insert(find::part(folder, file).map_err(missing)?, origin);
     }
     Ok(found)
 }

@@ -12,7 +12,7 @@ use crate::error::{Error, Problem};
 use crate::input::{Place, Receiver};
 use crate::scanner::{NO_UTF_8, Scanner, newlines};
 use crate::shape::{self, Shape};
-use crate::text;
+use crate::{assembly, text};
 
 /// How much white space may precede a template in YAML.
 const MAX_BLANKS: usize = 1024;
@@ -128,6 +128,9 @@ fn needs_tool(path: &Path) -> Option<&'static str> {
             "this file of Serverless Compose only lists services: import the serverless.yml of each, all in one command"
         }
         ("cdk", "json") => "only CDK can run this program: run `cdk synth`, and import cdk.out",
+        ("manifest", "json") if path.parent().is_some_and(assembly::is_assembly) => {
+            "this file only lists CDK's stacks: import the folder that contains it"
+        }
         ("terraform", "tfstate") => {
             "this is Terraform's own state: run `terraform show -json > state.json`, and import that"
         }

@@ -75,7 +75,7 @@ pub struct Function {
 impl Settings {
     /// Checks the settings. `None`: no function has an address.
     pub(crate) fn open(&self, sections: Sections) -> Result<Option<Arc<dyn Functions>>, Failure> {
-        self.open_with(sections, None)
+        self.open_with(sections, None, None)
     }
 
     /// The same for `dev` and `local`, whose functions run in a developer's tools.
@@ -84,13 +84,21 @@ impl Settings {
         sections: Sections,
         seed: &[PathBuf],
         parameters: &[String],
+        has_zookeeper: bool,
     ) -> Result<Option<Arc<dyn Functions>>, Failure> {
-        let timeouts = if self.function.is_some() || !sections.is_empty() {
+        let timeouts = if self.function.is_some() || !sections.is_empty() || has_zookeeper {
             timeouts::of_seed(seed, parameters)
         } else {
             Timeouts::new()
         };
-        self.open_with(sections, Some(&timeouts))
+        // SAM and serverless-offline enforce time-outs themselves, and may first build an image. But
+        // with ZooKeeper, the start after a kill waits for the time-out.
+        let at_endpoint = if has_zookeeper {
+            timeouts.values().max().map(with_margin)
+        } else {
+            Some(MAX_TIMEOUT)
+        };
+        self.open_with(sections, Some(&timeouts), at_endpoint)
     }
 
     /// Only `dev` and `local` have `of_templates`.
@@ -98,6 +106,7 @@ impl Settings {
         &self,
         mut sections: Sections,
         of_templates: Option<&Timeouts>,
+        at_endpoint: Option<Duration>,
     ) -> Result<Option<Arc<dyn Functions>>, Failure> {
         if self.function_timeout > Some(MAX_TIMEOUT) {
             return Err(Failure::usage("--function-timeout must be at most 15m"));
@@ -115,9 +124,8 @@ impl Settings {
             }
             sections.entry(name.to_owned()).or_default().url = Some(url.to_owned());
         }
-        // SAM and serverless-offline enforce time-outs themselves, and may first build an image.
         let may_be_sam = of_templates.is_some();
-        let at_endpoint = self.function_timeout.or(may_be_sam.then_some(MAX_TIMEOUT));
+        let at_endpoint = self.function_timeout.or(at_endpoint);
         let endpoint = self.lambda_endpoint.as_deref();
         let mut endpoint = endpoint
             .map(|url| Target::new(url, at_endpoint, None))
@@ -133,14 +141,17 @@ impl Settings {
                 .ok_or_else(|| refuse(format!("expected [functions.NAME], where {NAME_RULE}")))?;
             let default = if function.url.is_some() {
                 let allowed = of_templates.and_then(|it| it.get(&name));
-                let allowed = allowed.map(|it| it.saturating_add(MARGIN));
-                let allowed = allowed.map(|it| it.clamp(DEFAULT_TIMEOUT, MAX_TIMEOUT));
-                self.function_timeout.or(allowed)
+                self.function_timeout.or(allowed.map(with_margin))
             } else {
                 at_endpoint
             };
             function.timeout = function.timeout.or(default);
-            named.insert(name, function.open(&id, endpoint.as_ref()).map_err(refuse)?);
+            let target = function.open(&id, endpoint.as_ref()).map_err(refuse)?;
+            if named.insert(name, target).is_some() {
+                return Err(refuse(
+                    "its shortened name is given too: use only the whole id".to_owned(),
+                ));
+            }
         }
         if named.is_empty() && endpoint.is_none() {
             return Ok(None);
@@ -156,6 +167,13 @@ impl Settings {
         }
         Ok(all.join("\n"))
     }
+}
+
+/// The time-out for a function to which its template gives this much time.
+fn with_margin(allowed: &Duration) -> Duration {
+    allowed
+        .saturating_add(MARGIN)
+        .clamp(DEFAULT_TIMEOUT, MAX_TIMEOUT)
 }
 
 impl Function {
@@ -239,16 +257,20 @@ mod tests {
             triggers.lambda_endpoint = 'http://localhost'
             functions.Limited.max_calls = 1
         ";
-        for (more, expected) in [
-            ("", [125, 30, 900, 900]),
-            ("triggers.function_timeout = '7s'", [7; 4]),
-            ("functions.Slow.timeout = '2s'", [2, 30, 900, 900]),
+        for (more, has_zookeeper, expected) in [
+            ("", false, [125, 30, 900, 900]),
+            ("", true, [125, 30, 125, 125]),
+            ("triggers.function_timeout = '7s'", false, [7; 4]),
+            ("functions.Slow.timeout = '2s'", false, [2, 30, 900, 900]),
         ] {
             let file: File = toml::from_str(&format!("{common}{more}")).unwrap();
             let (seed, parameters) = ([seed.path().to_owned()], ["Limit=120".to_owned()]);
-            let functions = file
-                .triggers
-                .open_for_development(file.functions, &seed, &parameters);
+            let functions = file.triggers.open_for_development(
+                file.functions,
+                &seed,
+                &parameters,
+                has_zookeeper,
+            );
             let functions = functions.unwrap().unwrap();
             let seconds = |name| functions.find(name).unwrap().timeout.as_secs();
             assert_eq!(["Slow", "Quick", "Limited", "Other"].map(seconds), expected);

@@ -90,7 +90,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?;
     let plan = Plan {
         stores: backup.open()?,
-        functions: triggers.open_for_development(file.functions, &plan.seed, &plan.parameters)?,
+        functions: triggers.open_for_development(
+            file.functions,
+            &plan.seed,
+            &plan.parameters,
+            plan.zookeeper.is_some(),
+        )?,
         ..plan
     };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);

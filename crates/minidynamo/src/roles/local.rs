@@ -60,6 +60,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             Sections::new(),
             &args.seed,
             &args.parameter,
+            false,
         )?,
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),

@@ -373,7 +373,7 @@ fn a_plan_of_terraform_gives_its_tables_and_the_mappings_that_it_determines() {
         "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"},
     });
     assert_eq!(found.tables[2].properties, orders);
-    let (names, plain) = (
+    let (names, usual) = (
         ["cook", "kitchen"],
         json!({"Enabled": true, "StartingPosition": "LATEST"}),
     );
@@ -382,9 +382,9 @@ fn a_plan_of_terraform_gives_its_tables_and_the_mappings_that_it_determines() {
         "FilterCriteria": {"Filters": [{"Pattern": r#"{"eventName":["INSERT"]}"#}]},
     });
     let expected = json!([
-        ["shard-0", names, plain],
-        ["shard-1", names, plain],
-        ["shard-1", names, plain],
+        ["shard-0", names, usual],
+        ["shard-1", names, usual],
+        ["shard-1", names, usual],
         ["orders", names, filtered],
     ]);
     assert_eq!(triggers(&found), expected);
@@ -452,5 +452,20 @@ Resources:
         project(&files, 1, &[]),
         "one two plain",
         &["bad.yml, line 1: `Bad` is left out"],
+    );
+}
+
+#[test]
+fn a_service_tells_what_it_could_not_read() {
+    let table = "resources: {Resources: {T: {TABLE, TableName: '${cf:data.Name, \"own\"}'}}}}";
+    let service = format!("service: s\n{table}");
+    let warning = "a fallback replaces a value of AWS: `cf:data.Name` has no value";
+    check(project(&[("s.yml", &service)], 1, &[]), "own", &[warning]);
+    let service =
+        "service: s\nfunctions: ['${file(f.yml)}', f: {events: [stream: {batchSize: 7}]}]";
+    check(
+        project(&[("s.yml", service)], 1, &[]),
+        "error",
+        &["the file `f.yml` is missing"],
     );
 }

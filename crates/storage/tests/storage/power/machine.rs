@@ -70,7 +70,8 @@ impl Machine {
     fn check(&self, image: &Image) {
         let root = image.write();
         // A new thread has no mutant, so the check itself loses nothing.
-        let check = || self.expected.check(root.path());
+        let expected = &self.expected;
+        let check = || expected.check(root.path());
         if let Err(panic) = std::thread::scope(|scope| scope.spawn(check).join()) {
             #[cfg(feature = "mutants")]
             if mutants::active().is_some() {
