@@ -9,8 +9,6 @@ use crate::{Error, Place, quoted};
 const VARIABLE: &str = "${env:";
 /// A shorter value is hidden only if it stands alone in quotes. It would match too many words.
 const SHORTEST: usize = 3;
-/// A shorter value is not hidden inside a word.
-const SHORTEST_INSIDE: usize = 8;
 /// A message may cut a value short, so this many bytes identify it.
 const START: usize = 16;
 
@@ -48,8 +46,7 @@ impl Secrets {
         let (mut done, mut rest) = (String::new(), message);
         while let Some(first) = rest.chars().next() {
             let variable = rest.strip_prefix(VARIABLE).and_then(|it| it.find('}'));
-            let is_in_word = done.ends_with(char::is_alphanumeric);
-            let (length, shown) = match (variable, self.find(rest, is_in_word)) {
+            let (length, shown) = match (variable, self.find(rest)) {
                 (Some(end), _) => (VARIABLE.len() + end, &rest[..VARIABLE.len() + end]),
                 (None, Some(found)) => found,
                 (None, None) => (first.len_utf8(), &rest[..first.len_utf8()]),
@@ -71,7 +68,7 @@ impl Secrets {
     }
 
     /// The length of the longest value with which a text begins, and what replaces it.
-    fn find(&self, text: &str, is_in_word: bool) -> Option<(usize, &str)> {
+    fn find(&self, text: &str) -> Option<(usize, &str)> {
         let start = text.as_bytes().get(..SHORTEST)?;
         let candidates = self
             .0
@@ -83,11 +80,8 @@ impl Secrets {
                 .zip(text.bytes())
                 .take_while(|it| *it.0 == it.1)
                 .count();
-            let common = text.floor_char_boundary(common);
-            let is_word = !is_in_word && !text[common..].starts_with(char::is_alphanumeric);
-            let is_match =
-                common >= value.len().min(START) && (is_word || common >= SHORTEST_INSIDE);
-            is_match.then_some((common, shown.as_str()))
+            let is_match = common >= value.len().min(START);
+            is_match.then(|| (text.floor_char_boundary(common), shown.as_str()))
         });
         matches.max()
     }
@@ -98,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_hidden_once_and_other_words_stay() {
+    fn values_are_hidden_once_in_each_spelling() {
         let mut secrets = Secrets::default();
         for (name, value) in [
             ("A", "env"),
@@ -114,7 +108,7 @@ mod tests {
                 "line 1: `1` in x-env, ``",
                 "line 1: `${env:B}` in x-${env:A}, ``",
             ),
-            ("the environment", "the environment"),
+            ("aenvb", "a${env:A}b"),
             ("two lines, two\\nlines", "${env:E}, ${env:E}"),
             ("x0123456789abcdeféè", "x${env:C}è"),
         ] {
