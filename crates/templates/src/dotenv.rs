@@ -6,7 +6,7 @@ use crate::names::Naming;
 use crate::nested::read;
 use crate::node::{Kind, Node};
 use crate::stack::{Stack, boolean};
-use crate::{Place, Result, quoted};
+use crate::{Place, Result, parameter_flag, quoted};
 
 /// The variables in a service's files.
 #[derive(Default)]
@@ -78,7 +78,7 @@ impl Stack<'_> {
             return Ok(None);
         };
         if let Some(reason) = variable.unused {
-            let (flag, name) = (quoted(&format!("--parameter {name}=VALUE")), quoted(name));
+            let (flag, name) = (parameter_flag(name), quoted(name));
             let text = format!("{name} is not used, because {reason}. To give it, add {flag}");
             self.warn(&variable.at.error(text));
             return Ok(None);

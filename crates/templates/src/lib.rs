@@ -187,6 +187,11 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
     Ok(found)
 }
 
+/// The flag that gives a missing value, for a message.
+fn parameter_flag(name: &str) -> String {
+    quoted(&format!("--parameter {name}=VALUE"))
+}
+
 /// The beginning of a text from a template, for a message.
 fn quoted(text: &str) -> String {
     let mut shown = String::from("`");

@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::project::Project;
 use crate::resources::Resource;
 use crate::stack::Stack;
-use crate::{Origin, Result, quoted};
+use crate::{Origin, Result, parameter_flag, quoted};
 
 /// The values of a nested stack's parameters, by name.
 pub(crate) type Arguments = BTreeMap<String, Result<Option<String>>>;
@@ -120,6 +120,7 @@ impl<'a> Stack<'a> {
             return Ok(Some(value.to_owned()));
         }
         let stacks = self.project.stacks().iter();
+        // A stack's own name may depend on this output.
         let stacks = stacks.filter(|it| !std::ptr::eq(*it, self) && it.parent.is_none());
         let stacks = stacks.filter(|it| it.stack_name() == stack);
         self.choose(at, &name, stacks.map(|it| (it, id.to_owned())).collect())
@@ -142,7 +143,7 @@ impl<'a> Stack<'a> {
             return Ok(None);
         };
         if let Some((other, _)) = outputs.last() {
-            let flag = quoted(&format!("--parameter {name}=VALUE"));
+            let flag = parameter_flag(name);
             let (name, other, taken) = (quoted(name), &other.root.at.file, &stack.root.at.file);
             self.warn(&at.error(format!(
                 "{name} is defined in {other} and in {taken}. The second one counts: for another value, add {flag}"

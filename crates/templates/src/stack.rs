@@ -11,7 +11,7 @@ use crate::node::{Kind, Members, Node};
 use crate::outputs::Arguments;
 use crate::project::Project;
 use crate::resources::{Resource, SECTIONS};
-use crate::{Error, Origin, Result, quoted};
+use crate::{Error, Origin, Result, parameter_flag, quoted};
 
 /// The work for one template with the files that it includes: the bytes of all texts that are handled, plus
 /// `STEP` for each value.
@@ -89,7 +89,7 @@ impl<'a> Stack<'a> {
     pub(crate) fn required(&self, at: &Node, name: &str, problem: &str) -> Result<Node> {
         let given = self.given(name).map(|it| at.with_text(it));
         given.ok_or_else(|| {
-            let flag = quoted(&format!("--parameter {name}=VALUE"));
+            let flag = parameter_flag(name);
             at.error(format!("{} {problem}: add {flag}", quoted(name)))
         })
     }

@@ -4,7 +4,7 @@ use crate::names::Naming;
 use crate::node::{Kind, Node};
 use crate::references::{ACCOUNT, REGION};
 use crate::stack::Stack;
-use crate::{Error, Result, quoted};
+use crate::{Error, Result, parameter_flag, quoted};
 
 const STAGE: &str = "dev";
 
@@ -142,7 +142,7 @@ impl Stack<'_> {
             },
         };
         Ok(value.ok_or_else(|| {
-            let flag = quoted(&format!("--parameter {name}=VALUE"));
+            let flag = parameter_flag(name);
             at.error(format!("{} has no value: add {flag}", quoted(variable)))
         }))
     }

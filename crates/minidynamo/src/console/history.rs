@@ -1,8 +1,8 @@
 //! The last hour of the charts.
 //!
 //! A task reads the routers' counters at a fixed interval, and keeps what happened in between. So
-//! the page can show an outage that nobody was watching. The history has a fixed number of points,
-//! and ends with the process.
+//! the page can show an outage from a time when it was closed. The history has a fixed number of
+//! points, and ends with the process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
