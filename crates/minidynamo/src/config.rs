@@ -15,6 +15,7 @@
 
 pub mod address;
 pub mod backup;
+pub mod controls;
 pub mod datanode;
 pub mod defaults;
 pub mod dev;

@@ -20,6 +20,7 @@ use crate::core::health::{self, Health};
 use crate::core::metrics::{Metrics, RequestMetrics};
 use crate::core::options::{DynamoDb, Options, StartError};
 use crate::front::dynamodb;
+use crate::front::dynamodb::controls::Controls;
 use crate::front::grpc::Services;
 use crate::front::grpc::in_process::InProcess;
 use crate::front::grpc::server;
@@ -54,10 +55,21 @@ pub struct RouterService {
 /// [`RouterService::health`].
 pub fn start(options: Options) -> BoxFuture<'static, Result<RouterService, StartError>> {
     // An `async fn`, with all tasks that it spawns, is compiled again in each crate that awaits it.
-    Box::pin(listen(options))
+    Box::pin(listen(options, None))
 }
 
-async fn listen(mut options: Options) -> Result<RouterService, StartError> {
+/// The same for a router that tests control.
+pub fn start_controlled(
+    options: Options,
+    controls: Arc<Controls>,
+) -> BoxFuture<'static, Result<RouterService, StartError>> {
+    Box::pin(listen(options, Some(controls)))
+}
+
+async fn listen(
+    mut options: Options,
+    controls: Option<Arc<Controls>>,
+) -> Result<RouterService, StartError> {
     if options.access.keyring.is_none() {
         let fixed = options
             .dynamodb
@@ -113,8 +125,9 @@ async fn listen(mut options: Options) -> Result<RouterService, StartError> {
             let mut service = service();
             let advertised = advertised.clone();
             service.grpc_port = dynamodb::grpc_port::GrpcPort { bound, advertised };
+            let service = service.under(controls);
             let (open, stop) = (open_dynamodb.clone(), stop_server.clone());
-            let serving = serve_dynamodb(service.into(), options, dynamodb_listeners, open, stop);
+            let serving = serve_dynamodb(service, options, dynamodb_listeners, open, stop);
             tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
         });
     let health = server::report_health(reporter, database.health.subscribe());

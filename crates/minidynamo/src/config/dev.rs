@@ -13,6 +13,9 @@ pub struct Args {
     /// Section `[dev]` of the file.
     #[command(flatten)]
     pub settings: Settings,
+    /// The flags for tests.
+    #[command(flatten)]
+    pub tests: super::controls::Flags,
     /// Section `[dynamodb]` of the file.
     #[command(flatten)]
     pub dynamodb: dynamodb::Settings,

@@ -61,6 +61,9 @@ pub struct Args {
     /// Log requests for items that take this long, for example 100ms
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub slow_requests: Option<Duration>,
+    /// The flags for tests.
+    #[command(flatten)]
+    pub tests: super::controls::Flags,
     /// TLS and the audit log.
     #[command(flatten)]
     pub security: security::Settings,

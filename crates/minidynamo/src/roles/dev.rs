@@ -22,7 +22,7 @@ use coordination::Connect;
 use coordination::embedded::Embedded;
 use datanode::{DataNodeService, LocalNodes, MemoryStorage, Storage};
 use futures::future::{join_all, select_all, try_join_all};
-use router::{DynamoDb, RouterService};
+use router::{ControlSettings, Controls, DynamoDb, RouterService};
 use tls::Admits;
 
 use super::directory::{self, Directory};
@@ -89,6 +89,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let security = Security::new(&security, &dynamodb)?;
     let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?;
     let plan = Plan {
+        controls: controls(args, &plan)?,
         stores: backup.open()?,
         functions: triggers.open_for_development(
             file.functions,
@@ -101,6 +102,23 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     check_ports(&plan, admin_listen, settings.port)?;
     serve(plan, log, admin_listen)
+}
+
+fn controls(args: &Args, plan: &Plan) -> Result<Option<ControlSettings>, Failure> {
+    let mistake = match (args.tests.controls, args.tests.dependent()) {
+        (false, None) => return Ok(None),
+        (false, Some(flag)) => format!("{flag} is for tests: add --controls"),
+        (true, _) if plan.zookeeper.is_some() => {
+            "--controls can't be used with --zookeeper, because a reset would empty that whole \
+             cluster: leave out one of them"
+                .to_owned()
+        }
+        (true, _) if plan.dynamodb.is_none() => {
+            "--controls needs DynamoDB's port: leave out --dynamodb-listen off".to_owned()
+        }
+        (true, _) => return Ok(Some(args.tests.settings(true))),
+    };
+    Err(Failure::usage(mistake))
 }
 
 /// Runs the cluster of a plan until a signal ends it.
@@ -164,6 +182,8 @@ pub(super) struct Plan {
     /// Without a backup store, the backups are kept with the data.
     pub(super) stores: backup::Stores,
     pub(super) functions: Option<Arc<dyn router::Functions>>,
+    /// `None`: tests can't control it.
+    pub(super) controls: Option<ControlSettings>,
     pub(super) fresh_index_reads: bool,
     /// See [`router::Options::recent_writes`]. `None`: the default.
     pub(super) recent_writes: Option<usize>,
@@ -238,6 +258,7 @@ impl Plan {
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             stores: backup::Stores::default(),
             functions: None,
+            controls: None,
             recent_writes: None,
             split_bytes: config::router::split_bytes(settings.split_size)?,
             slow_requests: settings.slow_requests,
@@ -281,6 +302,7 @@ struct Dev {
     seed: Vec<PathBuf>,
     parameters: Vec<String>,
     replaces_jar: bool,
+    controls: Option<Arc<Controls>>,
     /// The logs are applied, and the seed is imported.
     has_data: Arc<AtomicBool>,
     /// `None` if the data is in memory.
@@ -313,6 +335,7 @@ impl Dev {
         stores
             .backups
             .get_or_insert_with(|| default_backup_store(path));
+        let controls = plan.controls.clone().map(Controls::new);
         // Start the routers first, so that a port conflict is found before any data is touched.
         let (mut routers, local_nodes) = (Vec::new(), LocalNodes::default());
         let mut dynamodb = plan.dynamodb.clone();
@@ -340,7 +363,7 @@ impl Dev {
             options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
             options.split_bytes = plan.split_bytes;
             options.slow_log = plan.slow_requests.map(router::SlowLog::new);
-            routers.push(router_role::start(options, "--listen").await?);
+            routers.push(router_role::start_under(controls.clone(), options, "--listen").await?);
         }
         let nodes = (1..=plan.nodes).map(|number| {
             let mut options = datanode::Options::new(
@@ -369,6 +392,7 @@ impl Dev {
             seed: plan.seed,
             parameters: plan.parameters,
             replaces_jar: plan.replaces_jar,
+            controls,
             has_data: Arc::default(),
             directory,
         })
@@ -495,6 +519,9 @@ impl Role for Dev {
         tokio::select! {
             seeded = self.import_seed() => seeded.map_err(|it| format!("--seed: {}", it.message))?,
             reason = self.failed() => return Err(reason),
+        }
+        if let Some(controls) = &self.controls {
+            controls.remember_start().await;
         }
         self.has_data.store(true, Ordering::Relaxed);
         self.routers.iter().for_each(RouterService::open_dynamodb);

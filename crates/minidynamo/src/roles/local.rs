@@ -62,6 +62,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             &args.parameter,
             false,
         )?,
+        controls: Some(args.tests.settings(!args.in_memory)),
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
         split_bytes: 0,

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use router::{LEAST_REQUEST_MEMORY, RouterService};
+use router::{Controls, LEAST_REQUEST_MEMORY, RouterService};
 
 use super::health::{Health, Probe};
 use super::metrics::Sources;
@@ -113,8 +113,21 @@ pub(super) async fn start(
     options: router::Options,
     grpc_flag: &str,
 ) -> Result<RouterService, Failure> {
+    start_under(None, options, grpc_flag).await
+}
+
+/// The same for `dev` and `local`, which tests may control.
+pub(super) async fn start_under(
+    controls: Option<Arc<Controls>>,
+    options: router::Options,
+    grpc_flag: &str,
+) -> Result<RouterService, Failure> {
     let dynamodb = options.dynamodb.as_ref().map(|options| options.listen);
-    router::start(options).await.map_err(|error| {
+    let started = match controls {
+        Some(controls) => router::start_controlled(options, controls),
+        None => router::start(options),
+    };
+    started.await.map_err(|error| {
         let advice = match &error {
             router::StartError::Listen { source, .. }
                 if source.kind() == std::io::ErrorKind::AddrNotAvailable =>

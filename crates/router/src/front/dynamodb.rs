@@ -12,6 +12,7 @@
 mod backup;
 mod batch;
 mod compression;
+pub(crate) mod controls;
 mod cost;
 pub(crate) mod error;
 pub(crate) mod grpc_port;
@@ -48,6 +49,7 @@ use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
 use crate::work::triggers::Triggers;
+use controls::Controls;
 use error::Failure;
 use retries::Retries;
 
@@ -57,6 +59,8 @@ pub(crate) struct Service {
     pub(crate) triggers: Arc<Triggers>,
     retries: Retries,
     pub(crate) grpc_port: grpc_port::GrpcPort,
+    /// Only for tests, and only at DynamoDB's port.
+    pub(crate) controls: Option<Arc<Controls>>,
 }
 
 /// What is known of a request besides its JSON.
@@ -94,7 +98,16 @@ impl Service {
             triggers,
             retries: Retries::default(),
             grpc_port: grpc_port::GrpcPort::default(),
+            controls: None,
         }
+    }
+
+    pub(crate) fn under(self, controls: Option<Arc<Controls>>) -> Arc<Self> {
+        let service = Arc::new(Self { controls, ..self });
+        if let Some(controls) = &service.controls {
+            controls.attach(&service);
+        }
+        service
     }
 
     /// Executes a request and returns the body of the response. `sent` is the body before it was
@@ -261,6 +274,11 @@ impl Service {
         let operation = operation.unwrap_or_default();
         let id = signature::named_key(&head.headers);
         self.database.turn_away(peer.peer(), operation, id);
+    }
+
+    /// Waits while a test resets the server. The next reset waits until the result is dropped.
+    async fn enter(&self) -> Option<tokio::sync::RwLockReadGuard<'_, ()>> {
+        Some(self.controls.as_ref()?.traffic.enter().await)
     }
 
     /// Whether clients need an access key.

@@ -23,6 +23,8 @@ pub(crate) enum Operation {
     Dynamodb(OperationName),
     /// One of Lambda's calls for triggers.
     Lambda(&'static str),
+    /// One of the controls for tests.
+    Control(&'static str),
     /// A call of gRPC, by its path.
     Call(http::Uri),
     /// An operation on gRPC's stream.
@@ -37,7 +39,7 @@ impl Operation {
                 matches!(it, BatchExecuteStatement | BatchGetItem | BatchWriteItem)
             }
             Self::Call(_) => matches!(self.name(), "BatchGet" | "BatchPut"),
-            Self::Lambda(_) | Self::Streamed(_) => false,
+            Self::Lambda(_) | Self::Control(_) | Self::Streamed(_) => false,
         }
     }
 
@@ -45,7 +47,7 @@ impl Operation {
         match self {
             Self::Dynamodb(operation) => operation.name(),
             Self::Call(uri) => uri.path().rsplit('/').next().unwrap_or_default(),
-            Self::Lambda(name) | Self::Streamed(name) => name,
+            Self::Lambda(name) | Self::Control(name) | Self::Streamed(name) => name,
         }
     }
 }

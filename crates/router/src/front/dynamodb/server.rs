@@ -6,6 +6,7 @@
 //! | `GET /`, `HEAD /` | `healthy: …`, or status 503 while the router is not ready. In place of DynamoDB Local: status 400 |
 //! | `OPTIONS /` | the headers that let a web page call this server |
 //! | paths below `/2015-03-31/` and `/2017-03-31/` | [Lambda's calls](super::lambda) for triggers |
+//! | paths below `/_minidynamo/` | the [controls](super::controls) for tests, or status 404 |
 //! | a call for [another service](super::other_services) | an error that says how it got here |
 //!
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
@@ -42,6 +43,7 @@ use tonic::transport::server::Connected as _;
 
 use super::Service;
 use super::compression::Compression;
+use super::controls::{self, interface};
 use super::grpc_port::GRPC_PORT_HEADER;
 use super::idle::Watched;
 use super::lambda::{self, Refusal};
@@ -136,6 +138,9 @@ async fn respond(
     peer: &Arc<Connection>,
     request: Request<Body>,
 ) -> HttpResponse {
+    if interface::is_addressed(request.uri(), request.headers()) {
+        return Box::pin(control(service, options, peer, request)).await;
+    }
     let is_lambda = lambda::is_addressed(request.uri(), request.headers())
         || lambda::is_list_operation(request.headers());
     let check = if is_lambda {
@@ -302,6 +307,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
                     count_refusal(service, Reason::InvalidRequest);
                     Err(Error::validation(TOO_MANY_VALUES))
                 } else if held.grow(tree) {
+                    let _inside = service.enter().await;
                     let deadline = Instant::now() + TIMEOUT;
                     service.execute(peer, &parts, &sent, body, deadline).await
                 } else {
@@ -346,6 +352,7 @@ async fn call_lambda(
     let result = if service.database.admits(peer) {
         match read(body, &held).await {
             Ok(body) => {
+                let _inside = service.enter().await;
                 service
                     .lambda(peer, &parts, &body, Instant::now() + TIMEOUT)
                     .await
@@ -373,6 +380,47 @@ async fn call_lambda(
         headers.insert("x-amzn-errortype", HeaderValue::from_static(name));
     }
     with_request_id(response)
+}
+
+/// Executes a control for tests.
+async fn control(
+    service: &Service,
+    options: &DynamoDb,
+    peer: &Arc<Connection>,
+    request: Request<Body>,
+) -> HttpResponse {
+    let (parts, body) = request.into_parts();
+    let source = interface::check_source(options, service.has_keys(), &parts);
+    let page = parts.headers.get(ORIGIN).filter(|_| source.is_ok());
+    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+    let body = async {
+        let most = interface::MAX_BODY_BYTES;
+        let read = read_up_to(most, body, &held).await;
+        read.map_err(|unread| {
+            let message = match unread {
+                Unread::TooLong => format!("the body is longer than {most} bytes"),
+                Unread::NoMemory => NO_MEMORY.to_owned(),
+                _ => INCOMPLETE.to_owned(),
+            };
+            controls::Refusal::new(StatusCode::BAD_REQUEST, message)
+        })
+    };
+    let result = match source {
+        Ok(()) if parts.method == Method::OPTIONS => Ok(preflight(false)),
+        Ok(()) => {
+            let answer = service.control(peer, &parts, body).await;
+            answer.map(|body| plain(StatusCode::OK, body))
+        }
+        Err(refusal) => Err(refusal),
+    };
+    let mut response = result.unwrap_or_else(|refusal| {
+        let body = serde_json::json!({"message": refusal.message});
+        plain(refusal.status, body.to_string())
+    });
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.extend(page.map(|it| (ACCESS_CONTROL_ALLOW_ORIGIN, it.clone())));
+    response
 }
 
 /// Refuses a request with an error that all SDKs repeat.
@@ -434,11 +482,15 @@ async fn receive(
     Ok((sent, Some(unpacked)))
 }
 
+fn read(body: Body, held: &Held) -> impl Future<Output = Result<Bytes, Unread>> {
+    read_up_to(MAX_BODY_BYTES, body, held)
+}
+
 /// Reads a body. Its memory is reserved before it arrives. Each [`WINDOW`] must bring [`SLOWEST`]
 /// bytes or the end.
-async fn read(mut body: Body, held: &Held) -> Result<Bytes, Unread> {
+async fn read_up_to(most: usize, mut body: Body, held: &Held) -> Result<Bytes, Unread> {
     let announced = body.size_hint().exact().map(|bytes| bytes as usize);
-    if announced.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
+    if announced.is_some_and(|bytes| bytes > most) {
         return Err(Unread::TooLong);
     }
     let grow = |bytes| held.grow(bytes).then_some(()).ok_or(Unread::NoMemory);
@@ -465,7 +517,7 @@ async fn read(mut body: Body, held: &Held) -> Result<Bytes, Unread> {
         if announced.is_none() {
             grow(2 * data.len())?;
         }
-        if arrived.len() + data.len() > MAX_BODY_BYTES {
+        if arrived.len() + data.len() > most {
             return Err(Unread::TooLong);
         }
         if announced == Some(data.len()) {

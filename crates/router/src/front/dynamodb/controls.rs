@@ -1,0 +1,88 @@
+//! Lets tests control the server: reset it, provoke errors, and list its calls.
+//!
+//! Only [`start_controlled`](crate::start_controlled) gives a router [`Controls`]. No setting of a
+//! real router leads there. All routers of a process share one.
+//!
+//! | part | does |
+//! |---|---|
+//! | [`interface`] | serves `POST /_minidynamo/NAME`, and reads the [members] of its requests |
+//! | [`state`] | resets tables and triggers, expires items, and holds or awaits background work |
+//! | [`traffic`] | records the requests to DynamoDB's port, and gives them their faults |
+
+pub(super) mod interface;
+mod members;
+mod state;
+pub(super) mod traffic;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use http::StatusCode;
+
+use self::state::State;
+use self::traffic::Traffic;
+use super::Service;
+
+/// What the flags of `local` and `dev` have chosen.
+#[derive(Debug, Clone, Default)]
+pub struct ControlSettings {
+    /// Allows `reset`, and `expire` with a time. Both delete data that no client has deleted.
+    pub may_reset: bool,
+    /// The seed of `--rough`.
+    pub rough: Option<u64>,
+    /// Provisioned tables obey their throughput.
+    pub throttle: bool,
+    /// Only the control `expire` deletes expired items.
+    pub manual_expiry: bool,
+    /// The environment variables of the seed's functions, by each name of a function.
+    pub variables: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+/// See the [module](self).
+pub struct Controls {
+    settings: ControlSettings,
+    state: State,
+    pub(super) traffic: Traffic,
+}
+
+/// Why a control has not done its work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(super) status: StatusCode,
+    pub(super) message: String,
+}
+
+impl Refusal {
+    pub(super) fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self { status, message }
+    }
+
+    /// The request is wrong. The message names the member.
+    fn mistake(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+}
+
+impl Controls {
+    pub fn new(settings: ControlSettings) -> Arc<Self> {
+        Arc::new(Self {
+            state: State::new(&settings),
+            traffic: Traffic::new(&settings),
+            settings,
+        })
+    }
+
+    /// Puts a router under control, before it serves.
+    pub(crate) fn attach(&self, service: &Arc<Service>) {
+        self.state.attach(service);
+        self.traffic.attach(service);
+    }
+
+    /// Remembers the state to which `reset` returns. Call it after the seed, before the port opens.
+    pub async fn remember_start(&self) {
+        if self.settings.may_reset {
+            self.state.remember_start().await;
+        }
+    }
+}

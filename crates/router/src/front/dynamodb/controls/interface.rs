@@ -1,0 +1,228 @@
+//! `POST /_minidynamo/NAME`: who may call a control, and what each one takes and answers.
+
+use std::time::Duration;
+
+use ::dynamodb::access::Right;
+use environment::Connection;
+use http::header::{CONTENT_TYPE, ORIGIN};
+use http::request::Parts;
+use http::{HeaderMap, Method, StatusCode, Uri};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::members::{Members, quoted, required};
+use super::state::Background;
+use super::{Controls, Refusal, Service};
+use crate::core::access::USE_TLS;
+use crate::core::access::audit::Outcome;
+use crate::core::access::sources::{self, Sources};
+use crate::core::access::visit::{Operation, Visit};
+use crate::core::database::call::{Call, Caller};
+use crate::core::options::DynamoDb;
+
+const PREFIX: &str = "/_minidynamo/";
+/// The longest request.
+pub(crate) const MAX_BODY_BYTES: usize = 64 << 10;
+
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(4);
+const MAX_SETTLE_SECONDS: f64 = 3600.0;
+/// The end of the year 9999. So a time in milliseconds is a mistake.
+const LATEST_SECONDS: f64 = 253_402_300_799.0;
+
+const NO_CONTROLS: &str = "this server has no controls for tests: only `minidynamo local` and \
+                           `minidynamo dev --controls` have them";
+const FOREIGN_PAGE: &str =
+    "web pages of other machines can't use the controls, whatever -cors says";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Control {
+    Reset,
+    Snapshot,
+    Fault,
+    Faults,
+    Calls,
+    Expire,
+    Hold,
+    Release,
+    Settle,
+    Environment,
+}
+
+const CONTROLS: [(&str, Control); 10] = [
+    ("reset", Control::Reset),
+    ("snapshot", Control::Snapshot),
+    ("fault", Control::Fault),
+    ("faults", Control::Faults),
+    ("calls", Control::Calls),
+    ("expire", Control::Expire),
+    ("hold", Control::Hold),
+    ("release", Control::Release),
+    ("settle", Control::Settle),
+    ("environment", Control::Environment),
+];
+
+/// Whether a request is for a control. DynamoDB's operations work under any path.
+pub(crate) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
+    uri.path().starts_with(PREFIX) && !headers.contains_key("x-amz-target")
+}
+
+/// Refuses foreign web pages and host names. Such a page must not be able to read the refusal.
+pub(crate) fn check_source(
+    options: &DynamoDb,
+    has_keys: bool,
+    head: &Parts,
+) -> Result<(), Refusal> {
+    let strict = Sources {
+        any_host: options.sources.any_host || has_keys,
+        pages: Vec::new(),
+    };
+    let message = match strict.check(&head.headers, &head.uri) {
+        Ok(()) if head.headers.get_all(ORIGIN).iter().count() <= 1 => return Ok(()),
+        Ok(()) | Err(sources::Refusal::ForeignPage) => FOREIGN_PAGE,
+        Err(refusal) => refusal.advice(options.is_local),
+    };
+    Err(Refusal::new(StatusCode::FORBIDDEN, message))
+}
+
+fn route(head: &Parts) -> Result<(&'static str, Control), Refusal> {
+    let name = head.uri.path().strip_prefix(PREFIX).unwrap_or_default();
+    let Some(found) = CONTROLS.into_iter().find(|it| it.0 == name) else {
+        let all = CONTROLS.map(|it| it.0).join(", ");
+        let message = format!("there is no control `{}`: use one of {all}", quoted(name));
+        return Err(Refusal::new(StatusCode::NOT_FOUND, message));
+    };
+    if head.method != Method::POST {
+        let message = "send controls by POST";
+        return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, message));
+    }
+    // A web page can't send this type without asking first.
+    let kind = head.headers.get(CONTENT_TYPE);
+    let kind = kind.and_then(|it| it.to_str().ok()?.split(';').next());
+    if !kind.is_some_and(|it| it.trim().eq_ignore_ascii_case("application/json")) {
+        let message = "the header `Content-Type` must be application/json";
+        return Err(Refusal::mistake(message));
+    }
+    Ok(found)
+}
+
+impl Service {
+    /// Executes a control, and returns the body of the answer.
+    pub(crate) async fn control(
+        &self,
+        peer: &Connection,
+        head: &Parts,
+        body: impl Future<Output = Result<bytes::Bytes, Refusal>>,
+    ) -> Result<Vec<u8>, Refusal> {
+        let forbidden = |message: String| Refusal::new(StatusCode::FORBIDDEN, message);
+        let Some(controls) = &self.controls else {
+            return Err(Refusal::new(StatusCode::NOT_FOUND, NO_CONTROLS));
+        };
+        if !self.database.admits(peer) {
+            self.turn_away(peer, head);
+            return Err(forbidden(USE_TLS.to_owned()));
+        }
+        let body = body.await?;
+        let (name, control) = route(head)?;
+        let grant = self.signer(peer, head, &body);
+        let grant = grant.map_err(|error| forbidden(error.message))?;
+        let options = &self.database.options;
+        let visit = Visit::new(options, grant, peer.peer(), Operation::Control(name));
+        let call = Call {
+            caller: Caller::Client(&visit),
+            ..Call::trusted(Instant::now())
+        };
+        let permitted = self.database.permit(call, None, Right::Operator);
+        permitted.map_err(|error| forbidden(error.message))?;
+        let result = controls.run(name, control, &body).await;
+        visit.end(result.as_ref().map_or(Outcome::Failed, |_| Outcome::Ok));
+        result
+    }
+}
+
+impl Controls {
+    async fn run(&self, name: &str, control: Control, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+        let (mut members, name) = (Members::parse(body)?, &format!("`{name}`"));
+        let (state, traffic) = (&self.state, &self.traffic);
+        let mut answer = json!({});
+        match control {
+            Control::Reset => {
+                let to = members.text("to")?;
+                members.finish(name)?;
+                self.check_may_reset("`reset`")?;
+                state.reset(to.as_deref(), traffic).await?;
+            }
+            Control::Snapshot => {
+                let given = members.text("name")?;
+                members.finish(name)?;
+                state.snapshot(&required("name", given)?, traffic).await?;
+            }
+            Control::Fault => answer = json!({"id": traffic.add_rule(members)?}),
+            Control::Faults | Control::Calls => {
+                let clear = members.flag("clear")?;
+                members.finish(name)?;
+                if control == Control::Calls {
+                    return Ok(traffic.calls(clear));
+                }
+                answer = json!({"faults": traffic.rules(clear)});
+            }
+            Control::Expire => {
+                let at = members.seconds("at", LATEST_SECONDS)?;
+                members.finish(name)?;
+                if at.is_some() {
+                    self.check_may_reset("`expire` with `at`")?;
+                }
+                answer = json!({"expired": state.expire(at).await?});
+            }
+            Control::Hold | Control::Release => {
+                let choices = [
+                    ("indexes", Background::Indexes),
+                    ("triggers", Background::Triggers),
+                ];
+                let what = members.choice("what", &choices)?;
+                members.finish(name)?;
+                match (control, required("what", what)?) {
+                    (Control::Hold, what) => state.hold(what).await?,
+                    (_, what) => state.release(what).await?,
+                }
+            }
+            Control::Settle => {
+                let timeout = members.seconds("timeout", MAX_SETTLE_SECONDS)?;
+                members.finish(name)?;
+                let timeout = timeout.map_or(SETTLE_TIMEOUT, Duration::from_secs_f64);
+                state.settle(timeout).await?;
+            }
+            Control::Environment => {
+                let function = members.text("function")?;
+                members.finish(name)?;
+                let function = required("function", function)?;
+                let variables = self.settings.variables.get(&function);
+                answer = json!({"variables": variables.ok_or_else(|| self.unknown(&function))?});
+            }
+        }
+        Ok(answer.to_string().into_bytes())
+    }
+
+    fn check_may_reset(&self, what: &str) -> Result<(), Refusal> {
+        if self.settings.may_reset {
+            return Ok(());
+        }
+        let message = format!(
+            "{what} would delete data on disk: start the server with -inMemory, or allow it with --controls"
+        );
+        Err(Refusal::new(StatusCode::FORBIDDEN, message))
+    }
+
+    fn unknown(&self, function: &str) -> Refusal {
+        let known = self.settings.variables.keys().take(20);
+        let known: Vec<_> = known.map(|it| quoted(it)).collect();
+        let advice = if known.is_empty() {
+            "give its template to --seed".to_owned()
+        } else {
+            format!("it has {}", known.join(", "))
+        };
+        let function = quoted(function);
+        Refusal::mistake(format!(
+            "`function`: the seed has no function {function}; {advice}"
+        ))
+    }
+}
