@@ -9,6 +9,7 @@ mod backups;
 mod balance;
 mod churn;
 mod console;
+mod controls;
 mod deletion;
 mod dev;
 mod disks;

@@ -1,0 +1,37 @@
+//! The controls for tests, `--rough` and `--throttle`, as docs/controls.md describes them.
+//!
+//! The tests themselves are the cases in `controls/`, because their clients are AWS's SDKs.
+
+use std::path::Path;
+
+use tokio::process::Command;
+
+use crate::support::{BINARY, Machine, Output, Scale};
+
+async fn check(arguments: &[&str]) {
+    let _machine = Machine::shared().await;
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut pytest = Command::new("python3");
+    pytest
+        .args(["-B", "-m", "pytest", "-q", "--tb=short"])
+        .args(["-p", "no:cacheprovider"])
+        .arg(format!("--binary={BINARY}"))
+        .args(arguments)
+        .current_dir(here.join("tests/e2e/controls"))
+        .env("PYTHONPATH", here.join("../../target/programs/python"))
+        .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1");
+    let output = Output::of_scenario(pytest).await;
+    assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_control_and_each_effect_works_through_an_sdk_and_is_guarded() {
+    check(&["--ignore=test_rough.py", "--ignore=test_examples.py"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rough_server_fails_programs_with_the_usual_bugs_and_passes_correct_ones() {
+    let seeds = Scale::from_environment().count(2, 20);
+    let seeds = format!("--example-seeds={seeds}");
+    check(&["test_rough.py", "test_examples.py", &seeds]).await;
+}

@@ -1,0 +1,58 @@
+"""The list of calls, and the variables of a function."""
+
+from servers import error_of, order, orders_with
+
+
+def test_a_call_shows_its_request_its_result_and_its_units(server):
+    db = server.db
+    db.put_item(TableName="users", Item={"id": "bob", "text": "x" * 2500})
+    db.query(**orders_with("soup"), FilterExpression="attribute_exists(note)")
+    error_of(db.delete_item, TableName="users", Key={"id": "eve"}, ConditionExpression="attribute_exists(id)")
+    db.delete_item(TableName="users", Key={"id": "bob"})
+    db.batch_get_item(RequestItems={"users": {"Keys": [{"id": "ada"}]}, "orders": {"Keys": [order(1)]}})
+    db.list_tables()
+
+    recorded = server.control("calls")
+    assert recorded["dropped"] == 0
+    put, query, refused, delete, batch, listing = recorded["calls"]
+    assert listing == {
+        "operation": "ListTables",
+        "tables": [],
+        "status": 200,
+        "request": {},
+        **dict.fromkeys(["index", "error", "fault", "count", "scannedCount", "readUnits", "writeUnits"]),
+    }
+    assert (put["operation"], put["tables"], put["writeUnits"]) == ("PutItem", ["users"], 3)
+    assert (query["index"], query["count"], query["scannedCount"], query["readUnits"]) == ("by-dish", 0, 5, 0.5)
+    assert (refused["status"], refused["error"]) == (400, "ConditionalCheckFailedException")
+    assert (delete["request"], delete["writeUnits"]) == ({"TableName": "users", "Key": {"id": {"S": "bob"}}}, 3)
+    assert (sorted(batch["tables"]), batch["readUnits"]) == (["orders", "users"], 1)
+    assert server.control("calls", clear=True) == recorded
+    assert server.calls() == []
+
+
+def test_recording_adds_nothing_to_an_answer(server):
+    answer = server.call("PutItem", TableName="users", Item={"id": {"S": "ada"}})
+    assert answer == {}
+
+
+def test_a_large_request_is_cut(server):
+    server.db.put_item(TableName="users", Item={"id": "bob", "text": "é" * 150_000})
+    [call] = server.calls()
+    assert call["request"].startswith('{"TableName"') and len(call["request"]) < 150_000
+
+
+def test_the_requests_of_a_function_meet_faults_and_are_recorded(server, function):
+    db = server.items()
+    function.handle = lambda records: db.put_item(TableName="Receipts", Item={"id": "6"})
+    server.fault("throttle", table="Receipts")
+    server.db.put_item(TableName="orders", Item=order(6))
+    server.settle()
+    calls = sorted((call["tables"], call["status"]) for call in server.calls())
+    assert calls == [(["Receipts"], 200), (["Receipts"], 400), (["orders"], 200)]
+
+
+def test_a_function_has_the_variables_of_its_template(server):
+    variables = {"ORDERS": "orders", "RECEIPTS": "Receipts", "MENU": "short"}
+    assert server.control("environment", function="Kitchen") == {"variables": variables}
+    assert "Cellar" in server.refusal(400, "environment", function="Cellar")
