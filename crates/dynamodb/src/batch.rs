@@ -110,6 +110,15 @@ impl<'r> BatchGetItem<'r> {
 
     /// The response. `results` has the items in the order of [`keys`](Self::keys).
     pub fn response(&self, results: &[Result<Option<EncodedItem>, Unprocessed>]) -> Vec<u8> {
+        self.response_in_order(results, false)
+    }
+
+    /// The same, optionally with each table's items in the opposite order. DynamoDB promises none.
+    pub fn response_in_order(
+        &self,
+        results: &[Result<Option<EncodedItem>, Unprocessed>],
+        is_reversed: bool,
+    ) -> Vec<u8> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
         struct Response<'a> {
@@ -135,6 +144,9 @@ impl<'r> BatchGetItem<'r> {
                 units.push((&table.table, capacity::read(bytes, table.consistency)));
                 let item = item.as_ref();
                 items.extend(item.map(|item| read::project(table.projection.as_ref(), item)));
+            }
+            if is_reversed {
+                items.reverse();
             }
             if !unprocessed.is_empty() {
                 unprocessed_keys.insert(table.name, table.repeat(unprocessed));

@@ -1,5 +1,4 @@
-//! The capacity that an operation would use in DynamoDB. This server limits no capacity, but some
-//! clients ask for it.
+//! The capacity that an operation would use in DynamoDB. Some clients ask for it.
 
 use std::collections::BTreeMap;
 

@@ -157,6 +157,17 @@ impl Cost {
         }
     }
 
+    /// The write units in the table. A transaction needs twice as many.
+    pub fn table_units(&self) -> f64 {
+        capacity::write(self.packed_bytes.unwrap_or(self.bytes))
+    }
+
+    /// The write units in each index whose entries change. Only a global one is named.
+    pub fn index_units(&self) -> impl Iterator<Item = (Option<&str>, f64)> {
+        let indexes = self.indexes.iter();
+        indexes.map(|(name, is_global, units)| (is_global.then_some(name.as_str()), *units))
+    }
+
     /// Records the size of the write's item collection, in bytes.
     pub fn set_collection(&mut self, table: &Table, write: &Write, bytes: u64) {
         let attribute = &table.settings.schema.partition;

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 
 use crate::attribute::ItemJson;
+use crate::throttling::{Limit, ThrottlingReason};
 
 /// An error response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +59,8 @@ pub enum Exception {
     IdempotentParameterMismatch,
     /// The server is overloaded or its disks are full.
     Throttling,
+    /// A test has asked for one of DynamoDB's ways to throttle.
+    Throttled(Limit, Option<Box<ThrottlingReason>>),
     /// The server failed, or the outcome is unknown.
     InternalServer,
     /// There is no access key with this id.
@@ -306,6 +309,7 @@ impl Exception {
             }
             Self::InvalidRestoreTime => (DYNAMODB, "InvalidRestoreTimeException"),
             Self::Throttling => (DYNAMODB, "ThrottlingException"),
+            Self::Throttled(limit, _) => (DYNAMODB, limit.name()),
             Self::InternalServer => (DYNAMODB, "InternalServerError"),
         }
     }
@@ -339,6 +343,9 @@ impl Serialize for Body<'_> {
             }
             Exception::TransactionCanceled(reasons) => {
                 map.serialize_entry("CancellationReasons", reasons)?;
+            }
+            Exception::Throttled(limit, Some(reason)) => {
+                map.serialize_entry(limit.member(), &[reason])?;
             }
             _ => {}
         }

@@ -30,6 +30,7 @@
 //! | `expression`, `legacy` | compiling expressions, and the parameters that they have replaced |
 //! | `key`, `index` | comparing a request with its table's keys and indexes |
 //! | `capacity`, `cost` | capacity units, and how a response reports them |
+//! | `throttling` | provisioned throughput and its errors, for tests |
 //! | `table_name`, `region`, `time` | names, ARNs and times |
 
 #![warn(missing_docs)]
@@ -65,6 +66,7 @@ pub mod stream;
 pub mod table;
 mod table_name;
 pub mod tags;
+pub mod throttling;
 pub mod time;
 pub mod transaction;
 pub mod write;

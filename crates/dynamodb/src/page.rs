@@ -46,6 +46,19 @@ pub struct Plan {
     pub scan: Scan,
 }
 
+/// What a page has read.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Usage {
+    /// The items that the filter has left.
+    pub count: u32,
+    /// The items that were evaluated.
+    pub scanned: u32,
+    /// The read units in the table.
+    pub table_units: f64,
+    /// The read units in the index.
+    pub index_units: f64,
+}
+
 impl ReadPage {
     /// `Query`
     pub fn query(request: &Json<'_>) -> Result<Self, Error> {
@@ -246,10 +259,7 @@ impl ReadPage {
         // key, which the next request can't use, is better than none.
         let last_key = page.last_key.as_ref();
         let schema = &table.settings.schema;
-        let found = self
-            .index
-            .as_ref()
-            .and_then(|name| index::find(table, name).ok());
+        let found = self.found(table);
         let last_key = last_key.map(|key| match found {
             Some(found) => found.index.key_attributes(schema, key),
             None => schema.item(&key.partition, &key.sort),
@@ -259,19 +269,25 @@ impl ReadPage {
             count: page.count,
             scanned_count: page.scanned,
             last_evaluated_key: last_key.map(|key| ItemJson(key.unwrap_or_default())),
-            consumed_capacity: self.consumed(found, schema, page),
+            consumed_capacity: self.consumed(table, page),
         })
     }
 
-    fn consumed<'a>(
-        &'a self,
-        found: Option<Found<'a>>,
-        schema: &KeySchema,
-        page: &Page,
-    ) -> Option<ConsumedCapacity<'a>> {
+    /// The index that it reads.
+    pub fn index(&self) -> Option<&str> {
+        self.index.as_deref()
+    }
+
+    fn found<'t>(&self, table: &'t Table) -> Option<Found<'t>> {
+        index::find(table, self.index.as_ref()?).ok()
+    }
+
+    /// What a page of this table has read.
+    pub fn usage(&self, table: &Table, page: &Page) -> Usage {
+        let (found, schema) = (self.found(table), &table.settings.schema);
         let units = |bytes: u64| capacity::read(bytes as usize, self.consistency);
         let (bytes, scanned) = (u64::from(page.bytes), u64::from(page.scanned));
-        let (of_table, of_index) = match found.map(|found| self.source(found, schema)) {
+        let (table_units, index_units) = match found.map(|found| self.source(found, schema)) {
             None => (units(bytes), 0.0),
             // Each item is fetched on its own. Only their total size is known, so the average must
             // do, and the index counts as little as possible.
@@ -283,9 +299,20 @@ impl ReadPage {
             ),
             Some(_) => (0.0, units(bytes)),
         };
-        let mut capacity = self.capacity.report(&self.table, Units::plain(of_table))?;
-        if let Some(Found { index, source, .. }) = found {
-            capacity.add_index(&index.name, source == IndexSource::Items, of_index);
+        Usage {
+            count: page.count,
+            scanned: page.scanned,
+            table_units,
+            index_units,
+        }
+    }
+
+    fn consumed<'a>(&'a self, table: &'a Table, page: &Page) -> Option<ConsumedCapacity<'a>> {
+        let usage = self.usage(table, page);
+        let of_table = Units::plain(usage.table_units);
+        let mut capacity = self.capacity.report(&self.table, of_table)?;
+        if let Some(Found { index, source, .. }) = self.found(table) {
+            capacity.add_index(&index.name, source == IndexSource::Items, usage.index_units);
         }
         Some(capacity)
     }

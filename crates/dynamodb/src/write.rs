@@ -196,6 +196,24 @@ impl WriteItem {
     }
 }
 
+/// The state of the item that a write asks for, if this was the item before it.
+pub fn image_from(write: &Write, old: Option<&EncodedItem>) -> Option<EncodedItem> {
+    let (image, update) = match (write.returns?.image, &write.action) {
+        (Image::None, _) => return None,
+        (image, Action::Update(update)) => (image, update),
+        _ => return old.cloned(),
+    };
+    let item = match image {
+        Image::New | Image::UpdatedNew => update.apply(old, &mut 0).ok()??,
+        _ => old?.clone(),
+    };
+    let item = match image {
+        Image::UpdatedOld | Image::UpdatedNew => update.program.targets().apply(&item),
+        _ => item,
+    };
+    (!item.is_empty()).then_some(item)
+}
+
 fn parse_image(request: &Json<'_>, change: &Change) -> Result<Image, Error> {
     let image = match member::choice(request, "ReturnValues", &member::RETURN_VALUES)? {
         Some("ALL_OLD") => Image::Old,

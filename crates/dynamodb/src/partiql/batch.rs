@@ -153,7 +153,8 @@ impl BatchExecuteStatement {
 }
 
 impl ItemPlan<'_> {
-    fn key(&self) -> &Key {
+    /// The item's key.
+    pub fn key(&self) -> &Key {
         match self {
             Self::Read(lookup) => &lookup.key,
             Self::Write(write) => &write.key,
@@ -194,6 +195,7 @@ impl EntryError {
             Exception::TransactionConflict => ("TransactionConflict", None),
             Exception::ItemCollectionSizeLimitExceeded => ("ItemCollectionSizeLimitExceeded", None),
             Exception::Throttling => ("ThrottlingError", None),
+            Exception::Throttled(..) => ("ProvisionedThroughputExceeded", None),
             Exception::AccessDenied => ("AccessDenied", None),
             Exception::InternalServer => ("InternalServerError", None),
             _ => ("ValidationError", None),

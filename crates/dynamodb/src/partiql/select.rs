@@ -16,7 +16,7 @@ use super::ranges::{Keys, point};
 use super::statement::{Order, Statement};
 use crate::attribute::ItemJson;
 use crate::capacity::{self, ConsumedCapacity, Detail, Units};
-use crate::page::{self, Plan};
+use crate::page::{self, Plan, Usage};
 use crate::{Error, index, key};
 
 /// One read for a [`Selection`].
@@ -29,7 +29,7 @@ pub enum Read {
 }
 
 /// A page of a `SELECT`. The router executes [`next_read`](Self::next_read) until there is none.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Selection<'s> {
     statement: &'s Statement,
     columns: &'s Columns,
@@ -47,6 +47,7 @@ pub struct Selection<'s> {
     limit: u32,
     max_bytes: u32,
     pub(super) items: Vec<ItemJson>,
+    scanned: u32,
     table_units: f64,
     index_units: f64,
 }
@@ -71,6 +72,7 @@ impl<'s> Selection<'s> {
             limit,
             max_bytes: limits::MAX_PAGE_BYTES as u32,
             items: Vec::new(),
+            scanned: 0,
             table_units: 0.0,
             index_units: 0.0,
         };
@@ -161,6 +163,21 @@ impl<'s> Selection<'s> {
         }
         self.position = position;
         Ok(())
+    }
+
+    /// Ends the page after so many evaluated items at the latest.
+    pub fn limit_to(&mut self, items: u32) {
+        self.limit = self.limit.min(items);
+    }
+
+    /// What the page has read so far.
+    pub fn usage(&self) -> Usage {
+        Usage {
+            count: self.items.len() as u32,
+            scanned: self.scanned,
+            table_units: self.table_units,
+            index_units: self.index_units,
+        }
     }
 
     /// What to read now. `None` if the page is complete.
@@ -256,6 +273,7 @@ impl<'s> Selection<'s> {
     /// Counts a read against the limits of the page. Capacity is that of a `Query`.
     fn count(&mut self, scanned: u32, bytes: u32) {
         self.limit = self.limit.saturating_sub(scanned);
+        self.scanned += scanned;
         self.max_bytes = self.max_bytes.saturating_sub(bytes);
         let units = |bytes: u32| capacity::read(bytes as usize, self.statement.consistency);
         match self.index {

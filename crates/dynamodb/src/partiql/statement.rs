@@ -23,7 +23,8 @@ pub struct Statement {
     pub table: TableName,
     /// How recent the result of a `SELECT` must be.
     pub consistency: Consistency,
-    pub(super) index: Option<String>,
+    /// The index that a `SELECT` reads.
+    pub index: Option<String>,
     pub(super) form: Form,
     pub(super) condition: Condition,
     /// Whether the error for a failed condition contains the item.

@@ -50,6 +50,7 @@ use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
 use crate::work::triggers::Triggers;
 use controls::Controls;
+use controls::traffic::{Attempt, Ending, Part};
 use error::Failure;
 use retries::Retries;
 
@@ -71,6 +72,8 @@ pub(crate) struct Context<'a> {
     is_encrypted: bool,
     /// The region that the request was signed for.
     region: Region<'a>,
+    /// Only under the controls for tests.
+    attempt: Option<&'a Attempt<'a>>,
 }
 
 impl<'a> Context<'a> {
@@ -84,7 +87,19 @@ impl<'a> Context<'a> {
             http: None,
             is_encrypted: false,
             region: Region::default(),
+            attempt: None,
         }
+    }
+
+    /// Shows a valid request to the controls for tests, which may refuse it.
+    fn admit<'p>(&self, parts: impl IntoIterator<Item = Part<'p>>) -> Result<(), Error> {
+        let admit = |it: &Attempt<'_>| it.admit(&Vec::from_iter(parts));
+        self.attempt.map_or(Ok(()), admit)
+    }
+
+    /// Fails if the controls leave this part of a batch unprocessed.
+    fn check_part(&self, position: usize) -> Result<(), Error> {
+        self.attempt.map_or(Ok(()), |it| it.check_part(position))
     }
 }
 
@@ -116,9 +131,9 @@ impl Service {
         &self,
         peer: &Connection,
         head: &http::request::Parts,
-        sent: &[u8],
-        body: &[u8],
+        (sent, body): (&[u8], &[u8]),
         deadline: Instant,
+        ending: &mut Ending,
     ) -> Result<Vec<u8>, Error> {
         let request = Json::parse(body)?;
         let operation = operation_of(head)?;
@@ -126,6 +141,9 @@ impl Service {
         let options = &self.database.options;
         let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
             .since(deadline - server::TIMEOUT);
+        let region = Region::of_request(&head.headers, head.uri.query().unwrap_or_default());
+        let traffic = self.controls.as_ref().map(|it| &it.traffic);
+        let attempt = traffic.map(|it| it.attempt(operation, (&request, body), region));
         let context = Context {
             call: Call {
                 caller: Caller::Client(&visit),
@@ -134,7 +152,8 @@ impl Service {
             },
             http: Some((&head.headers, body)),
             is_encrypted: peer.is_encrypted(),
-            region: Region::of_request(&head.headers, head.uri.query().unwrap_or_default()),
+            region,
+            attempt: attempt.as_deref(),
         };
         let result = self.run(operation, &request, &context).await;
         let result = result.map_err(|failure| self.denial_first(operation, context.call, failure));
@@ -143,7 +162,11 @@ impl Service {
             Err(it) if it.error.exception == Exception::InternalServer => Outcome::Unknown,
             Err(_) => Outcome::Failed,
         });
-        result.map_err(|failure| failure.error)
+        let mut result = result.map_err(|failure| failure.error);
+        if let Some(attempt) = context.attempt {
+            (result, *ending) = attempt.end(result);
+        }
+        result
     }
 
     /// An invalid request does not reach the gate, but a missing right comes first.
@@ -168,18 +191,23 @@ impl Service {
         context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let call = context.call;
+        if let Some(attempt) = context.attempt {
+            attempt.admit_change(&self.database, call)?;
+        }
         match operation {
-            OperationName::GetItem => self.get(request, call).await,
+            OperationName::GetItem => self.get(request, context).await,
             OperationName::PutItem | OperationName::UpdateItem | OperationName::DeleteItem => {
                 self.write(operation, request, context).await
             }
-            OperationName::Query | OperationName::Scan => self.page(operation, request, call).await,
-            OperationName::BatchGetItem => self.batch_get(request, call).await,
-            OperationName::BatchWriteItem => self.batch_write(request, call).await,
-            OperationName::TransactGetItems => self.transact_get(request, call).await,
-            OperationName::TransactWriteItems => self.transact_write(request, call).await,
+            OperationName::Query | OperationName::Scan => {
+                self.page(operation, request, context).await
+            }
+            OperationName::BatchGetItem => self.batch_get(request, context).await,
+            OperationName::BatchWriteItem => self.batch_write(request, context).await,
+            OperationName::TransactGetItems => self.transact_get(request, context).await,
+            OperationName::TransactWriteItems => self.transact_write(request, context).await,
             // In boxes, so that the futures of all other operations stay small.
-            OperationName::SearchVectors => Box::pin(self.search(request, call)).await,
+            OperationName::SearchVectors => Box::pin(self.search(request, context)).await,
             OperationName::ExecuteStatement => {
                 Box::pin(self.execute_statement(request, context)).await
             }
@@ -187,7 +215,7 @@ impl Service {
                 Box::pin(self.execute_batch(request, context)).await
             }
             OperationName::ExecuteTransaction => {
-                Box::pin(self.execute_transaction(request, call)).await
+                Box::pin(self.execute_transaction(request, context)).await
             }
             OperationName::CreateBackup
             | OperationName::DeleteBackup

@@ -15,8 +15,9 @@ use futures::stream::{self, StreamExt as _};
 use items::EncodedItem;
 use model::Consistency;
 
+use super::controls::traffic::{self, Access, Attempt};
 use super::error::Failure;
-use super::{Service, Tables, schema_of, with_tables};
+use super::{Context, Service, Tables, schema_of, with_tables};
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 
@@ -29,8 +30,8 @@ const CONCURRENT_READS: usize = 16;
 /// The result of one part of a batch.
 enum Part<T> {
     Done(T),
-    /// The response is full.
-    NoRoom,
+    /// The response is full, or a test wants it unprocessed.
+    Left,
     Failed(Failure),
 }
 
@@ -38,20 +39,31 @@ impl Service {
     pub(super) async fn batch_get(
         &self,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let batch = BatchGetItem::parse(request)?;
         let tables = self.tables(call, batch.tables(), Right::Read).await?;
         let keys = batch.keys(|name| schema_of(&tables, name))?;
-        let used = AtomicUsize::new(0);
-        let reads = keys.iter().map(|key| async {
+        context.admit(keys.iter().filter_map(|it| {
+            let (table, access) = (tables.get(it.table)?, Access::Get(it.consistency));
+            Some(traffic::Part::item(&table.value, &it.key, access))
+        }))?;
+        let (used, tables) = (&AtomicUsize::new(0), &tables);
+        let reads = keys.iter().enumerate().map(|(position, key)| async move {
+            if context.check_part(position).is_err() {
+                return Part::Left;
+            }
             let Some(table) = tables.get(key.table) else {
                 return Part::Failed(Error::table_not_found().into());
             };
             if used.load(Ordering::Relaxed) >= MAX_RESPONSE_BYTES {
-                return Part::NoRoom;
+                return Part::Left;
             }
-            let item = match self.get_one(call, table, &key.key, key.consistency).await {
+            let item = match self
+                .get_one((context, position), table, &key.key, key.consistency)
+                .await
+            {
                 Ok(item) => item,
                 Err(error) => return Part::Failed(error),
             };
@@ -60,19 +72,21 @@ impl Service {
             if has_room {
                 Part::Done(item)
             } else {
-                Part::NoRoom
+                Part::Left
             }
         });
         let results = outcome(some_at_a_time(reads).await)?;
-        let response = || batch.response(&results);
+        let is_reversed = context.attempt.is_some_and(Attempt::reverses);
+        let response = || batch.response_in_order(&results, is_reversed);
         Ok(self.database.encode(call, response).await)
     }
 
     pub(super) async fn batch_write(
         &self,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let batch = BatchWriteItem::parse(request)?;
         let tables = self.tables(call, batch.tables(), Right::Write).await?;
         if let Some(id) = batch.sync_id {
@@ -86,9 +100,17 @@ impl Service {
         for (table, write) in &writes {
             index::check(write, &table.value.features)?;
         }
+        let parts = writes.iter();
+        context.admit(
+            parts.map(|(it, write)| traffic::Part::item(&it.value, &write.key, Access::Write)),
+        )?;
         let costs = self.costs(call, &writes, batch.wanted, false).await;
-        let writes = writes.iter().map(|&(table, write)| async move {
-            let written = self.write_one(call, table, write, None);
+        let writes = writes.iter().enumerate();
+        let writes = writes.map(|(position, &(table, write))| async move {
+            if context.check_part(position).is_err() {
+                return Part::Left;
+            }
+            let written = self.write_one(context, table, write, None);
             written.await.map_or_else(Part::Failed, Part::Done)
         });
         let writes = futures::future::join_all(writes);
@@ -180,7 +202,7 @@ fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failur
     for part in parts {
         results.push(match part {
             Part::Done(value) => Ok(value),
-            Part::NoRoom => Err(Unprocessed),
+            Part::Left => Err(Unprocessed),
             Part::Failed(failure) => {
                 match failure.error.exception {
                     _ if is_unknown(&failure) => unknown = unknown.or(Some(failure)),
@@ -229,7 +251,7 @@ mod tests {
                 Error::new(expected, "why")
             );
         }
-        let parts = vec![failed(InternalServer), Part::Done(1), Part::NoRoom];
+        let parts = vec![failed(InternalServer), Part::Done(1), Part::Left];
         let expected = vec![Err(Unprocessed), Ok(1), Err(Unprocessed)];
         assert_eq!(outcome(parts).unwrap(), expected);
     }

@@ -9,35 +9,47 @@ use items::EncodedItem;
 use model::{Consistency, Key, RequestId, Response, Write, Written};
 use tokio::time::Instant;
 
+use super::controls::traffic::{Access, Part};
 use super::error::Failure;
 use super::{Context, Service};
 use crate::core::data_nodes::unexpected_response;
-use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 
 impl Service {
-    pub(super) async fn get(&self, request: &Json<'_>, call: Call<'_>) -> Result<Vec<u8>, Failure> {
+    pub(super) async fn get(
+        &self,
+        request: &Json<'_>,
+        context: &Context<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let get = GetItem::parse(request)?;
         let table = self.table(call, &get.table, Right::Read).await?;
         let key = get.key(&table.value.settings.schema)?;
-        let item = self.get_one(call, &table, &key, get.consistency).await?;
+        context.admit([Part::item(&table.value, &key, Access::Get(get.consistency))])?;
+        let item = self
+            .get_one((context, 0), &table, &key, get.consistency)
+            .await?;
         let response = || get.response(item.as_ref());
         Ok(self.database.encode(call, response).await)
     }
 
-    /// Reads an item. `None` if it does not exist.
+    /// Reads an item for the part of a request at this position. `None` if it does not exist.
     pub(super) async fn get_one(
         &self,
-        call: Call<'_>,
+        (context, position): (&Context<'_>, usize),
         table: &OpenTable,
         key: &Key,
         consistency: Consistency,
     ) -> Result<Option<EncodedItem>, Failure> {
+        let call = context.call;
         let item = self
             .database
             .get(call, table.reference(), key, consistency)
             .await?;
-        Ok(item.map(|item| EncodedItem::from_bytes(item.value)))
+        Ok(match context.attempt {
+            Some(attempt) => attempt.has_read((&table.value, key, position), consistency, item),
+            None => item.map(|item| EncodedItem::from_bytes(item.value)),
+        })
     }
 
     pub(super) async fn write(
@@ -57,7 +69,7 @@ impl Service {
         let identity = self.identify(context)?;
         let writes = [(&table, &planned)];
         let costs = self.costs(call, &writes, write.wanted, false).await;
-        let written = self.write_one(call, &table, &planned, identity).await?;
+        let written = self.write_one(context, &table, &planned, identity).await?;
         Ok(write.response(written.as_ref(), costs.first()))
     }
 
@@ -75,16 +87,22 @@ impl Service {
     /// Writes an item. Returns what the write asked for, if anything.
     pub(super) async fn write_one(
         &self,
-        call: Call<'_>,
+        context: &Context<'_>,
         table: &OpenTable,
         write: &Write,
-        identity: Option<RequestId>,
+        mut identity: Option<RequestId>,
     ) -> Result<Option<Written>, Failure> {
+        let call = context.call;
         let asked = write.returns.is_some();
-        let mut result = self
-            .database
-            .write(call, table.reference(), write, identity)
-            .await;
+        let database = &*self.database;
+        let mut result = if let Some(attempt) = context.attempt {
+            identity = attempt.admit_write(&table.value, write, identity)?;
+            Box::pin(attempt.write((database, call), table, write, identity)).await
+        } else {
+            database
+                .write(call, table.reference(), write, identity)
+                .await
+        };
         if let Some(identity) = identity {
             result = self.retries.settle(identity, result, Instant::now());
         }

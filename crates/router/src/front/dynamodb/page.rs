@@ -7,8 +7,9 @@ use ::dynamodb::{OperationName, index};
 use api::Reason;
 use model::{Consistency, IndexSource, Page, Scan, TableId};
 
-use super::Service;
+use super::controls::traffic::{Access, Part};
 use super::error::Failure;
+use super::{Context, Service};
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 
@@ -17,8 +18,9 @@ impl Service {
         &self,
         operation: OperationName,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let read = match operation {
             OperationName::Query => ReadPage::query(request),
             _ => ReadPage::scan(request),
@@ -41,9 +43,22 @@ impl Service {
             }
             plan => plan?,
         };
-        let page = self
-            .read_page(call, &table, plan.index, &plan.scan, read.consistency)
-            .await?;
+        let (table, plan, read) = (&table, &plan, &read);
+        let page = if let Some(attempt) = context.attempt {
+            let part = Part::many(&table.value, read.index(), Access::Page(read.consistency));
+            let read_up_to = |limit: u32| async move {
+                let mut scan = plan.scan.clone();
+                scan.limit = scan.limit.min(limit);
+                let page = self.read_page(call, table, plan.index, &scan, read.consistency);
+                let page = page.await?;
+                let usage = read.usage(&table.value, &page);
+                Ok((page, usage))
+            };
+            Box::pin(attempt.page(part, read_up_to)).await?
+        } else {
+            let page = self.read_page(call, table, plan.index, &plan.scan, read.consistency);
+            page.await?
+        };
         let response = || read.response(&table.value, &page);
         Ok(self.database.encode(call, response).await)
     }

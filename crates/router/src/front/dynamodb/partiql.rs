@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::batch::some_at_a_time;
+use super::controls::traffic::{Access, Part};
 use super::error::Failure;
 use super::{Context, Service, schema_of};
 use crate::core::database::call::Call;
@@ -25,6 +26,16 @@ struct Planned<'s> {
     statement: &'s Statement,
     table: OpenTable,
     plan: ItemPlan<'s>,
+}
+
+impl Planned<'_> {
+    fn part(&self) -> Part<'_> {
+        let access = match self.plan {
+            ItemPlan::Read(_) => Access::Get(self.statement.consistency),
+            ItemPlan::Write(_) => Access::Write,
+        };
+        Part::item(&self.table.value, self.plan.key(), access)
+    }
 }
 
 impl Service {
@@ -49,7 +60,23 @@ impl Service {
             selection => selection?,
         };
         if let Some(mut selection) = selection {
-            self.fill(call, &table, statement, &mut selection).await?;
+            if let Some(attempt) = context.attempt {
+                let (empty, table) = (&selection, &table);
+                let access = Access::Page(statement.consistency);
+                let part = Part::many(&table.value, statement.index.as_deref(), access);
+                let read_up_to = |limit| async move {
+                    let mut page = empty.clone();
+                    page.limit_to(limit);
+                    self.fill(context, table, statement, &mut page).await?;
+                    let usage = page.usage();
+                    Ok((page, usage))
+                };
+                let page = Box::pin(attempt.page(part, read_up_to)).await?;
+                selection = page;
+            } else {
+                self.fill(context, &table, statement, &mut selection)
+                    .await?;
+            }
             let response = || execute.page_response(&selection, &table.value);
             return Ok(self.database.encode(call, response).await?);
         }
@@ -58,7 +85,7 @@ impl Service {
         let identity = self.identify(context)?;
         let writes = [(&table, &planned)];
         let costs = self.costs(call, &writes, write.wanted, false).await;
-        let written = self.write_one(call, &table, &planned, identity).await;
+        let written = self.write_one(context, &table, &planned, identity).await;
         let written = written.map_err(|failure| failure.map(|error| statement.explain(error)))?;
         Ok(execute.write_response(written.as_ref(), costs.first()))
     }
@@ -66,16 +93,18 @@ impl Service {
     /// Reads until the page of a `SELECT` is complete.
     async fn fill(
         &self,
-        call: Call<'_>,
+        context: &Context<'_>,
         table: &OpenTable,
         statement: &Statement,
         selection: &mut Selection<'_>,
     ) -> Result<(), Failure> {
+        let call = context.call;
         let consistency = statement.consistency;
         while let Some(read) = selection.next_read() {
             match read {
                 Read::Item(key) => {
-                    selection.add_item(self.get_one(call, table, &key, consistency).await?)?;
+                    selection
+                        .add_item(self.get_one((context, 0), table, &key, consistency).await?)?;
                 }
                 Read::Page(plan) => {
                     let page = self.read_page(call, table, plan.index, &plan.scan, consistency);
@@ -102,11 +131,17 @@ impl Service {
         }
         let runnable = plans.iter().flatten();
         BatchExecuteStatement::refuse_duplicates(runnable.map(|it| (it.statement, &it.plan)))?;
-        let http = context.http.map(|(headers, body)| (headers, xxh3_64(body)));
+        context.admit(plans.iter().flatten().map(Planned::part))?;
+        let (mut next_part, http) = (
+            0,
+            context.http.map(|(headers, body)| (headers, xxh3_64(body))),
+        );
         let mut runs = Vec::with_capacity(plans.len());
         for (position, planned) in plans.iter().enumerate() {
             let identify = move || self.identify_in_batch(http, position);
-            runs.push(self.run_in_batch(call, &batch, planned.as_ref(), identify));
+            let part = (context, next_part);
+            next_part += usize::from(planned.is_ok());
+            runs.push(self.run_in_batch(part, &batch, planned.as_ref(), identify));
         }
         let outcomes = some_at_a_time(runs.into_iter()).await;
         let response = || batch.response(&outcomes);
@@ -144,9 +179,10 @@ impl Service {
             .identify(headers, part.as_flattened(), Instant::now(), now_millis)
     }
 
+    /// `part` counts only the statements that are ready to run.
     async fn run_in_batch<'s>(
         &self,
-        call: Call<'_>,
+        (context, part): (&Context<'_>, usize),
         batch: &BatchExecuteStatement,
         planned: Result<&'s Planned<'s>, &Error>,
         identity_of_write: impl FnOnce() -> Result<Option<RequestId>, Error>,
@@ -156,15 +192,18 @@ impl Service {
             Err(error) => return Outcome::Refused(error.clone()),
         };
         let (statement, table) = (planned.statement, &planned.table);
+        if let Err(error) = context.check_part(part) {
+            return Outcome::Failed(statement, error);
+        }
         let outcome = match &planned.plan {
             ItemPlan::Read(lookup) => {
-                let item = self.get_one(call, table, &lookup.key, statement.consistency);
+                let item = self.get_one((context, part), table, &lookup.key, statement.consistency);
                 item.await
                     .map(|item| Outcome::Read(statement, lookup, item))
             }
             ItemPlan::Write(write) => match identity_of_write() {
                 Ok(identity) => {
-                    self.write_in_batch(call, batch, planned, write, identity)
+                    self.write_in_batch(context, batch, planned, write, identity)
                         .await
                 }
                 Err(error) => Err(error.into()),
@@ -175,16 +214,17 @@ impl Service {
 
     async fn write_in_batch<'s>(
         &self,
-        call: Call<'_>,
+        context: &Context<'_>,
         batch: &BatchExecuteStatement,
         planned: &Planned<'s>,
         write: &Write,
         identity: Option<RequestId>,
     ) -> Result<Outcome<'s>, Failure> {
+        let call = context.call;
         let writes = [(&planned.table, write)];
         let cost = self.costs(call, &writes, batch.wanted, false).await.pop();
         let written = self
-            .write_one(call, &planned.table, write, identity)
+            .write_one(context, &planned.table, write, identity)
             .await?;
         Ok(Outcome::Written(
             planned.statement,
@@ -196,8 +236,9 @@ impl Service {
     pub(super) async fn execute_transaction(
         &self,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let transaction = ExecuteTransaction::parse(request)?;
         let right = transaction.right();
         let tables = self.tables(call, transaction.tables(), right).await?;
@@ -206,12 +247,12 @@ impl Service {
             let keys = transaction.tables().zip(&lookups);
             let keys = keys.filter_map(|(name, it)| Some((tables.get(name)?, it.key.clone())));
             let keys: Vec<_> = keys.collect();
-            let items = self.get_atomically(call, &keys).await?;
+            let items = self.get_atomically(context, &keys).await?;
             let response = || transaction.read_response(&lookups, &items);
             return Ok(self.database.encode(call, response).await?);
         }
         let writes = transaction.writes(|name| schema_of(&tables, name))?;
-        let committed = self.commit(call, &writes, &tables).await;
+        let committed = self.commit(context, &writes, &tables).await;
         let (costs, is_repeat) =
             committed.map_err(|failure| failure.map(|error| transaction.explain(error)))?;
         Ok(ExecuteTransaction::write_response(

@@ -64,6 +64,12 @@ impl Retries {
         }
     }
 
+    /// Forgets all calls.
+    pub(super) fn clear(&self) {
+        self.calls.lock().generations.clear();
+        *self.responses.lock() = Responses::new(results::MAX_BYTES);
+    }
+
     /// The identity of a write. `None` if the request has no invocation id. Fails if the call is
     /// new and there is no room to remember it.
     pub(super) fn identify(

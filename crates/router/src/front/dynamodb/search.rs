@@ -6,16 +6,17 @@ use ::dynamodb::json::Json;
 use ::dynamodb::search::SearchVectors;
 use api::Reason;
 
-use super::Service;
+use super::controls::traffic::{Access, Part};
 use super::error::Failure;
-use crate::core::database::call::Call;
+use super::{Context, Service};
 
 impl Service {
     pub(super) async fn search(
         &self,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let read = SearchVectors::parse(request)?;
         let mut table = self.table(call, &read.table, Right::Read).await?;
         let mut plan = read.plan(&table.value);
@@ -27,11 +28,16 @@ impl Service {
             plan = read.plan(&table.value);
         }
         let (entries, search) = plan?;
+        let index = request.get("IndexName").and_then(|it| it.as_str().ok());
+        context.admit([Part::many(&table.value, index, Access::Search)])?;
         let hits = self.database.search(call, &table, entries, &search).await;
         let hits = hits.map_err(|error| match error.reason {
             Reason::TableNotFound => Failure::from(index::being_replaced()),
             _ => error.into(),
         })?;
+        if let Some(attempt) = context.attempt {
+            attempt.has_found(hits.len());
+        }
         let response = || read.response(&search, &hits);
         Ok(self.database.encode(call, response).await)
     }

@@ -15,7 +15,6 @@
 //! Without access keys it serves only some [sources](crate::core::access::sources). With TLS, only operations need
 //! it, so that health checks work in plaintext.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -43,6 +42,7 @@ use tonic::transport::server::Connected as _;
 
 use super::Service;
 use super::compression::Compression;
+use super::controls::traffic::Ending;
 use super::controls::{self, interface};
 use super::grpc_port::GRPC_PORT_HEADER;
 use super::idle::Watched;
@@ -78,6 +78,10 @@ const INCOMPLETE: &str = "The body of the request arrived too slowly or ended ea
 
 type HttpResponse = Response<Full<Bytes>>;
 
+/// Marks a response that a test wants to lose.
+#[derive(Clone)]
+struct Lost;
+
 /// Serves incoming connections until `stop` is cancelled, then finishes the requests in flight.
 pub(crate) async fn serve(
     service: Arc<Service>,
@@ -112,7 +116,14 @@ async fn serve_connection(
     let respond = service_fn(move |request| {
         let (service, peer) = (Arc::clone(&service), Arc::clone(&peer));
         let options = Arc::clone(&options);
-        async move { Ok::<_, Infallible>(respond(&service, &options, &peer, request).await) }
+        async move {
+            let response = respond(&service, &options, &peer, request).await;
+            match response.extensions().get::<Lost>() {
+                // After an error, hyper closes the connection.
+                Some(Lost) => Err(std::io::Error::from(std::io::ErrorKind::ConnectionAborted)),
+                None => Ok(response),
+            }
+        }
     });
     let is_idle = AtomicBool::new(false);
     let connection = http1::Builder::new()
@@ -296,6 +307,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         ));
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+    let mut ending = Ending::default();
     let result = match receive(service, peer, &parts, body, &held).await {
         Ok((sent, unpacked)) => {
             let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
@@ -309,7 +321,10 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
                 } else if held.grow(tree) {
                     let _inside = service.enter().await;
                     let deadline = Instant::now() + TIMEOUT;
-                    service.execute(peer, &parts, &sent, body, deadline).await
+                    let bodies = (&sent[..], body);
+                    service
+                        .execute(peer, &parts, bodies, deadline, &mut ending)
+                        .await
                 } else {
                     Err(overloaded(service, NO_MEMORY))
                 }
@@ -338,7 +353,12 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
             )
         }
     };
-    json(status, crc32fast::hash(&body), held.answer(body.into()))
+    let mut response = json(status, crc32fast::hash(&body), held.answer(body.into()));
+    ending.wait().await;
+    if ending.closes_connection {
+        response.extensions_mut().insert(Lost);
+    }
+    response
 }
 
 /// Executes one of Lambda's calls.

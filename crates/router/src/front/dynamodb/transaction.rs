@@ -9,12 +9,13 @@ use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled, ca
 use ::dynamodb::{Exception, index};
 use api::Reason;
 use items::EncodedItem;
-use model::{CancellationReason, Key, Rejected, Write};
+use model::{CancellationReason, Consistency, Key, Rejected, Write};
 use tokio::time::{Instant, sleep};
 
+use super::controls::traffic::{Access, Part};
 use super::error::Failure;
-use super::{Service, Tables, schema_of, with_tables};
-use crate::core::database::call::{Call, PAUSE};
+use super::{Context, Service, Tables, schema_of, with_tables};
+use crate::core::database::call::PAUSE;
 use crate::core::database::gate::OpenTable;
 use crate::core::transaction::tokens;
 
@@ -26,15 +27,16 @@ impl Service {
     pub(super) async fn transact_get(
         &self,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let transaction = TransactGetItems::parse(request)?;
         let tables = self.tables(call, transaction.tables(), Right::Read).await?;
         let keys = transaction.keys(|name| schema_of(&tables, name))?;
         let keys = keys.into_iter();
         let keys = keys.filter_map(|(name, key)| Some((tables.get(name)?, key)));
         let keys: Vec<_> = keys.collect();
-        let items = self.get_atomically(call, &keys).await?;
+        let items = self.get_atomically(context, &keys).await?;
         let response = || transaction.response(&items);
         Ok(self.database.encode(call, response).await)
     }
@@ -42,9 +44,16 @@ impl Service {
     /// Reads items at a single point in time.
     pub(super) async fn get_atomically(
         &self,
-        call: Call<'_>,
+        context: &Context<'_>,
         keys: &[(&OpenTable, Key)],
     ) -> Result<Vec<Option<EncodedItem>>, Failure> {
+        let call = context.call;
+        let access = Access::Get(Consistency::Strong);
+        let parts = || {
+            keys.iter()
+                .map(|(table, key)| Part::item(&table.value, key, access))
+        };
+        context.admit(parts())?;
         let keys = keys.iter();
         let keys = keys.map(|(table, key)| (table.reference(), key.clone()));
         let keys: Vec<_> = keys.collect();
@@ -52,19 +61,24 @@ impl Service {
         let items = items.map_err(|error| not_read(error, keys.len()))?;
         let items = items.into_iter();
         let items = items.map(|item| item.map(|item| EncodedItem::from_bytes(item.value)));
-        Ok(items.collect())
+        let items: Vec<_> = items.collect();
+        if let Some(attempt) = context.attempt {
+            attempt.has_read_atomically(parts(), &items);
+        }
+        Ok(items)
     }
 
     pub(super) async fn transact_write(
         &self,
         request: &Json<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let transaction = TransactWriteItems::parse(request)?;
         let tables = self
             .tables(call, transaction.tables(), Right::Write)
             .await?;
-        let (costs, is_repeat) = self.commit(call, &transaction, &tables).await?;
+        let (costs, is_repeat) = self.commit(context, &transaction, &tables).await?;
         Ok(transaction.response(&costs, is_repeat))
     }
 
@@ -72,10 +86,11 @@ impl Service {
     /// earlier request with its token wrote them.
     pub(super) async fn commit(
         &self,
-        call: Call<'_>,
+        context: &Context<'_>,
         transaction: &TransactWriteItems,
         tables: &Tables,
     ) -> Result<(Vec<Cost>, bool), Failure> {
+        let call = context.call;
         let writes = transaction.writes(|name| schema_of(tables, name))?;
         let writes = with_tables(tables, &writes);
         index::check_transaction(
@@ -85,7 +100,7 @@ impl Service {
         )?;
         let costs = self.costs(call, &writes, transaction.wanted, true).await;
         let token = transaction.token.as_deref().unwrap_or_default();
-        let is_repeat = self.write_atomically(call, &writes, token).await?;
+        let is_repeat = self.write_atomically(context, &writes, token).await?;
         Ok((costs, is_repeat))
     }
 
@@ -93,10 +108,15 @@ impl Service {
     /// empty token is none.
     pub(super) async fn write_atomically(
         &self,
-        call: Call<'_>,
+        context: &Context<'_>,
         writes: &[(&OpenTable, &Write)],
         token: &str,
     ) -> Result<bool, Failure> {
+        let call = context.call;
+        let mut olds = Vec::new();
+        if let Some(attempt) = context.attempt {
+            olds = Box::pin(attempt.admit_transaction((&self.database, call), writes)).await?;
+        }
         let tables = writes;
         let writes = writes.iter();
         let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
@@ -104,7 +124,12 @@ impl Service {
         let mut first_failure = None;
         loop {
             let failure = match self.database.transact_write(call, &writes, token).await {
-                Ok(versions) => return Ok(versions.is_empty()),
+                Ok(versions) => {
+                    if let Some(attempt) = context.attempt {
+                        attempt.has_committed(tables, &olds, &versions);
+                    }
+                    return Ok(versions.is_empty());
+                }
                 Err(failure) => failure,
             };
             let rejected = failure.rejected.unwrap_or_default();

@@ -1,0 +1,409 @@
+//! One request under the controls. The operations of the front end call these hooks.
+
+use std::time::Duration;
+
+use ::dynamodb::access::Right;
+use ::dynamodb::cost::Cost;
+use ::dynamodb::json::Json;
+use ::dynamodb::page::Usage;
+use ::dynamodb::throttling::Resource;
+use ::dynamodb::{Error, OperationName, Region, index};
+use api::Reason;
+use items::EncodedItem;
+use model::{
+    Action, Consistency, Image, Key, RequestId, Response, Returns, Table, VersionedValue, Write,
+    Written,
+};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::Traffic;
+use super::buckets::{Account, account};
+use super::calls::{self, Request};
+use super::plan::{Access, Part, Plan, Subject, internal_error, name};
+use super::rough::cut_length;
+use crate::core::access::limits::{read_units, write_units};
+use crate::core::database::Database;
+use crate::core::database::call::{Call, Caller};
+use crate::core::database::gate::OpenTable;
+use crate::front::dynamodb::batch::some_at_a_time;
+use crate::front::dynamodb::error::Failure;
+
+mod tables;
+
+pub(crate) struct Attempt<'a> {
+    traffic: &'a Traffic,
+    operation: OperationName,
+    request: &'a Json<'a>,
+    body: &'a [u8],
+    region: Region<'a>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    is_admitted: bool,
+    /// The reads of single items are parts of a page, which counts them.
+    is_page: bool,
+    plan: Plan,
+    call: calls::Call,
+    /// What it owes the buckets of `--throttle`. `None` without that flag.
+    debts: Option<Vec<(Account, f64)>>,
+}
+
+impl State {
+    fn spend(&mut self, resource: Resource<'_>, units: f64) {
+        let total = if resource.is_write {
+            &mut self.call.write_units
+        } else {
+            &mut self.call.read_units
+        };
+        *total.get_or_insert(0.0) += units;
+        if let Some(debts) = &mut self.debts {
+            debts.push((account(resource), units));
+        }
+    }
+
+    /// `factor` is 2 in a transaction.
+    fn spend_on_write(
+        &mut self,
+        table: &Table,
+        write: &Write,
+        old: Option<&EncodedItem>,
+        factor: f64,
+    ) {
+        let mut cost = Cost::default();
+        cost.set_item(table, write, old);
+        let of_table = (None, factor * cost.table_units());
+        for (index, units) in [of_table].into_iter().chain(cost.index_units()) {
+            let is_write = true;
+            self.spend(
+                Resource {
+                    table,
+                    index,
+                    is_write,
+                },
+                units,
+            );
+        }
+    }
+}
+
+/// What happens to an answer that is complete.
+#[derive(Default)]
+pub(crate) struct Ending {
+    delay: Option<(Duration, CancellationToken)>,
+    pub(crate) closes_connection: bool,
+}
+
+impl Ending {
+    /// A reset need not wait for this, and ends it.
+    pub(crate) async fn wait(&self) {
+        if let Some((delay, cleared)) = &self.delay {
+            Box::pin(cleared.run_until_cancelled(sleep(*delay))).await;
+        }
+    }
+}
+
+impl Traffic {
+    pub(crate) fn attempt<'a>(
+        &'a self,
+        operation: OperationName,
+        (request, body): (&'a Json<'a>, &'a [u8]),
+        region: Region<'a>,
+    ) -> Box<Attempt<'a>> {
+        Box::new(Attempt {
+            traffic: self,
+            operation,
+            request,
+            body,
+            region,
+            state: Mutex::default(),
+        })
+    }
+}
+
+impl Attempt<'_> {
+    /// Makes the plan for a valid request, unless it has one. Fails if the plan refuses it.
+    pub(crate) fn admit(&self, parts: &[Part<'_>]) -> Result<(), Error> {
+        let state = &mut *self.state.lock();
+        if std::mem::replace(&mut state.is_admitted, true) {
+            return Ok(());
+        }
+        let (request, plan, call) = (self.request, &mut state.plan, &mut state.call);
+        for name in parts.iter().map(|it| it.table.name.as_str()) {
+            if !call.tables.iter().any(|it| it == name) {
+                call.tables.push(name.to_owned());
+            }
+        }
+        match parts.first() {
+            Some(first) => call.index = first.index.map(str::to_owned),
+            None => call.tables = tables::named(self.operation, request),
+        }
+        let mut starts = ["ExclusiveStartKey", "NextToken"].into_iter();
+        let subject = Subject {
+            operation: self.operation,
+            region: self.region,
+            body: self.body,
+            tables: &call.tables,
+            parts,
+            limit: request.get("Limit").and_then(|it| it.as_integer("").ok()),
+            is_later_page: starts.any(|it| request.get(it).is_some()),
+        };
+        let memory = &mut *self.traffic.memory.lock();
+        memory.rules.decide(subject, plan);
+        plan.refuse_if_needed(subject);
+        if let Some(rough) = &mut memory.rough {
+            rough.decide(subject, plan);
+        }
+        if let Some(buckets) = &mut memory.buckets {
+            let paid = buckets.decide(subject, plan, Instant::now()).into_iter();
+            state.debts = Some(paid.map(|(account, units)| (account, -units)).collect());
+            plan.refuse_if_needed(subject);
+        }
+        plan.refusal.clone().map_or(Ok(()), Err)
+    }
+
+    /// Admits a change of tables or backups. It can't wait for its result, as other operations
+    /// without items do.
+    pub(crate) fn admit_change(&self, database: &Database, call: Call<'_>) -> Result<(), Error> {
+        let is_valid = self.operation.right() >= Right::Admin
+            && !self.traffic.memory.lock().rules.is_empty()
+            && tables::is_valid_change(database, call, self.operation, self.request);
+        if is_valid { self.admit(&[]) } else { Ok(()) }
+    }
+
+    /// Fails if the part of a batch at this position stays unprocessed.
+    pub(crate) fn check_part(&self, position: usize) -> Result<(), Error> {
+        let state = self.state.lock();
+        state.plan.withholds(position).cloned().map_or(Ok(()), Err)
+    }
+
+    /// Whether a `BatchGetItem` answers in the opposite order.
+    pub(crate) fn reverses(&self) -> bool {
+        let plan = &mut self.state.lock().plan;
+        if plan.is_reversed {
+            plan.note(name::REORDER);
+        }
+        plan.is_reversed
+    }
+
+    /// What the client gets for the item that the part at this position has read.
+    pub(crate) fn has_read(
+        &self,
+        (table, key, position): (&Table, &Key, usize),
+        consistency: Consistency,
+        found: Option<VersionedValue>,
+    ) -> Option<EncodedItem> {
+        let version = found.as_ref().map_or(0, |it| it.version);
+        let mut item = found.map(|it| EncodedItem::from_bytes(it.value));
+        let state = &mut *self.state.lock();
+        if let Some((positions, age)) = &state.plan.stale
+            && positions.contains(&position)
+        {
+            let images = &self.traffic.memory.lock().images;
+            if images.turn_back((table.id, key), (&mut item, version), *age, Instant::now()) {
+                state.plan.note(name::STALE);
+            }
+        }
+        if !state.is_page {
+            let units = read_units(item.as_ref().map_or(0, EncodedItem::size), consistency);
+            state.spend(
+                Part::item(table, key, Access::Get(consistency)).resource(),
+                units,
+            );
+        }
+        item
+    }
+
+    /// Counts what a transaction has read.
+    pub(crate) fn has_read_atomically<'p>(
+        &self,
+        parts: impl Iterator<Item = Part<'p>>,
+        items: &[Option<EncodedItem>],
+    ) {
+        let mut state = self.state.lock();
+        for (part, item) in parts.zip(items) {
+            let bytes = item.as_ref().map_or(0, EncodedItem::size);
+            state.spend(
+                part.resource(),
+                2.0 * read_units(bytes, Consistency::Strong),
+            );
+        }
+    }
+
+    /// Counts the results of a search.
+    pub(crate) fn has_found(&self, hits: usize) {
+        self.state.lock().call.count = Some(hits as u32);
+    }
+
+    /// Admits and reads a page. `read` gets the most items to evaluate.
+    pub(crate) async fn page<T, F: Future<Output = Result<(T, Usage), Failure>>>(
+        &self,
+        part: Part<'_>,
+        read: impl Fn(u32) -> F,
+    ) -> Result<T, Failure> {
+        self.admit(&[part])?;
+        let (limit, cut) = {
+            let mut state = self.state.lock();
+            state.is_page = true;
+            (state.plan.limit, state.plan.cut)
+        };
+        let (mut page, mut usage) = read(limit.unwrap_or(u32::MAX)).await?;
+        let (whole, mut length) = (usage, cut.and_then(|it| cut_length(usage.scanned, it)));
+        while let Some(items) = length {
+            (page, usage) = read(items).await?;
+            self.state.lock().plan.note(name::SHORT_PAGE);
+            // A program notices the cut only if the page loses an item that the filter has left.
+            length =
+                (items > 1 && whole.count > 0 && usage.count == whole.count).then_some(items / 2);
+        }
+        let mut state = self.state.lock();
+        (state.call.count, state.call.scanned_count) = (Some(usage.count), Some(usage.scanned));
+        state.spend(part.resource(), usage.table_units + usage.index_units);
+        Ok(page)
+    }
+
+    /// Admits a write of one item. Returns the identity with which it goes to its shard.
+    pub(crate) fn admit_write(
+        &self,
+        table: &Table,
+        write: &Write,
+        identity: Option<RequestId>,
+    ) -> Result<Option<RequestId>, Error> {
+        // The database refuses the others.
+        if index::check(write, &table.features).is_ok() {
+            self.admit(&[Part::item(table, &write.key, Access::Write)])?;
+        }
+        // DynamoDB does not recognise the repeat of a write whose answer was lost.
+        Ok(identity.filter(|_| self.state.lock().plan.loss.is_none()))
+    }
+
+    /// Like [`Database::write`]. The shard returns the old item, from which all else follows.
+    pub(crate) async fn write(
+        &self,
+        (database, call): (&Database, Call<'_>),
+        table: &OpenTable,
+        write: &Write,
+        identity: Option<RequestId>,
+    ) -> Result<Response, api::Error> {
+        let with_old = Write {
+            returns: Some(Returns {
+                image: Image::Old,
+                ..write.returns.unwrap_or_default()
+            }),
+            ..write.clone()
+        };
+        let result = database
+            .write(call, table.reference(), &with_old, identity)
+            .await;
+        let (table, mut state) = (&table.value, self.state.lock());
+        let (version, bytes, old) = match &result {
+            Ok(Response::Written(it)) => (it.version, it.bytes, it.image.clone()),
+            // The repeat of a write that found no item.
+            Ok(Response::Applied { version }) => (*version, 0, None),
+            Err(error) if error.reason != Reason::ConditionFailed => return result,
+            _ => {
+                let resource = Part::item(table, &write.key, Access::Write).resource();
+                state.spend(resource, write_units(write, None));
+                return result;
+            }
+        };
+        let old = old.map(EncodedItem::from_bytes);
+        state.spend_on_write(table, write, old.as_ref(), 1.0);
+        let images = &mut self.traffic.memory.lock().images;
+        images.add(
+            (table.id, &write.key),
+            old.as_ref(),
+            version,
+            Instant::now(),
+        );
+        if write.returns.is_none() {
+            return Ok(Response::Applied { version });
+        }
+        let image = ::dynamodb::write::image_from(write, old.as_ref());
+        Ok(Response::Written(Written {
+            version,
+            bytes,
+            image: image.map(EncodedItem::into_bytes),
+        }))
+    }
+
+    /// Admits a transaction of writes, and returns its items. Shards return none for transactions.
+    pub(crate) async fn admit_transaction(
+        &self,
+        (database, call): (&Database, Call<'_>),
+        writes: &[(&OpenTable, &Write)],
+    ) -> Result<Vec<Option<EncodedItem>>, Error> {
+        let parts = writes.iter();
+        let parts = parts.map(|(table, write)| Part::item(&table.value, &write.key, Access::Write));
+        self.admit(&parts.collect::<Vec<_>>())?;
+        let caller = Caller::Trusted;
+        let call = Call { caller, ..call };
+        let reads = writes.iter().map(|&(table, write)| async move {
+            let old = database.get(call, table.reference(), &write.key, Consistency::Eventual);
+            Some(EncodedItem::from_bytes(old.await.ok()??.value))
+        });
+        let olds = some_at_a_time(reads).await;
+        let mut state = self.state.lock();
+        for ((table, write), old) in writes.iter().zip(&olds) {
+            state.spend_on_write(&table.value, write, old.as_ref(), 2.0);
+        }
+        Ok(olds)
+    }
+
+    /// Remembers the items before a transaction that has given them these versions.
+    pub(crate) fn has_committed(
+        &self,
+        writes: &[(&OpenTable, &Write)],
+        olds: &[Option<EncodedItem>],
+        versions: &[u64],
+    ) {
+        let (images, now) = (&mut self.traffic.memory.lock().images, Instant::now());
+        for (((table, write), old), version) in writes.iter().zip(olds).zip(versions) {
+            if write.action != Action::Keep {
+                images.add((table.value.id, &write.key), old.as_ref(), *version, now);
+            }
+        }
+    }
+
+    /// Records the call, and returns what the client gets.
+    pub(crate) fn end(&self, result: Result<Vec<u8>, Error>) -> (Result<Vec<u8>, Error>, Ending) {
+        // Only its success shows that a read of tables or streams was valid.
+        let mut result = result.and_then(|body| self.admit(&[]).map(|()| body));
+        let State {
+            is_admitted,
+            plan,
+            mut call,
+            debts,
+            ..
+        } = std::mem::take(&mut *self.state.lock());
+        if !is_admitted {
+            call.tables = tables::named(self.operation, self.request);
+            call.index = tables::named_index(self.request);
+        }
+        if plan.loss.is_some() {
+            result = Err(internal_error());
+        }
+        let closes_connection = plan.loss == Some(true);
+        if !closes_connection {
+            call.status = Some(result.as_ref().map_or_else(Error::status, |_| 200));
+            call.error = result.as_ref().err().map(|it| it.exception.name());
+        }
+        (call.operation, call.fault) = (self.operation.name(), plan.fault);
+        call.request = Request::new(self.body);
+        let memory = &mut *self.traffic.memory.lock();
+        memory.calls.add(call);
+        if let Some(buckets) = &mut memory.buckets {
+            for (account, units) in debts.iter().flatten() {
+                buckets.charge(account, *units, Instant::now());
+            }
+        }
+        let ending = Ending {
+            delay: plan.delay.map(|it| (it, memory.cleared.clone())),
+            closes_connection,
+        };
+        (result, ending)
+    }
+}

@@ -1,0 +1,87 @@
+//! The newest requests, in bounded memory. No I/O.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+
+pub(super) const MAX_CALLS: usize = 10_000;
+/// A longer request is kept as a string with its first [`CUT_BYTES`].
+pub(super) const MAX_REQUEST_BYTES: usize = 8 << 10;
+const CUT_BYTES: usize = 1 << 10;
+
+/// One attempt of a client.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Call {
+    pub(super) operation: &'static str,
+    pub(super) tables: Vec<String>,
+    pub(super) index: Option<String>,
+    /// `None` if its connection was closed.
+    pub(super) status: Option<u16>,
+    pub(super) error: Option<&'static str>,
+    pub(super) fault: Option<&'static str>,
+    pub(super) count: Option<u32>,
+    pub(super) scanned_count: Option<u32>,
+    pub(super) read_units: Option<f64>,
+    pub(super) write_units: Option<f64>,
+    pub(super) request: Request,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Request {
+    text: Box<str>,
+    is_cut: bool,
+}
+
+impl Request {
+    pub(super) fn new(body: &[u8]) -> Self {
+        let is_cut = body.len() > MAX_REQUEST_BYTES;
+        let kept = if is_cut { &body[..CUT_BYTES] } else { body };
+        // The cut may divide a character.
+        let text = kept.utf8_chunks().next().map_or("", |it| it.valid());
+        let text = text.into();
+        Self { text, is_cut }
+    }
+}
+
+impl Serialize for Request {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match serde_json::from_str::<&RawValue>(&self.text) {
+            Ok(json) if !self.is_cut => json.serialize(serializer),
+            _ => serializer.collect_str(&format_args!("{}...", self.text)),
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Calls {
+    kept: VecDeque<Arc<Call>>,
+    dropped: u64,
+}
+
+impl Calls {
+    pub(super) fn add(&mut self, call: Call) {
+        if self.kept.len() == MAX_CALLS {
+            self.kept.pop_front();
+            self.dropped += 1;
+        }
+        self.kept.push_back(Arc::new(call));
+    }
+
+    pub(super) fn show(&self) -> Vec<u8> {
+        #[derive(Serialize)]
+        struct Answer<'a> {
+            calls: Vec<&'a Call>,
+            dropped: u64,
+        }
+
+        let answer = Answer {
+            calls: self.kept.iter().map(Arc::as_ref).collect(),
+            dropped: self.dropped,
+        };
+        // Writing to memory can't fail.
+        serde_json::to_vec(&answer).unwrap_or_default()
+    }
+}
