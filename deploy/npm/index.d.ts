@@ -11,13 +11,79 @@ export interface Options {
   timeout?: number;
   /** Redirects only DynamoDB and its streams, so that other services can have their own mocks. Keys stay dummies. */
   onlyDynamoDB?: boolean;
+  /** The seed for pages, batches, lags and errors as in production. The variable `MINIDYNAMO_ROUGH` overrides it. */
+  rough?: number;
+  /** Provisioned tables obey their throughput. */
+  throttle?: boolean;
+  /** Expired items stay until `expire` is called. */
+  expiry?: "manual";
+  /** Allows `reset`, and `expire` with a time, although the data is in `dbPath`. */
+  controls?: boolean;
+  /**
+   * The functions of triggers that run in this process, by name. A path names a module that exports `handler`, or has
+   * Lambda's form `src/ship.main`. `null` accepts all records. Only `start` takes a handler itself.
+   */
+  functions?: Readonly<Record<string, string | null | Handler>>;
 }
 
-export interface Server {
+/** The options for jest and vitest. */
+export interface RunnerOptions extends Options {
+  /** With `"test"`, each test begins with the state after `beforeAll`. By default, only each file has a reset. */
+  reset?: "file" | "test";
+}
+
+/** A Lambda handler. An exception, or a rejected promise, is the function's failure. */
+export type Handler<Event = any> = (event: Event, context: any, callback: any) => unknown;
+
+/** What a trigger sends. Each record is like one of `GetRecords`. */
+export interface StreamEvent {
+  Records: any[];
+}
+
+export interface Fault {
+  effect: "throttle" | "fail" | "lose-answer" | "delay" | "unprocessed" | "short-page" | "conflict" | "stale";
+  /** Such as `PutItem`. It may have `*`, as may `table` and `index`. */
+  operation?: string;
+  table?: string;
+  index?: string;
+  /** So many fitting requests pass first. */
+  skip?: number;
+  /** By default 1, and 0 means always. Each attempt of an SDK counts. */
+  times?: number;
+  /** For `unprocessed` and `short-page`. */
+  count?: number;
+  /** For `delay`. */
+  milliseconds?: number;
+  /** For `throttle`: the name of the exception. */
+  error?: string;
+  /** For `lose-answer`: closes the connection. */
+  close?: boolean;
+}
+
+/** A request that the server has got. */
+export interface Call {
+  operation: string;
+  tables: string[];
+  index: string | null;
+  status: number;
+  /** The exception's short name. */
+  error: string | null;
+  /** The effect of a fault or of `rough`. */
+  fault: string | null;
+  count: number | null;
+  scannedCount: number | null;
+  readUnits: number | null;
+  writeUnits: number | null;
+  /** The request's JSON, or a cut string if it is large. */
+  request: any;
+}
+
+export type Holdable = "indexes" | "triggers";
+
+/** A server's address and its controls. A control takes its whole request, or only the main member. */
+export interface Connection {
   /** The address for SDKs, such as `http://127.0.0.1:41873`. */
   readonly endpoint: string;
-  readonly port: number;
-  readonly pid: number;
   /** The settings for the SDK: `new DynamoDB(server.config)`. */
   readonly config: {
     endpoint: string;
@@ -26,17 +92,61 @@ export interface Server {
   };
   /** For child processes: a copy of `process.env` that leads SDKs to this server. */
   readonly env: Record<string, string | undefined>;
+  /** Returns to the seed or to a snapshot. Also removes all faults, holds and recorded calls. */
+  reset(to?: string | { to?: string }): Promise<void>;
+  /** Remembers the tables, their items and triggers. It replaces a snapshot of the same name. */
+  snapshot(name: string | { name: string }): Promise<void>;
+  /** Adds a rule, and returns its id. */
+  fault(rule: Fault | Fault["effect"]): Promise<number>;
+  /** Lists the rules. With `clear`, it then removes them. */
+  faults(request?: { clear?: boolean }): Promise<(Fault & { id: number; hits: number })[]>;
+  /** Lists the requests, oldest first. `dropped` counts older ones. With `clear`, it then forgets them. */
+  calls(request?: { clear?: boolean }): Promise<Call[] & { readonly dropped: number }>;
+  /** Deletes the items that expire before a time, by default now, and counts them. A number is seconds since 1970. */
+  expire(at?: Date | number | { at?: Date | number }): Promise<number>;
+  /** Indexes show no new writes, or triggers make no calls, until `release`. */
+  hold(what: Holdable | { what: Holdable }): Promise<void>;
+  release(what: Holdable | { what: Holdable }): Promise<void>;
+  /** Waits until indexes and triggers have all writes, by default for at most 4 seconds. Fails if a function fails. */
+  settle(seconds?: number | { timeout?: number }): Promise<void>;
+  /** The variables that the template gives a function, with the names of this server's tables. */
+  environment(name: string | { function: string }): Promise<Record<string, string>>;
+}
+
+/** A server that this package has started. */
+export interface RunnerServer extends Connection {
+  readonly port: number;
+  readonly pid: number;
   /** The end of the server's log. */
   readonly log: string;
   /** The warnings about the seed, such as a trigger that is left out. */
   readonly warnings: readonly string[];
+  /** Replaces the handler of a name in the option `functions`, until the runner's next reset. */
+  handle<Event = StreamEvent>(name: string, handler: Handler<Event>): void;
+}
+
+export interface Server extends RunnerServer {
   /** Stops the server, and waits for its end. Further calls do no harm. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
+/** The server has refused a control, or has not answered. After a failure in a handler, `cause` is its exception. */
+export class ControlError extends Error {
+  private constructor();
+  /** The HTTP status, or 0 without an answer. */
+  readonly status: number;
+  readonly cause?: unknown;
+}
+
 /** Starts `minidynamo local`, and waits until it serves. It ends with this process at the latest. */
 export function start(options?: Options): Promise<Server>;
+
+/** The controls of a server that already runs. It sends nothing yet, and signs nothing. */
+export function connect(endpoint: string): Connection;
+
+/** The server of the current test file, under the set-ups for jest and vitest. */
+export const server: RunnerServer;
 
 // For projects whose `lib` lacks this symbol.
 declare global {

@@ -1,12 +1,18 @@
-// For jest's `setupFiles`: gives each test file a new server. It leaves the preset and the environment to the user.
+// For jest's `setupFiles`: gives each test file a server in the seed's state. It leaves the preset and the environment
+// to the user.
 "use strict";
 
 const { DEAD_ADDRESS, redirect } = require("./lib/environment.js");
-const { releaseLater, releasePrevious, warnOnce } = require("./lib/host.js");
+const { warnOnce, worker } = require("./lib/host.js");
+const { expectHooks } = require("./lib/jest-circus.js");
 const { replaceRootDir } = require("./lib/jest-root.js");
-const { startServer } = require("./lib/server.js");
+const { Pool } = require("./lib/keeper.js");
+const { TestFile, closePrevious } = require("./lib/test-file.js");
 
-/** @returns {import("./index.js").Options} */
+/** A worker keeps so many servers for projects with other options. */
+const IDLE_SERVERS = 4;
+
+/** @returns {import("./index.js").RunnerOptions} */
 const options = () => Reflect.get(globalThis, "minidynamo") ?? {};
 
 // Whatever goes wrong below, the tests don't get the user's AWS account.
@@ -25,8 +31,15 @@ Promise.resolve().then(() => {
 /** Jest waits for this function before it loads the test file. */
 module.exports = async () => {
   isCalled = true;
-  await releasePrevious();
-  const server = await startServer(replaceRootDir(options()), { warn: warnOnce });
-  releaseLater(server.stop);
-  redirect(process.env, server.endpoint, options().onlyDynamoDB);
+  await closePrevious();
+  const [given, cwd, pool] = [replaceRootDir(options()), process.cwd(), (worker.pool ??= new Pool(IDLE_SERVERS))];
+  const previous = worker.keeper;
+  worker.keeper = undefined;
+  if (previous) await pool.giveBack(previous);
+  const keeper = (worker.keeper = pool.take(given, cwd));
+  const file = new TestFile(await keeper.prepare(given, cwd), given, cwd);
+  file.onSnapshot = () => (keeper.isSpent = true);
+  keeper.callFunctionsAt(await file.open());
+  if (file.needsHooks) expectHooks(file);
+  redirect(process.env, file.server.endpoint, given.onlyDynamoDB);
 };

@@ -1,6 +1,6 @@
-import type { Options } from "./index.js";
+import type { RunnerOptions } from "./index.js";
 
-/** The plugin that gives each test file a new server. Paths are relative to the project's root. */
-declare function minidynamo(options?: Options): { name: string };
+/** The plugin that gives each test file a server in the seed's state. Paths are relative to the project's root. */
+declare function minidynamo(options?: RunnerOptions): { name: string };
 
 export = minidynamo;

@@ -5,24 +5,31 @@ const { runInThisContext } = require("node:vm");
 
 /** @type {NodeJS.Process & Record<symbol, any>} */
 const realProcess = runInThisContext("process");
-const RELEASE = Symbol.for("minidynamo.release");
-const WARNED = Symbol.for("minidynamo.warned");
 
-/** Stops the server of this worker's previous test file. `afterAll` would miss files that are skipped or broken. */
-async function releasePrevious() {
-  await realProcess[RELEASE]?.();
+/**
+ * What the test files of this worker share.
+ * @type {{
+ *   timers: typeof import("node:timers"),
+ *   warned: Set<string>,
+ *   file?: import("./test-file.js").TestFile,
+ *   pool?: import("./keeper.js").Pool,
+ *   keeper?: import("./keeper.js").Keeper,
+ *   link?: import("./vitest-link.js").Link,
+ * }}
+ */
+const worker = (realProcess[Symbol.for("minidynamo.worker")] ??= {
+  // jsdom and fake timers replace the global ones, and vitest also those of the module.
+  timers: { ...require("node:timers") },
+  warned: new Set(),
+});
+
+/**
+ * @param {string} text A warning that each test file would repeat.
+ * @param {string} key Warnings with the same key count as one.
+ */
+function warnOnce(text, key = text) {
+  if (!worker.warned.has(key)) realProcess.stderr.write(`minidynamo: warning: ${text}\n`);
+  worker.warned.add(key);
 }
 
-/** @param {() => unknown} release What the next `releasePrevious` of this worker calls. */
-function releaseLater(release) {
-  realProcess[RELEASE] = release;
-}
-
-/** @param {string} text A warning that each test file would repeat. */
-function warnOnce(text) {
-  const warned = (realProcess[WARNED] ??= new Set());
-  if (!warned.has(text)) realProcess.stderr.write(`minidynamo: warning: ${text}\n`);
-  warned.add(text);
-}
-
-module.exports = { realProcess, releasePrevious, releaseLater, warnOnce };
+module.exports = { realProcess, timers: worker.timers, warnOnce, worker };

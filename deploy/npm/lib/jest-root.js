@@ -2,6 +2,7 @@
 "use strict";
 
 const path = require("node:path");
+const { isRecord } = require("./options.js");
 
 const TAG = "<rootDir>";
 const ABSENT = "./absent-on-purpose";
@@ -40,12 +41,16 @@ function replace(value) {
 }
 
 /**
- * @param {import("../index.js").Options} options
- * @returns {import("../index.js").Options}
+ * @param {import("../index.js").RunnerOptions} options
+ * @returns {import("../index.js").RunnerOptions}
  */
 function replaceRootDir(options) {
-  if (!options.seed && !options.dbPath) return options;
-  return Object.assign({}, options, { seed: replace(options.seed), dbPath: replace(options.dbPath) });
+  const { seed, dbPath, functions } = options;
+  if (!seed && !dbPath && !functions) return options;
+  const replaced = isRecord(functions)
+    ? Object.fromEntries(Object.entries(functions).map(([name, it]) => [name, replace(it)]))
+    : functions;
+  return Object.assign({}, options, { seed: replace(seed), dbPath: replace(dbPath), functions: replaced });
 }
 
 module.exports = { replaceRootDir };

@@ -1,42 +1,104 @@
-// Checks the options of `start`, and translates them to a command line.
+// Checks the options of `start` and of the runners, and translates them to a command line.
 "use strict";
 
 /** @param {unknown} value */
 const isPath = (value) => typeof value === "string" && value !== "";
+/** @type {(value: unknown) => value is object} */
+const isRecord = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** @type {Record<string, [string, (value: any) => boolean]>} */
+/** @typedef {[string, (value: any) => boolean]} Rule */
+
+/** @type {Rule} */
+const BOOLEAN = ["true or false", (value) => typeof value === "boolean"];
+
+/**
+ * @param {(handler: unknown) => boolean} isHandler
+ * @returns {(value: unknown) => boolean}
+ */
+const areFunctions = (isHandler) => (value) =>
+  isRecord(value) &&
+  Object.entries(value).every(([name, it]) => /^[\w-]{1,255}$/.test(name) && (it === null || isHandler(it)));
+
+/** @type {Record<string, Rule>} */
 const RULES = {
   seed: ["a path or an array of paths", (value) => [value].flat().every(isPath)],
   port: ["a number from 0 to 65535", (value) => Number.isInteger(value) && value >= 0 && value <= 65535],
   dbPath: ["a path", isPath],
   args: ["an array of strings", (value) => Array.isArray(value) && value.every((it) => typeof it === "string")],
   timeout: ["a positive number of milliseconds", (value) => typeof value === "number" && value > 0],
-  onlyDynamoDB: ["true or false", (value) => typeof value === "boolean"],
+  onlyDynamoDB: BOOLEAN,
+  rough: ["a whole number, such as 7", (value) => Number.isSafeInteger(value) && value >= 0],
+  throttle: BOOLEAN,
+  expiry: ['"manual"', (value) => value === "manual"],
+  controls: BOOLEAN,
+  functions: [
+    'an object of names and handlers, such as { Ship: "src/ship.js" }',
+    areFunctions((it) => isPath(it) || typeof it === "function"),
+  ],
+};
+
+/** A runner copies its options to other processes, so they must be JSON. @type {Record<string, Rule>} */
+const RUNNER_RULES = {
+  ...RULES,
+  functions: ['an object of names and paths, such as { Ship: "src/ship.js" }', areFunctions(isPath)],
+  reset: ['"file" or "test"', (value) => value === "file" || value === "test"],
 };
 
 /**
- * @param {import("../index.js").Options} options
+ * @param {import("../index.js").RunnerOptions} options
  * @param {number} defaultPort
+ * @param {boolean} isForRunner
  */
-function parseOptions(options, defaultPort) {
-  if (typeof options !== "object" || options === null || Array.isArray(options)) {
+function parseOptions(options, defaultPort, isForRunner) {
+  if (!isRecord(options)) {
     throw new TypeError('minidynamo: the options must be an object, such as { seed: "seed.json" }');
   }
+  const rules = isForRunner ? RUNNER_RULES : RULES;
   for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(RULES, name)) {
-      throw new TypeError(`minidynamo: unknown option ${JSON.stringify(name)}: use ${Object.keys(RULES).join(", ")}`);
+    if (!Object.hasOwn(rules, name)) {
+      throw new TypeError(`minidynamo: unknown option ${JSON.stringify(name)}: use ${Object.keys(rules).join(", ")}`);
     }
-    const [expected, isValid] = RULES[name];
+    const [expected, isValid] = rules[name];
     if (value !== undefined && !isValid(value)) throw new TypeError(`minidynamo: ${name} must be ${expected}`);
   }
-  const { seed = [], port, dbPath, args = [], timeout = 60_000 } = options;
+  const { seed = [], port, dbPath, args = [], timeout = 60_000, throttle, expiry, controls } = options;
+  if (options.reset === "test" && dbPath && !controls) {
+    throw new TypeError('minidynamo: reset: "test" would delete data in dbPath: allow that with controls: true');
+  }
   const seeds = [seed].flat().map((path) => `--seed=${path}`);
   const data = dbPath ? `--dbPath=${dbPath}` : "--inMemory";
+  const flags = [
+    ...roughArguments(options.rough),
+    ...(throttle ? ["--throttle"] : []),
+    ...(expiry ? [`--expiry=${expiry}`] : []),
+    ...(controls ? ["--controls"] : []),
+  ];
   return {
-    args: ["local", `--port=${port || defaultPort}`, data, ...seeds, ...args],
+    args: ["local", `--port=${port || defaultPort}`, data, ...seeds, ...flags, ...args],
     // A longer timer would fire at once.
     timeout: Math.min(timeout, 2 ** 31 - 1),
   };
 }
 
-module.exports = { parseOptions };
+/**
+ * The variable wins over the option, so that one run can have another seed.
+ * @param {number | undefined} option
+ */
+function roughArguments(option) {
+  const seed = process.env.MINIDYNAMO_ROUGH || String(option ?? "off");
+  if (seed === "off") return [];
+  if (!/^\d+$/.test(seed)) {
+    throw new TypeError("minidynamo: MINIDYNAMO_ROUGH must be a whole number, such as 7, or off");
+  }
+  return [`--rough=${seed}`];
+}
+
+/**
+ * @param {import("../index.js").Options} options
+ * @param {number} port Where the functions listen.
+ */
+function functionArguments(options, port) {
+  return Object.keys(options.functions ?? {}).map((name) => `--function=${name}=http://127.0.0.1:${port}/${name}`);
+}
+
+module.exports = { functionArguments, isRecord, parseOptions };

@@ -3,12 +3,12 @@
 
 const { spawn } = require("node:child_process");
 const { createInterface } = require("node:readline");
-// jsdom and fake timers replace the global ones.
-const timers = { ...require("node:timers") };
 const { cannotRun, findBinary } = require("./binary.js");
-const { KEY, REGION, redirect, serverEnvironment } = require("./environment.js");
-const { realProcess } = require("./host.js");
-const { parseOptions } = require("./options.js");
+const { connection } = require("./controls.js");
+const { serverEnvironment } = require("./environment.js");
+const { Functions } = require("./functions.js");
+const { realProcess, timers } = require("./host.js");
+const { functionArguments, parseOptions } = require("./options.js");
 
 const LOG_CHARACTERS = 65_536;
 /** A warning about the seed in the log, as text or as JSON. */
@@ -25,15 +25,28 @@ function terminateAll() {
   for (const child of running) child.kill();
 }
 
+/** @typedef {{endpoint: string, port: number, pid: number, log: string, warnings: string[]}} Running */
+
+/**
+ * What the set-up for a test runner adds.
+ * @typedef {object} Runner
+ * @property {string} [cwd] The base of relative paths.
+ * @property {(text: string) => void} [warn] Gets each warning about the seed.
+ * @property {(text: string) => void} [onLog] Gets each new part of the log.
+ */
+
 class ServerProcess {
+  endpoint = "";
+  port = 0;
   log = "";
+  /** @type {string[]} */
+  warnings = [];
 
   /**
    * @param {string[]} args
-   * @param {string | undefined} cwd
-   * @param {(text: string) => void} warn
+   * @param {Runner} runner
    */
-  constructor(args, cwd, warn) {
+  constructor(args, { cwd, warn, onLog }) {
     // Detached, the server misses Ctrl-C, so it still serves while the program cleans up.
     const child = spawn(findBinary(), args, {
       cwd,
@@ -42,6 +55,7 @@ class ServerProcess {
       detached: true,
     });
     this.child = child;
+    this.pid = Number(child.pid);
     if (running.add(child).size === 1) realProcess.on("exit", terminateAll);
     this.ended = new Promise((resolve) => child.on("close", resolve)).then(() => {
       running.delete(child);
@@ -50,8 +64,12 @@ class ServerProcess {
     child.stderr.setEncoding("utf8").on("data", (text) => (this.log = (this.log + text).slice(-LOG_CHARACTERS)));
     createInterface(child.stderr).on("line", (line) => {
       const found = SEED_WARNING.exec(line);
-      if (found) warn(found[1] ?? JSON.parse(`"${found[2]}"`));
+      if (!found) return;
+      const warning = found[1] ?? JSON.parse(`"${found[2]}"`);
+      this.warnings.push(warning);
+      warn?.(warning);
     });
+    if (onLog) child.stderr.on("data", onLog);
     // Only the timers of `ready` and `stop` keep the program alive.
     for (const handle of [child, child.stdout, child.stderr]) /** @type {{unref(): void}} */ (handle).unref();
   }
@@ -91,43 +109,69 @@ class ServerProcess {
 }
 
 /**
- * @param {import("../index.js").Options} options
- * @param {object} [runner] What the set-up for a test runner adds.
- * @param {string} [runner.cwd] The base of relative paths.
- * @param {number} [runner.port] The port, unless the options have one.
- * @param {(text: string) => void} [runner.warn] Gets each warning about the seed.
- * @returns {Promise<import("../index.js").Server>}
+ * Starts a server, and waits until it is ready.
+ * @param {string[]} args
+ * @param {number} timeout
+ * @param {Runner} runner
  */
-async function startServer(options, { cwd, port = 0, warn } = {}) {
-  const { args, timeout } = parseOptions(options, port);
-  /** @type {string[]} */
-  const warnings = [];
-  const server = new ServerProcess(args, cwd, (text) => {
-    warnings.push(text);
-    warn?.(text);
-  });
-  const endpoint = await server.ready(timeout).catch(async (error) => {
+async function launch(args, timeout, runner = {}) {
+  const server = new ServerProcess(args, runner);
+  server.endpoint = await server.ready(timeout).catch(async (error) => {
     await server.stop("SIGKILL");
     throw error;
   });
-  const stop = () => server.stop("SIGTERM");
-  const result = {
-    endpoint,
-    port: Number(endpoint.split(":").pop()),
-    pid: Number(server.child.pid),
-    config: { endpoint, region: REGION, credentials: { accessKeyId: KEY, secretAccessKey: KEY } },
-    get env() {
-      return redirect({ ...process.env }, endpoint, options.onlyDynamoDB);
-    },
+  server.port = Number(server.endpoint.split(":").pop());
+  return server;
+}
+
+/**
+ * @param {Running} server
+ * @param {boolean | undefined} onlyDynamoDB
+ * @param {Functions} functions
+ * @returns {import("../index.js").RunnerServer}
+ */
+function describeServer(server, onlyDynamoDB, functions) {
+  const own = {
+    port: server.port,
+    pid: server.pid,
     get log() {
       return server.log;
     },
-    warnings,
-    stop,
-    [DISPOSE]: stop,
+    get warnings() {
+      return server.warnings;
+    },
+    handle: functions.handle.bind(functions),
   };
-  // The environment may hold secrets, which a printed server must not show.
-  return Object.defineProperty(result, "env", { enumerable: false });
+  const result = connection(server.endpoint, onlyDynamoDB, functions);
+  return /** @type {any} */ (Object.defineProperties(result, Object.getOwnPropertyDescriptors(own)));
 }
 
-module.exports = { startServer };
+/**
+ * @param {import("../index.js").Options} options
+ * @returns {Promise<import("../index.js").Server>}
+ */
+async function startServer(options) {
+  const { args, timeout } = parseOptions(options, 0, false);
+  const functions = new Functions(options.functions);
+  const port = await functions.listen();
+  /** @type {ServerProcess | undefined} */
+  let server;
+  const stop = async () => {
+    // Calls under way may still need the server.
+    if (port) await functions.close();
+    await server?.stop("SIGTERM");
+  };
+  try {
+    server = await launch([...args, ...functionArguments(options, port)], timeout);
+    const result = describeServer(server, options.onlyDynamoDB, functions);
+    // The seed's items would reach the functions before the program has the server's address.
+    if (port && !options.dbPath) await result.reset();
+    functions.isOpen = true;
+    return Object.assign(result, { stop, [DISPOSE]: stop });
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+module.exports = { LOG_CHARACTERS, ServerProcess, describeServer, launch, startServer };

@@ -1,32 +1,58 @@
 // Runs in a worker before each test file, and asks the plugin in ../vitest.js for a server.
-import { connect } from "node:net";
 import { DEAD_ADDRESS, redirect } from "./environment.js";
-import { realProcess, releaseLater, releasePrevious } from "./host.js";
+import { worker } from "./host.js";
+import { HOOK_TIMEOUT, TestFile, closePrevious } from "./test-file.js";
+import { Link } from "./vitest-link.js";
 
-// Without isolation, a client outlives its test file. So each server of this worker gets the port of the first.
-const PORT = Symbol.for("minidynamo.port");
-const onlyDynamoDB = process.env.MINIDYNAMO_VITEST_ONLY_DYNAMODB === "true";
+const { port, project, onlyDynamoDB } = JSON.parse(String(process.env.MINIDYNAMO_VITEST));
+/** Vitest runs this file itself, so this `import` has the project's transforms and mocks. */
+const load = (/** @type {string} */ name) => import(/* @vite-ignore */ name);
 
 // Whatever goes wrong below, the tests don't get the user's AWS account.
 redirect(process.env, DEAD_ADDRESS, onlyDynamoDB);
-await releasePrevious();
-const owner = connect(Number(process.env.MINIDYNAMO_VITEST_PORT), "127.0.0.1").setEncoding("utf8");
-owner.write(String(realProcess[PORT] ?? 0));
-const closed = new Promise((resolve) => owner.on("close", resolve));
-releaseLater(() => {
-  owner.ref().end();
-  return closed;
-});
+await closePrevious();
+// Without isolation, a client outlives its test file. The connection stays, so the worker keeps its address.
+const link = worker.link?.isOpen && worker.link.port === port ? worker.link : (worker.link = new Link(port));
+const { options, root } = await link.ask({ project });
+const file = new TestFile(link.running, options, root, load);
+file.onSnapshot = () => link.ask({ isSpent: true });
+await link.ask({ functions: await file.open() });
+if (file.needsHooks) await addHooks();
+redirect(process.env, file.server.endpoint, onlyDynamoDB);
 
-const line = await new Promise((resolve, reject) => {
-  let received = "";
-  owner.on("error", reject).on("data", (text) => {
-    received += text;
-    if (received.endsWith("\n")) resolve(received);
-  });
-});
-owner.unref();
-const { endpoint, port, error } = JSON.parse(line);
-if (error) throw new Error(error);
-realProcess[PORT] = port;
-redirect(process.env, endpoint, onlyDynamoDB);
+/** @typedef {{tasks?: Task[], concurrent?: boolean, mode: string, name: string}} Task */
+
+async function addHooks() {
+  const vitest = await load("vitest");
+  const { getHooks, getCurrentSuite } = vitest.TestRunner
+    ? { getHooks: vitest.TestRunner.getSuiteHooks, getCurrentSuite: vitest.TestRunner.getCurrentSuite }
+    : await load("vitest/suite");
+  const top = getCurrentSuite().file;
+  /** @type {Map<Task, number>} */
+  const levels = new Map();
+  /** Vitest has no hook for "before each describe", so this adds one to those that need it. */
+  const visit = (/** @type {Task} */ task, /** @type {number} */ level) => {
+    const hooks = task.tasks ? getHooks(task).beforeAll : [];
+    const isLevel = hooks.length > 0;
+    if (isLevel) hooks.unshift(() => file.returnTo(level));
+    levels.set(task, level);
+    for (const child of task.tasks ?? []) visit(child, isLevel ? level + 1 : level);
+  };
+  vitest.beforeAll(() => {
+    if (file.resetsEachTest(top.name, hasConcurrentTests(top))) for (const task of top.tasks) visit(task, 0);
+    // Vitest calls this after all `afterAll`.
+    return () => file.close();
+  }, HOOK_TIMEOUT);
+  vitest.beforeEach(async (/** @type {{task: Task}} */ { task }) => {
+    const level = levels.get(task);
+    if (level !== undefined) await file.returnTo(level);
+  }, HOOK_TIMEOUT);
+}
+
+/**
+ * @param {Task} task
+ * @returns {boolean}
+ */
+function hasConcurrentTests(task) {
+  return !["skip", "todo"].includes(task.mode) && Boolean(task.concurrent || task.tasks?.some(hasConcurrentTests));
+}
