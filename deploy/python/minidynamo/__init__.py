@@ -5,6 +5,7 @@ with minidynamo.start(seed="seed.json") as server:
 """
 
 from ._binary import StartError
-from ._server import Config, Server, start
+from ._controls import Call, Calls, Config, Connection, ControlError, connect
+from ._server import Server, start
 
-__all__ = ["Config", "Server", "StartError", "start"]
+__all__ = ["Call", "Calls", "Config", "Connection", "ControlError", "Server", "StartError", "connect", "start"]

@@ -8,11 +8,14 @@ import os
 import re
 import subprocess
 import threading
-from collections.abc import Sequence
-from typing import IO, TypedDict
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from typing import IO, Any, Literal
 
 from ._binary import StartError, cannot_run, find_binary
-from ._environment import ACCOUNT, KEY, REGION, client_variables, server_environment
+from ._controls import Connection, ControlError
+from ._environment import server_environment
+from ._functions import Functions, Handler
 
 LOG_CHARACTERS = 65_536
 STOP_TIMEOUT = 10
@@ -20,20 +23,9 @@ STOP_TIMEOUT = 10
 SEED_WARNING = re.compile(r'^\S+ +WARN \S+ --seed: (.*)|"level":"WARN","message":"--seed: ((?:[^"\\]|\\.)*)"')
 
 
-class Config(TypedDict):
-    """Keyword arguments for `boto3.client` and `boto3.resource`."""
-
-    endpoint_url: str
-    region_name: str
-    aws_access_key_id: str
-    aws_secret_access_key: str
-
-
-class Server:
+class Server(Connection):
     """A running server, from `start`. The end of a `with` block stops it."""
 
-    endpoint: str
-    """The address for SDKs, such as `http://127.0.0.1:41873`."""
     port: int
     pid: int
     log: str
@@ -41,10 +33,16 @@ class Server:
     warnings: list[str]
     """The warnings about the seed, such as a trigger that is left out."""
 
-    def __init__(self, command: list[str], timeout: float, only_dynamodb: bool = False) -> None:
+    def __init__(
+        self, command: list[str], timeout: float, only_dynamodb: bool = False, functions: Functions | None = None
+    ) -> None:
+        super().__init__("")
         self._only_dynamodb = only_dynamodb
+        self._functions = functions or Functions({})
+        # Counts the changes that `calls` does not show.
+        self._changes = 0
         self.warnings = []
-        self.endpoint = self.log = ""
+        self.log = ""
         self._parent = os.getpid()
         self._ready_or_ended = threading.Event()
         try:
@@ -73,21 +71,38 @@ class Server:
         self.port = int(self.endpoint.rpartition(":")[2])
         atexit.register(self.stop)
 
-    @property
-    def config(self) -> Config:
-        """The settings for the SDK: `boto3.resource("dynamodb", **server.config)`."""
-        return Config(endpoint_url=self.endpoint, region_name=REGION, aws_access_key_id=KEY, aws_secret_access_key=KEY)
+    def handle(self, name: str, handler: Handler) -> None:
+        """Replaces the handler of a name in the option `functions`. `minidynamo_reset` undoes that after the test."""
+        if name not in self._functions.handlers:
+            known = ", ".join(self._functions.handlers) or "none"
+            raise ValueError(f"minidynamo: unknown function {name!r}: add it to the option functions ({known})")
+        if not callable(handler):
+            raise ValueError(f"minidynamo: the handler of {name} must be a function")
+        self._functions.handlers[name] = handler
+        self._changes += 1
 
-    @property
-    def env(self) -> dict[str, str]:
-        """For child processes: a copy of `os.environ` that leads SDKs to this server."""
-        kept = {name: value for name, value in os.environ.items() if name not in ACCOUNT}
-        return {**kept, **client_variables(self.endpoint, self._only_dynamodb)}
+    def reset(self, to: str | None = None) -> None:
+        """Returns to the seed or to a snapshot. Also removes all faults, holds and recorded calls."""
+        with self._functions.paused():
+            super().reset(to)
+            self._functions.forget_failures()
+
+    def settle(self, timeout: float | None = None) -> None:
+        """Waits until indexes and triggers have all writes. If a handler fails, its exception is the error's cause."""
+        try:
+            super().settle(timeout)
+        except ControlError as error:
+            failures = list(self._functions.failures.values())
+            if error.status == 409 and failures:
+                raise error from failures[-1]
+            raise
 
     def stop(self) -> None:
         """Stops the server, and waits for its end. Further calls, and calls in a forked process, do nothing."""
         if os.getpid() != self._parent:
             return
+        # Calls under way may still need the server.
+        self._functions.close()
         self._process.terminate()
         try:
             self._process.wait(STOP_TIMEOUT)
@@ -103,8 +118,10 @@ class Server:
     def __exit__(self, *_: object) -> None:
         self.stop()
 
-    def __repr__(self) -> str:
-        return f"<minidynamo.Server {self.endpoint}>"
+    def _send(self, control: str, /, **members: Any) -> dict[str, Any]:
+        __tracebackhide__ = True
+        self._changes += control in ("reset", "expire") or bool(members.get("clear"))
+        return super()._send(control, **members)
 
     def _read(self, output: IO[str]) -> None:
         with output:
@@ -138,6 +155,11 @@ def start(
     args: Sequence[str] = (),
     timeout: float = 60,
     only_dynamodb: bool = False,
+    rough: int | None = None,
+    throttle: bool = False,
+    expiry: Literal["manual"] | None = None,
+    controls: bool = False,
+    functions: Mapping[str, Handler | str | None] | None = None,
 ) -> Server:
     """Starts `minidynamo local`, and waits until it serves. It ends with this process at the latest.
 
@@ -148,12 +170,20 @@ def start(
         args: More arguments for `minidynamo local`.
         timeout: How many seconds the start may take.
         only_dynamodb: `env` redirects only DynamoDB and its streams. Its keys stay dummies.
+        rough: The seed for pages, batches, lags and errors as in production. `MINIDYNAMO_ROUGH` overrides it.
+        throttle: Provisioned tables obey their throughput.
+        expiry: With "manual", expired items stay until `expire` is called.
+        controls: Allows `reset`, and `expire` with a time, although the data is in `db_path`.
+        functions: The functions of triggers that run in this process, by name. Each is a handler, its name such as
+            "app.ship.handler", or None, which accepts all records.
 
     Raises:
         ValueError: An option has a wrong form.
         StartError: The server did not start.
     """
     seeds = [] if seed is None else [seed] if isinstance(seed, (str, os.PathLike)) else seed
+    # The variable wins over the option, so that one run can have another seed.
+    rough_seed = os.environ.get("MINIDYNAMO_ROUGH") or ("off" if rough is None else str(rough))
     for is_valid, rule in [
         (_is_list(seeds) and all(map(_is_path, seeds)), "seed must be a path or a list of paths"),
         (isinstance(port, int) and 0 <= port <= 65535, "port must be a number from 0 to 65535"),
@@ -161,12 +191,43 @@ def start(
         (_is_list(args) and all(isinstance(it, str) for it in args), "args must be a list of strings"),
         (isinstance(timeout, (int, float)) and timeout > 0, "timeout must be a positive number of seconds"),
         (isinstance(only_dynamodb, bool), "only_dynamodb must be True or False"),
+        (rough is None or (type(rough) is int and rough >= 0), "rough must be a whole number, such as 7"),
+        (re.fullmatch("[0-9]+|off", rough_seed), "MINIDYNAMO_ROUGH must be a whole number, such as 7, or off"),
+        (isinstance(throttle, bool), "throttle must be True or False"),
+        (expiry in (None, "manual"), 'expiry must be "manual"'),
+        (isinstance(controls, bool), "controls must be True or False"),
+        (_are_functions(functions), "functions must map names to handlers, such as Ship to app.ship.handler"),
     ]:
         if not is_valid:
             raise ValueError(f"minidynamo: {rule}")
     data = "--inMemory" if db_path is None else f"--dbPath={os.fspath(db_path)}"
     imports = [f"--seed={os.fspath(path)}" for path in seeds]
-    return Server([find_binary(), "local", f"--port={port}", data, *imports, *args], timeout, only_dynamodb)
+    flags = {
+        f"--rough={rough_seed}": rough_seed != "off",
+        "--throttle": throttle,
+        "--expiry=manual": expiry,
+        "--controls": controls,
+    }
+    command = [find_binary(), "local", f"--port={port}", data, *imports, *filter(flags.get, flags), *args]
+    listener = Functions(functions or {})
+    with ExitStack() as on_failure:
+        on_failure.callback(listener.close)
+        server = on_failure.enter_context(Server([*command, *listener.listen()], timeout, only_dynamodb, listener))
+        if functions and db_path is None:
+            # The seed's items would reach the functions before the program has the server's address.
+            server.reset()
+        listener.is_open = True
+        on_failure.pop_all()
+    return server
+
+
+def _are_functions(value: object) -> bool:
+    def is_valid(name: object, handler: object) -> bool:
+        is_named = isinstance(handler, str) and re.fullmatch(r"\w[\w./-]*\.(?!py$)\w+", handler)
+        is_handler = is_named or handler is None or callable(handler)
+        return bool(isinstance(name, str) and re.fullmatch(r"[\w-]{1,255}", name, re.ASCII) and is_handler)
+
+    return value is None or (isinstance(value, Mapping) and all(is_valid(*item) for item in value.items()))
 
 
 def _is_path(value: object) -> bool:

@@ -9,9 +9,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from . import Server, StartError, start
+from . import ControlError, Server, StartError, start
 from ._clients import refuse_aws, watch_calls
 from ._environment import ACCOUNT, DEAD_ADDRESS, client_variables
+from ._reset import ResetPlugin
 
 NOT_ISOLATED = (
     "minidynamo_fresh does not isolate this test, because a client from before the test calls another server: "
@@ -30,6 +31,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("minidynamo_timeout", "how many seconds the start of a server may take", default="60")
     parser.addini("minidynamo_autostart", "start the server before any import of tests", type="bool", default=False)
     parser.addini("minidynamo_only_dynamodb", "don't redirect AWS's other services", type="bool", default=False)
+    parser.addini("minidynamo_reset", "start the server early, and reset it for each test", type="bool", default=False)
+    parser.addini("minidynamo_functions", "a line NAME=module.handler for each function of a trigger", type="linelist")
+    parser.addini("minidynamo_rough", "the seed for pages, batches, lags and errors as in production", default="")
+    parser.addini("minidynamo_throttle", "provisioned tables obey their throughput", type="bool", default=False)
+    parser.addini("minidynamo_expiry", "`manual` keeps expired items until a test calls expire()", default="")
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
@@ -39,12 +45,20 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     if early_config.getini("minidynamo_only_dynamodb"):
         # boto3 keeps the first keys that it finds, and would send them to the other services.
         _redirect(early_config, cleanup, DEAD_ADDRESS)
-    if early_config.getini("minidynamo_autostart"):
+    if early_config.getini("minidynamo_autostart") or early_config.getini("minidynamo_reset"):
         try:
             _autostarted[early_config] = _serve(early_config, cleanup)
         except pytest.fail.Exception as error:
             raise pytest.UsageError(str(error)) from None
         cleanup.callback(_autostarted.pop, early_config)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.getini("minidynamo_reset"):
+        if config not in _autostarted:
+            # A conftest.py has loaded this plugin, too late for the hook above.
+            pytest_load_initial_conftests(config)
+        config.pluginmanager.register(ResetPlugin(_autostarted[config], lambda text: _warn(config, text)))
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
@@ -103,8 +117,12 @@ def _serve(config: pytest.Config, cleanup: ExitStack) -> Server:
             args=config.getini("minidynamo_args"),
             timeout=_timeout(config),
             only_dynamodb=config.getini("minidynamo_only_dynamodb"),
+            rough=_rough(config),
+            throttle=config.getini("minidynamo_throttle"),
+            expiry=config.getini("minidynamo_expiry") or None,
+            functions=_functions(config),
         )
-    except (StartError, ValueError) as error:
+    except (ControlError, StartError, ValueError) as error:
         raise pytest.fail.Exception(str(error), pytrace=False) from None
     # The log may lag behind the start, so its warnings are complete only after the stop.
     cleanup.callback(_show_warnings, config, server)
@@ -141,3 +159,16 @@ def _timeout(config: pytest.Config) -> float:
         return float(config.getini("minidynamo_timeout"))
     except (TypeError, ValueError):
         raise ValueError('minidynamo: minidynamo_timeout must be seconds, such as 60, or "60" in TOML') from None
+
+
+def _rough(config: pytest.Config) -> int | None:
+    try:
+        text = config.getini("minidynamo_rough")
+        return None if text in ("", "off") else int(text)
+    except (TypeError, ValueError):
+        raise ValueError('minidynamo: minidynamo_rough must be a whole number, such as 7, or "7" in TOML') from None
+
+
+def _functions(config: pytest.Config) -> dict[str, str | None]:
+    lines = (line.partition("=") for line in config.getini("minidynamo_functions"))
+    return {name.strip(): handler.strip() or None for name, _, handler in lines}
