@@ -33,11 +33,24 @@ def install(packages: Path, project: Path) -> Path:
 
 
 def write_examples(project: Path) -> None:
+    """The page's recipes are a second project beside the first, and the folder `suite` is a third."""
     page = (ROOT / "docs/your-tests.md").read_text()
-    for name, code in re.findall(r"```\w+\n(?:#|//) (\S+)\n(.*?)```", page, re.S):
-        (project / name).write_text(code)
+    before, recipes_text, after = re.split(r"(?s)(\n## Recipes\n.*?)(?=\n## )", page)
+    recipes, suite = project.with_name("recipes"), project.with_name("suite")
+    recipes.mkdir()
+    (project / "suite").rename(suite)
+    for folder, text in (project, before + after), (recipes, recipes_text):
+        for name, code in re.findall(r"```\w+\n(?:#|//) (\S+?)(?:, continued)?\n(.*?)```", text, re.S):
+            with open(folder / name, "a") as file:
+                file.write(code)
     [seed] = re.findall(r"```json\n(.*?)```", page, re.S)
     (project / "seed.json").write_text(seed)
+    [rough, http] = re.findall(r"```sh\n(.*?)```", recipes_text, re.S)
+    (recipes / "rough.sh").write_text(rough)
+    (recipes / "http.sh").write_text(http)
+    shutil.copy(recipes / "template.yaml", suite)
+    for folder in recipes, suite:
+        (folder / "node_modules").symlink_to(project / "node_modules")
 
 
 def main() -> int:
@@ -49,7 +62,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary).resolve()
         # Without bytecode, each run of pytest would compile its plugins again.
-        for name in [name for name in os.environ if name.startswith(("AWS_", "PYTHONDONTWRITEBYTECODE"))]:
+        unwanted = "AWS_", "MINIDYNAMO_", "PYTHONDONTWRITEBYTECODE"
+        for name in [name for name in os.environ if name.startswith(unwanted)]:
             del os.environ[name]
         os.environ.update(
             AWS_ACCESS_KEY_ID="dummy",

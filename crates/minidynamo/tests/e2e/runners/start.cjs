@@ -2,7 +2,40 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { DynamoDB } = require("@aws-sdk/client-dynamodb");
-const { start } = require("minidynamo");
+const { ControlError, connect, server, start } = require("minidynamo");
+
+async function controls() {
+  assert.throws(() => server.endpoint, /needs the set-up for jest or vitest/);
+  assert.throws(() => connect("localhost:8000"), /must be a URL/);
+  fs.writeFileSync("kitchen.mjs", "await 0; export const main = () => { throw new RangeError('no soup'); };");
+  process.env.MINIDYNAMO_ROUGH = "off";
+  const options = { dbPath: "kept", controls: true, rough: 7, functions: { Kitchen: "kitchen.main" } };
+  const own = await start({ seed: "../recipes/template.yaml", ...options });
+  const [db, other] = [new DynamoDB(own.config), connect(`${own.endpoint}/`)];
+  for (const id of "äö") await db.putItem({ TableName: "orders", Item: { id: { S: id } } });
+  assert.equal((await db.scan({ TableName: "orders" })).Count, 2);
+  await assert.rejects(own.settle(60), (error) => error.status === 409 && error.cause instanceof RangeError);
+  const id = await other.fault({ effect: "fail", table: "orders" });
+  assert.deepEqual((await other.faults({ clear: true })).map((it) => [it.id, it.hits]), [[id, 0]]);
+  const calls = await other.calls({ clear: true });
+  assert.deepEqual([calls[0].request.Item.id.S, calls.dropped, await other.calls()], ["ä", 0, []]);
+  await own.reset();
+  assert.equal(await own.expire(new Date()), 0);
+  await own.hold("triggers");
+  for (const [refused, words] of [
+    [() => other.fault({ effect: "explode" }), "effect"],
+    [() => other.fault({ effect: "fail", tabel: "orders" }), "tabel"],
+    [() => own.reset("äbsent"), ""],
+    [() => own.reset({ to: "absent" }), "absent"],
+    [() => own.settle(), "triggers"],
+    [() => own.stop().then(() => other.reset()), "check that a server runs"],
+  ]) {
+    await assert.rejects(refused, (error) => error instanceof ControlError && error.message.includes(words));
+  }
+  assert.throws(() => own.handle("Absent", () => {}), /add it to the option functions \(Kitchen\)/);
+  process.env.MINIDYNAMO_ROUGH = "yes";
+  await assert.rejects(start(), /MINIDYNAMO_ROUGH must/);
+}
 
 async function main() {
   fs.writeFileSync("-a, b.json", fs.readFileSync("seed.json", "utf8").replace("users", "admins"));
@@ -30,11 +63,16 @@ async function main() {
     [{ args: "-sharedDb" }, "args must"],
     [{ timeout: 0 }, "timeout must"],
     [{ onlyDynamoDB: "yes" }, "onlyDynamoDB must"],
+    [{ rough: true }, "rough must"],
+    [{ expiry: "off" }, "expiry must"],
+    [{ functions: { "a=b": null } }, "functions must"],
+    [{ functions: { Kitchen: "absent.js" } }, "no module at"],
     [{ seeds: [] }, "unknown option"],
     ["seed.json", "must be an object"],
   ]) {
     await assert.rejects(start(options), { message: new RegExp(`^minidynamo: .*${words}.*$`) });
   }
+  await controls();
   console.log("passed");
 }
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -20,6 +21,7 @@ test("own server", async () => {
   const count = () => require("node:child_process").execFileSync("ps", ["-Awwo", "args="], { encoding: "utf8" })
     .split("\\n").filter((line) => line.startsWith(`${process.cwd()}/node_modules/minidynamo-`)).length;
   expect(count()).toBeGreaterThan(0);
+  require("node:fs").appendFileSync("suite/servers", `${require("minidynamo").server.pid}\\n`);
   while (count() > Number(process.env.WORKERS)) await new Promise((resolve) => setTimeout(resolve, 20));
 }, 60000);
 """
@@ -37,8 +39,15 @@ test("counts", async () => {
   require("node:fs").appendFileSync(env.SUMS, answer.Attributes.n.N);
 }, 60000);
 """
+VITEST_LIKE_JEST = """
+import minidynamo from "minidynamo/vitest";
+import jest from "./jest.config.js";
+
+const options = JSON.parse(JSON.stringify(jest.globals.minidynamo).replaceAll("<rootDir>/", ""));
+export default { plugins: [minidynamo(options)], test: { globals: true, hookTimeout: 60000 } };
+"""
 TYPED = """
-import { start, type Options, type Server } from "minidynamo";
+import { ControlError, connect, server, start, type Options, type Server } from "minidynamo";
 import minidynamo from "minidynamo/vitest";
 
 const options: Options = { seed: ["a", "b"], port: 0 };
@@ -46,6 +55,13 @@ export const name: string = minidynamo(options).name;
 export const key: Promise<string> = start(options).then((server: Server) => server.config.credentials.accessKeyId);
 // @ts-expect-error
 start({ port: "8000" });
+minidynamo({ reset: "test", rough: 7, functions: { Ship: "src/ship.ts", Audit: null } });
+server.handle("Ship", async (event) => event.Records.length);
+server.handle("Ship", (event: { Records: { eventID: string }[] }, context: { awsRequestId: string }) => {});
+export const units: Promise<number | null> = connect("").calls().then((it) => it[it.dropped].readUnits);
+export const status = (error: unknown): number => (error instanceof ControlError ? error.status : 0);
+// @ts-expect-error
+server.fault({ effect: "explode" });
 """
 
 
@@ -63,9 +79,26 @@ def test_the_types_serve_esm_and_commonjs(run):
     assert run(TSC, "--project", "typed.json") == ""
 
 
-@pytest.mark.parametrize("command", [[JEST], [VITEST, "run"]], ids=["jest", "vitest"])
-def test_the_example_ignores_a_real_account(run, account, command):
-    assert "1 passed" in run(*command, "--testTimeout=60000")
+@pytest.mark.parametrize("runner", ["jest", "vitest"])
+def test_the_examples_the_recipes_and_the_suite_pass_and_ignore_a_real_account(run, account, runner):
+    if runner == "jest":
+        command = [JEST, "--runInBand", "--projects", ".", "../recipes", "../suite"]
+    else:
+        Path("../all.mjs").write_text("""export default { test: { projects: ["my project", "recipes", "suite"] } };""")
+        for folder in "recipes", "suite":
+            Path(f"../{folder}/vitest.config.mjs").write_text(VITEST_LIKE_JEST)
+        command = [VITEST, "run", "--root", "..", "--config", "all.mjs", "--no-file-parallelism", "--pool=threads"]
+    output = run(*command, "--testTimeout=60000")
+    assert re.search(r"Tests:? +25 passed", output), output
+    assert "the handler's output" in output and "Kitchen has failed: Error: no soup" in output
+    [shared] = [line for line in output.splitlines() if "share their data" in line]
+    assert "concurrent.test.js" in shared
+    assert "settle has failed" not in output and "jest-hooks" not in output
+
+
+def test_a_worker_resets_its_server_unless_a_new_one_would_differ(run):
+    output = run("node", "../suite/files.cjs")
+    assert "passed" in output and output.count('need "minidynamo/jest-hooks"') == 1
 
 
 @pytest.mark.parametrize(
@@ -77,7 +110,7 @@ def test_the_example_ignores_a_real_account(run, account, command):
         (f"{VITEST} run --no-file-parallelism --pool=forks --no-isolate", 1),
     ],
 )
-def test_each_file_has_a_new_server_and_none_pile_up(run, account, request, command, workers):
+def test_each_file_begins_with_the_seed_and_a_worker_keeps_its_server(run, account, request, command, workers):
     os.mkdir("suite")
     request.addfinalizer(lambda: shutil.rmtree("suite"))
     for number, code in enumerate([SKIPPED, OWN_SERVER, OWN_SERVER]):
@@ -86,6 +119,7 @@ def test_each_file_has_a_new_server_and_none_pile_up(run, account, request, comm
     # Jest gives a worker only 500 ms to end. What kept a worker alive would also keep --runInBand from ending.
     lines = [line for line in output.splitlines() if "A worker process has failed to exit gracefully" not in line]
     assert "2 passed" in output and not any("exit" in line for line in lines)
+    assert len(set(Path("suite/servers").read_text().split())) <= workers
 
 
 @pytest.mark.parametrize("runner", ["jest", "vitest"])

@@ -3,6 +3,7 @@
 import os
 import shutil
 import sys
+from datetime import datetime
 from pathlib import Path
 
 import boto3
@@ -39,22 +40,65 @@ def test_bad_input_gets_one_line(tmp_path):
         ({"args": "-sharedDb"}, ValueError, "args must"),
         ({"timeout": 0}, ValueError, "timeout must"),
         ({"only_dynamodb": "yes"}, ValueError, "only_dynamodb must"),
+        ({"rough": True}, ValueError, "rough must"),
+        ({"expiry": "off"}, ValueError, "expiry must"),
+        ({"functions": {"Kitchen": "kitchen.py"}}, ValueError, "functions must"),
     ]:
         with pytest.raises(kind, match=rf"\Aminidynamo: .*{words}.*\Z"):
             minidynamo.start(**options)
 
 
-def test_each_worker_of_xdist_has_a_server_before_imports(run, account, tmp_path):
+def test_the_recipes_pass_also_with_rough_edges(run, account):
+    assert "3 passed" in run(*PYTEST, cwd="../recipes")
+    script = f'pytest() {{ "$0" -m pytest "$@"; }}\n{Path("../recipes/rough.sh").read_text()}'
+    assert "1 passed" in run("bash", "-c", script, sys.executable, cwd="../recipes")
+
+
+def test_each_test_has_a_reset_and_the_data_of_its_fixtures(run, account):
+    output = run(*PYTEST, "-rP", cwd="../suite")
+    assert "11 passed" in output and "the handler's output" in output and "settle has failed" not in output
+
+
+def test_the_controls_and_the_recipe_for_http(run, monkeypatch, tmp_path):
+    monkeypatch.setenv("MINIDYNAMO_ROUGH", "7")
+    options = {"db_path": tmp_path, "controls": True, "expiry": "manual", "throttle": True}
+    with minidynamo.start(seed="../recipes/template.yaml", **options) as server:
+        command = run("ps", "-wwo", "args=", "-p", str(server.pid)).split()
+        assert {"--rough=7", "--throttle", "--expiry=manual"} < set(command)
+        # Nothing listens there.
+        monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
+        monkeypatch.setenv("no_proxy", "")
+        other = minidynamo.connect(server.endpoint)
+        run("sh", "-e", "../recipes/http.sh", env=other.env)
+        second = other.fault("delay", milliseconds=1)
+        assert [(it["effect"], it["id"] == second) for it in other.faults(clear=True)] == [("fail", 0), ("delay", 1)]
+        assert (other.faults(), other.calls(), other.calls().dropped, other.expire(datetime.now())) == ([], [], 0, 0)
+        for refused, words in [
+            (lambda: other.fault("explode"), "effect"),
+            (lambda: other.reset("absent"), "absent"),
+            (lambda: (server.stop(), other.settle()), "check that a server runs"),
+        ]:
+            with pytest.raises(minidynamo.ControlError, match=rf"\Aminidynamo: .*{words}.*\Z"):
+                refused()
+    with pytest.raises(ValueError, match="unknown function"):
+        server.handle("Kitchen", print)
+    with pytest.raises(ValueError, match="must be a URL"):
+        minidynamo.connect("localhost:8000")
+
+
+def test_each_worker_of_xdist_has_a_server_before_imports_and_resets_it(run, account, tmp_path):
     shutil.copy("seed.json", tmp_path / "own.json")
-    (tmp_path / "pytest.ini").write_text("[pytest]\nminidynamo_seed = own.json\nminidynamo_autostart = true")
+    (tmp_path / "pytest.ini").write_text("[pytest]\nminidynamo_seed = own.json\nminidynamo_reset = true")
     (tmp_path / "conftest.py").write_text("import boto3\ndb = boto3.client('dynamodb')")
     (tmp_path / "test_it.py").write_text("""
+import pytest
 from conftest import db
-def test_it(minidynamo):
+@pytest.mark.parametrize("round", [1, 2])
+def test_it(minidynamo, round):
     assert db.meta.endpoint_url == minidynamo.endpoint
     db.delete_table(TableName="users")
 """)
-    assert "2 passed" in run(*PYTEST, "-n2", "--dist=each", tmp_path)
+    assert "4 passed" in run(*PYTEST, "-n2", "--dist=each", tmp_path)
 
 
 def test_a_fresh_server_changes_the_environment_for_one_test(run, account, tmp_path):
