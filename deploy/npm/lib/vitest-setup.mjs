@@ -21,32 +21,37 @@ if (file.needsHooks) await addHooks();
 redirect(process.env, file.server.endpoint, onlyDynamoDB);
 
 /** @typedef {{tasks?: Task[], concurrent?: boolean, mode: string, name: string}} Task */
+/** @typedef {() => Promise<void>} Run */
 
 async function addHooks() {
   const vitest = await load("vitest");
-  const { getHooks, getCurrentSuite } = vitest.TestRunner
-    ? { getHooks: vitest.TestRunner.getSuiteHooks, getCurrentSuite: vitest.TestRunner.getCurrentSuite }
-    : await load("vitest/suite");
-  const top = getCurrentSuite().file;
+  const getHooks = vitest.TestRunner?.getSuiteHooks ?? (await load("vitest/suite")).getHooks;
   /** @type {Map<Task, number>} */
   const levels = new Map();
   /** Vitest has no hook for "before each describe", so this adds one to those that need it. */
   const visit = (/** @type {Task} */ task, /** @type {number} */ level) => {
-    const hooks = task.tasks ? getHooks(task).beforeAll : [];
-    const isLevel = hooks.length > 0;
-    if (isLevel) hooks.unshift(() => file.returnTo(level));
+    const { beforeAll = [], aroundAll = [] } = task.tasks ? getHooks(task) : {};
+    if (aroundAll.length > 0) aroundAll.unshift((/** @type {Run} */ run) => file.returnTo(level).then(() => run()));
+    else if (beforeAll.length > 0) beforeAll.unshift(() => file.returnTo(level));
     levels.set(task, level);
-    for (const child of task.tasks ?? []) visit(child, isLevel ? level + 1 : level);
+    for (const child of task.tasks ?? []) visit(child, aroundAll.length + beforeAll.length > 0 ? level + 1 : level);
   };
-  vitest.beforeAll(() => {
+  vitest.beforeAll(function () {
+    // Versions differ in the arguments before the file, and some refuse a parameter for those.
+    const top = [...arguments].pop();
     if (file.resetsEachTest(top.name, hasConcurrentTests(top))) for (const task of top.tasks) visit(task, 0);
     // Vitest calls this after all `afterAll`.
     return () => file.close();
   }, HOOK_TIMEOUT);
-  vitest.beforeEach(async (/** @type {{task: Task}} */ { task }) => {
+  const reset = async (/** @type {{task: Task}} */ { task }) => {
     const level = levels.get(task);
     if (level !== undefined) await file.returnTo(level);
-  }, HOOK_TIMEOUT);
+  };
+  /** @type {(run: Run, context: {task: Task}) => Promise<void>} */
+  const around = (run, { task }) => reset({ task }).then(() => run());
+  // Where `aroundEach` exists, the user's would precede any `beforeEach`.
+  if ("aroundEach" in vitest) vitest.aroundEach(around, HOOK_TIMEOUT);
+  else vitest.beforeEach(reset, HOOK_TIMEOUT);
 }
 
 /**

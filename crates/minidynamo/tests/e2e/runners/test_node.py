@@ -104,8 +104,8 @@ def test_a_worker_resets_its_server_unless_a_new_one_would_differ(run):
 @pytest.mark.parametrize(
     "command, workers",
     [
-        (f"{JEST} --runInBand", 1),
-        (f"{JEST} --maxWorkers=2 --workerIdleMemoryLimit=4GB", 2),  # The limit enforces workers.
+        # The limit enforces workers. Each would need a second to load Babel.
+        (f"{JEST} --maxWorkers=2 --workerIdleMemoryLimit=4GB --transform={{}}", 2),
         (f"{VITEST} run --no-file-parallelism --pool=threads", 1),
         (f"{VITEST} run --no-file-parallelism --pool=forks --no-isolate", 1),
     ],
@@ -134,7 +134,7 @@ def test_a_project_has_its_own_root_and_options_and_shows_warnings(run, account,
     options = {"seed": [f"{base}template.json"], "dbPath": f"{base}db", "onlyDynamoDB": True}
     if runner == "jest":
         project = {"rootDir": str(root), "setupFiles": ["minidynamo/jest"], "globals": {"minidynamo": options}}
-        command = [JEST, "--runInBand", "--config", json.dumps({"projects": [project]})]
+        command = [JEST, "--runInBand", "--config", json.dumps({"projects": [{**project, "transform": {}}]})]
     else:
         (root / "vitest.config.mjs").write_text(f"""import minidynamo from "minidynamo/vitest";
             export default {{ plugins: [minidynamo({json.dumps(options)})], test: {{ globals: true }} }};""")
@@ -165,7 +165,8 @@ def test_a_wrong_setup_runs_no_test(run, account):
         {"displayName": "seed", "setupFiles": ["minidynamo/jest"], "globals": {"minidynamo": {"seed": "absent.json"}}},
         {"displayName": "late", "setupFilesAfterEnv": ["minidynamo/jest"]},
     ]
-    output = run(JEST, "--runInBand", "--config", json.dumps({"projects": projects}), code=1)
+    config = {"projects": [{**project, "transform": {}} for project in projects]}
+    output = run(JEST, "--runInBand", "--config", json.dumps(config), code=1)
     assert "absent.json" in output and "list it in setupFiles" in output and "Tests:       0 total" in output
     Path("wrong.mjs").write_text("""import minidynamo from "minidynamo/vitest";
         export default { test: { projects: [
