@@ -34,11 +34,22 @@ pub fn describe(
                 format!("Resource-based policy not found for the provided ResourceArn: {arn}");
             Err(Error::new(Exception::PolicyNotFound, message))
         }
-        _ => {
-            let message = format!("Global table with name: '{name}' does not exist.");
-            Err(Error::new(Exception::ResourceNotFound, message))
-        }
+        _ => auto_scaling(table),
     }
+}
+
+/// Only `local` makes global tables. Their replicas don't scale.
+fn auto_scaling(table: &Table) -> Result<String, Error> {
+    let (name, stored) = (table.name.as_str(), table::stored(&table.settings));
+    let replicas: Vec<_> = table::regions(&stored)
+        .map(|(region, _)| json!({"RegionName": region, "ReplicaStatus": "ACTIVE"}))
+        .collect();
+    if replicas.is_empty() {
+        let message = format!("Global table with name: '{name}' does not exist.");
+        return Err(Error::new(Exception::ResourceNotFound, message));
+    }
+    let described = json!({"Replicas": replicas, "TableName": name, "TableStatus": "ACTIVE"});
+    Ok(json!({ "TableAutoScalingDescription": described }).to_string())
 }
 
 fn contributor_insights(request: &Json<'_>, table: &Table) -> Result<String, Error> {

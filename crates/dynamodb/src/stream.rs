@@ -42,6 +42,12 @@ pub(crate) struct StreamSpecification {
 }
 
 impl StreamSpecification {
+    /// The stream that a global table gets if it has none.
+    pub(crate) const BOTH_IMAGES: Self = Self {
+        enabled: true,
+        view: Some("NEW_AND_OLD_IMAGES"),
+    };
+
     pub(crate) fn parse(
         request: &Member<'_>,
         constraints: &mut Constraints,

@@ -13,9 +13,11 @@ use crate::{Error, Exception, Region};
 
 mod create;
 mod description;
+mod encryption;
 mod indexes;
 mod keys;
 mod list;
+mod replicas;
 mod restore;
 mod settings;
 #[cfg(test)]
@@ -27,6 +29,7 @@ pub use create::CreateTable;
 pub use description::{Sizes, response, response_in};
 pub(crate) use description::{description, table_keys, uuid};
 pub use list::ListTables;
+pub(crate) use replicas::regions;
 pub use restore::{Restore, RestoreSource};
 pub(crate) use settings::{merge, stored};
 pub use update::UpdateTable;
@@ -101,9 +104,11 @@ const UNSUPPORTED: [&str; 7] = [
     "ResourcePolicy",
 ];
 
-fn refuse_unsupported(request: &Json<'_>) -> Result<(), Error> {
+/// `local` takes the members for replicas.
+fn refuse_unsupported(request: &Json<'_>, is_local: bool) -> Result<(), Error> {
     match UNSUPPORTED
         .iter()
+        .filter(|member| !is_local || !replicas::MEMBERS.contains(member))
         .find(|member| request.get(member).is_some())
     {
         Some(member) => Err(Error::invalid_value(&format!(

@@ -2,15 +2,17 @@
 
 use model::{Features, TableName, TableSettings, limits};
 
+use super::encryption::Encryption;
 use super::indexes::{self, NewIndex};
 use super::keys::{Definitions, KeyElements};
 use super::refuse_unsupported;
+use super::replicas::ReplicaChanges;
 use super::settings::Changes;
 use super::vector_indexes::{self, NewVectorIndex};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::stream::StreamSpecification;
-use crate::{Error, tags};
+use crate::{Error, Region, tags};
 
 /// A table to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +31,24 @@ impl CreateTable {
     /// Refuses what this server does not do, such as global tables. Settings of capacity, costs and
     /// encryption have no effect, but are accepted and described.
     pub fn parse(request: &Json<'_>, now_millis: u64) -> Result<Self, Error> {
-        let parse = |request: &Json<'_>| Self::parse_strictly(request, now_millis);
+        Self::parse_with(request, now_millis, None)
+    }
+
+    /// The same for `local`, which also describes replicas and encryption as DynamoDB does.
+    pub fn parse_for_local(
+        request: &Json<'_>,
+        now_millis: u64,
+        region: Region<'_>,
+    ) -> Result<Self, Error> {
+        Self::parse_with(request, now_millis, Some(region))
+    }
+
+    fn parse_with(
+        request: &Json<'_>,
+        now_millis: u64,
+        local: Option<Region<'_>>,
+    ) -> Result<Self, Error> {
+        let parse = |request: &Json<'_>| Self::parse_strictly(request, now_millis, local);
         parse(request).or_else(|error| {
             // The console dynamodb-admin sends the throughput as text, which DynamoDB refuses.
             let numeric = throughput_as_numbers(request).filter(|numeric| numeric != request);
@@ -38,7 +57,11 @@ impl CreateTable {
         })
     }
 
-    fn parse_strictly(request: &Json<'_>, now_millis: u64) -> Result<Self, Error> {
+    fn parse_strictly(
+        request: &Json<'_>,
+        now_millis: u64,
+        local_region: Option<Region<'_>>,
+    ) -> Result<Self, Error> {
         if request.get("TableName").is_none() {
             return Err(Error::validation(
                 "The parameter 'TableName' is required but was not present in the request",
@@ -57,7 +80,7 @@ impl CreateTable {
         let new_tags = tags::read(&member, &mut constraints)?;
         let name = constraints.table_name(&member)?;
 
-        refuse_unsupported(request)?;
+        refuse_unsupported(request, local_region.is_some())?;
         let mut settings = TableSettings::default();
         changes.apply_to_new(&mut settings)?;
         settings.schema = keys.of_table(&definitions)?;
@@ -75,6 +98,14 @@ impl CreateTable {
         definitions.check_all_used(&settings.schema, &features)?;
         if let Some(stream) = stream {
             stream.apply_to_new(&name, &mut features, now_millis)?;
+        }
+        if let Some(region) = local_region {
+            if let Some(encryption) = Encryption::parse(&member, region)? {
+                encryption.apply(&mut settings);
+            }
+            if let Some(replicas) = ReplicaChanges::parse(&member, region)? {
+                replicas.apply(&name, &mut settings, &mut features, now_millis)?;
+            }
         }
         if features != Features::default() {
             features.version = features.next_version(now_millis);

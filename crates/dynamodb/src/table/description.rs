@@ -8,7 +8,7 @@ use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState}
 use serde_json::{Value, json};
 
 use super::settings::{ON_DEMAND_SINCE, decreases_today, merge, stored};
-use super::{arn_in, indexes, keys, restore, vector_indexes};
+use super::{arn_in, encryption, indexes, keys, replicas, restore, vector_indexes};
 use crate::operation::OperationName;
 use crate::{Region, stream, tags};
 
@@ -140,6 +140,8 @@ pub(crate) fn description(
         &json!({ indexes::STORED: null, tags::OF_STREAMS: null }),
     );
     merge(&mut description, &stream::of_table(table, region));
+    encryption::describe(&mut description, &stored, region);
+    replicas::describe(&mut description, &stored, (&table.name, features), region);
     if let Some(summary) = description.get_mut(restore::SUMMARY) {
         let failure = features
             .backups

@@ -3,11 +3,11 @@
 use model::{Features, Index, Table, TableName, TableSettings};
 use serde_json::{Value, json};
 
-use super::arn_in;
 use super::description::{self, Sizes, description};
 use super::indexes::{self, NewIndex};
 use super::settings::{Changes, merge, stored, throughputs};
 use super::vector_indexes::{self, NewVectorIndex};
+use super::{arn_in, encryption, replicas};
 use crate::backup::{BackupArn, about_source, millis, seconds};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
@@ -175,7 +175,14 @@ impl<'a> Restore<'a> {
             &mut described,
             &json!({SUMMARY: null, "BillingModeSummary": null, crate::tags::OF_STREAMS: null}),
         );
-        merge(&mut described, &json!({ SUMMARY: summary }));
+        merge(
+            &mut described,
+            &json!({ SUMMARY: summary, replicas::STORED: null }),
+        );
+        // A backup of `local` may be restored in a cluster, which must not claim to encrypt.
+        if let Some(encrypted) = described.get_mut(encryption::DESCRIPTION) {
+            merge(encrypted, &encryption::disabled());
+        }
         settings.description = described.to_string();
         Ok((settings, features))
     }

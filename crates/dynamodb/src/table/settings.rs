@@ -198,16 +198,15 @@ fn numbers(
 }
 
 /// Nothing is encrypted here, so the description of a table that should be encrypted says
-/// `DISABLED`. Other tables have no such description (`null`), as in DynamoDB.
+/// `DISABLED`. Other tables have no such description (`null`), as in DynamoDB. `local` then
+/// replaces it.
 fn encryption_description(
     encryption: &Member<'_>,
     constraints: &mut Constraints,
 ) -> Result<Value, Error> {
     constraints.choice(encryption, "SSEType", &["AES256", "KMS"])?;
     Ok(match encryption.get("Enabled")? {
-        Some(enabled) if enabled.bool()? => {
-            json!({"Status": "DISABLED"})
-        }
+        Some(enabled) if enabled.bool()? => super::encryption::disabled(),
         _ => Value::Null,
     })
 }

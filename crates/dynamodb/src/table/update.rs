@@ -2,22 +2,25 @@
 
 use model::{Table, TableName};
 
+use super::encryption::Encryption;
 use super::indexes::IndexUpdate;
 use super::keys::Definitions;
 use super::refuse_unsupported;
+use super::replicas::{self, ReplicaChanges};
 use super::settings::Changes;
 use super::vector_indexes::{self, VectorIndexUpdate};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::stream::StreamSpecification;
-use crate::{Error, Exception};
+use crate::{Error, Exception, Region};
 
 /// The members with which a request can change something here.
-const CHANGES: [&str; 8] = [
+const CHANGES: [&str; 9] = [
     "BillingMode",
     "DeletionProtectionEnabled",
     "OnDemandThroughput",
     "ProvisionedThroughput",
+    "ReplicaUpdates",
     "SSESpecification",
     "StreamSpecification",
     "TableClass",
@@ -34,11 +37,23 @@ pub struct UpdateTable {
     indexes: Vec<IndexUpdate>,
     vectors: Vec<VectorIndexUpdate>,
     stream: Option<StreamSpecification>,
+    is_local: bool,
+    encryption: Option<Encryption>,
+    replicas: Option<ReplicaChanges>,
 }
 
 impl UpdateTable {
     /// Checks everything that does not depend on the table's present settings.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+        Self::parse_with(request, None)
+    }
+
+    /// The same for `local`, which also describes replicas and encryption as DynamoDB does.
+    pub fn parse_for_local(request: &Json<'_>, region: Region<'_>) -> Result<Self, Error> {
+        Self::parse_with(request, Some(region))
+    }
+
+    fn parse_with(request: &Json<'_>, local: Option<Region<'_>>) -> Result<Self, Error> {
         let mut constraints = Constraints::default();
         let member = Member::request(request);
         let changes = Changes::parse(&member, &mut constraints)?;
@@ -48,7 +63,14 @@ impl UpdateTable {
         let stream = StreamSpecification::parse(&member, &mut constraints)?;
         let name = constraints.table_name(&member)?;
 
-        refuse_unsupported(request)?;
+        refuse_unsupported(request, local.is_some())?;
+        let (encryption, replicas) = match local {
+            Some(region) => (
+                Encryption::parse(&member, region)?,
+                ReplicaChanges::parse(&member, region)?,
+            ),
+            None => (None, None),
+        };
         IndexUpdate::refuse_duplicates(&indexes)?;
         let online = indexes.iter().filter(|it| it.changes_features()).count() + vectors.len();
         if online > 0 && stream.is_some() {
@@ -90,13 +112,22 @@ impl UpdateTable {
             indexes,
             vectors,
             stream,
+            is_local: local.is_some(),
+            encryption,
+            replicas,
         })
     }
 
     /// Changes the table's settings and features.
     pub fn apply(&self, table: &mut Table, now_millis: u64) -> Result<(), Error> {
         let (before, features) = (table.features.clone(), &mut table.features);
+        if let Some(encryption) = &self.encryption {
+            encryption.check_change(&table.settings)?;
+        }
         self.changes.apply_at(&mut table.settings, now_millis)?;
+        if let Some(encryption) = &self.encryption {
+            encryption.apply(&mut table.settings);
+        }
         for index in &self.indexes {
             index.apply(
                 &table.name,
@@ -115,6 +146,12 @@ impl UpdateTable {
             .check_kinds(&table.settings.schema, features)?;
         if let Some(stream) = &self.stream {
             stream.apply(&table.name, features, now_millis)?;
+            if self.is_local {
+                replicas::check_stream(&table.settings, features)?;
+            }
+        }
+        if let Some(replicas) = &self.replicas {
+            replicas.apply(&table.name, &mut table.settings, features, now_millis)?;
         }
         if *features != before {
             features.version = features.next_version(now_millis);

@@ -33,7 +33,11 @@ impl Service {
             OperationName::CreateTable => self.create_table(request, region, call).await?,
             OperationName::DeleteTable => self.delete_table(request, region, call).await?,
             OperationName::UpdateTable => {
-                let update = UpdateTable::parse(request)?;
+                let update = if self.takes_replicas() {
+                    UpdateTable::parse_for_local(request, region)?
+                } else {
+                    UpdateTable::parse(request)?
+                };
                 let change = |table: &mut Table| update.apply(table, self.database.now_millis());
                 let changed = self.change(&update.name, change, table::not_found, call);
                 let (before, table) = changed.await?;
@@ -95,6 +99,12 @@ impl Service {
         Ok(body.into_bytes())
     }
 
+    /// Only `local` takes replicas in other regions, and describes tables as encrypted.
+    fn takes_replicas(&self) -> bool {
+        let options = self.database.options.dynamodb.as_ref();
+        options.is_some_and(|it| it.is_local)
+    }
+
     /// Usually returns when the table and its indexes are available. The response still says that
     /// they are being created, as in DynamoDB. DynamoDB Local says that they are active.
     async fn create_table(
@@ -108,7 +118,11 @@ impl Service {
             settings,
             features,
             shards,
-        } = CreateTable::parse(request, self.database.now_millis())?;
+        } = if self.takes_replicas() {
+            CreateTable::parse_for_local(request, self.database.now_millis(), region)?
+        } else {
+            CreateTable::parse(request, self.database.now_millis())?
+        };
         if self.find(call, &name, Right::Admin).await?.is_some() {
             return Err(table::already_exists(&name).into());
         }

@@ -1,0 +1,136 @@
+//! Replicas and encryption, which only `local` describes.
+
+use super::*;
+
+const HOME: &str = "us-east-1";
+
+fn new_table(changes: &Value) -> Result<Table, Error> {
+    let created = parse(
+        |it| CreateTable::parse_for_local(it, 1, Region::new(HOME)),
+        &minimal(changes),
+    )?;
+    Ok(Table {
+        features: created.features,
+        ..table(created.settings)
+    })
+}
+
+fn change(table: &mut Table, mut request: Value) -> Result<(), Error> {
+    request["TableName"] = "people".into();
+    let update = parse(
+        |it| UpdateTable::parse_for_local(it, Region::new(HOME)),
+        &request,
+    )?;
+    let mut next = table.clone();
+    update.apply(&mut next, 2)?;
+    *table = next;
+    Ok(())
+}
+
+fn seen_from(region: &str, table: &Table) -> Value {
+    let (sizes, region) = (Sizes::default(), Region::new(region));
+    description(table, &table.features, "ACTIVE", &sizes, region, 1)
+}
+
+fn replica(verb: &str, region: &str) -> Value {
+    json!({"ReplicaUpdates": [{verb: {"RegionName": region}}]})
+}
+
+#[test]
+fn each_region_sees_the_other_replicas_and_its_own_key() {
+    let encryption = json!({"Enabled": true, "SSEType": "KMS", "KMSMasterKeyId": "alias/a"});
+    let mut table = new_table(&json!({ "SSESpecification": encryption })).unwrap();
+    let before = table.settings.clone();
+    let create = json!({"RegionName": "eu-west-1", "KMSMasterKeyId": "b",
+        "OnDemandThroughputOverride": {"MaxReadRequestUnits": 9}});
+    change(&mut table, json!({"ReplicaUpdates": [{"Create": create}]})).unwrap();
+    let (home, away) = (seen_from(HOME, &table), seen_from("eu-west-1", &table));
+    let expected = json!([{
+        "RegionName": "eu-west-1", "ReplicaStatus": "ACTIVE", "KMSMasterKeyId": "b",
+        "ReplicaArn": "arn:aws:dynamodb:eu-west-1:000000000000:table/people",
+        "OnDemandThroughputOverride": {"MaxReadRequestUnits": 9},
+    }]);
+    assert_eq!(home["Replicas"], expected);
+    assert_eq!(home["GlobalTableVersion"], "2019.11.21");
+    assert_eq!(home.get(replicas::STORED), None);
+    let view = &home["StreamSpecification"]["StreamViewType"];
+    assert_eq!(view, "NEW_AND_OLD_IMAGES");
+    let key = "arn:aws:kms:us-east-1:000000000000:alias/a";
+    let expected = json!({"Status": "ENABLED", "SSEType": "KMS", "KMSMasterKeyArn": key});
+    assert_eq!(home["SSEDescription"], expected);
+    assert_eq!(away["Replicas"][0]["RegionName"], HOME);
+    let key = "arn:aws:kms:eu-west-1:000000000000:key/b";
+    assert_eq!(away["SSEDescription"]["KMSMasterKeyArn"], key);
+
+    let request = json!({"SourceTableName": "people", "TargetTableName": "copy", "UseLatestRestorableTime": true});
+    let restored = parse(
+        |it| Restore::to_point_in_time(it)?.apply(&table, 1, Region::default()),
+        &request,
+    );
+    let restored = seen_from(HOME, &super::table(restored.unwrap().0));
+    assert_eq!(restored.get("Replicas"), None);
+    assert_eq!(restored["SSEDescription"], json!({"Status": "DISABLED"}));
+
+    change(&mut table, replica("Delete", "eu-west-1")).unwrap();
+    assert_eq!(table.settings, before);
+    change(&mut table, json!({"SSESpecification": {"Enabled": false}})).unwrap();
+    assert_eq!(table.settings, create_plain());
+}
+
+fn create_plain() -> TableSettings {
+    create(&minimal(&json!({}))).unwrap().settings
+}
+
+#[test]
+fn a_table_without_these_settings_has_the_same_record_in_all_roles() {
+    assert_eq!(new_table(&json!({})).unwrap().settings, create_plain());
+}
+
+#[test]
+fn strong_consistency_takes_three_regions_and_no_stream() {
+    let mut request = replica("Create", "us-east-2");
+    request["MultiRegionConsistency"] = "STRONG".into();
+    let error = new_table(&request).unwrap_err();
+    assert!(error.message.contains("replica count"), "{error}");
+    request["GlobalTableWitnessUpdates"] = json!([{"Create": {"RegionName": "us-west-2"}}]);
+    let described = seen_from(HOME, &new_table(&request).unwrap());
+    assert_eq!(described["MultiRegionConsistency"], "STRONG");
+    let witness = &described["GlobalTableWitnesses"][0];
+    assert_eq!(witness["RegionName"], "us-west-2");
+    assert_eq!(described.get("StreamSpecification"), None);
+}
+
+#[test]
+fn mistakes_are_refused() {
+    let mut table = new_table(&replica("Create", "eu-west-1")).unwrap();
+    let encryption = |it: Value| json!({ "SSESpecification": it });
+    let index = json!({"RegionName": "eu-west-1", "GlobalSecondaryIndexes": [{"IndexName": "no"}]});
+    for (request, expected) in [
+        (replica("Create", "eu-west-1"), "already existed"),
+        (replica("Create", HOME), "the local region"),
+        (replica("Create", "a:b"), "not the name of a region"),
+        (replica("Delete", "eu-west-2"), "replicas: [eu-west-2]"),
+        (replica("Update", "eu-west-2"), "were not part"),
+        (replica("Move", "eu-west-1"), "needs an action"),
+        (json!({"ReplicaUpdates": []}), "at 'replicaUpdates'"),
+        (json!({"ReplicaUpdates": [{"Create": {}}]}), "regionName"),
+        (json!({"ReplicaUpdates": [{"Update": index}]}), "no global"),
+        (json!({"MultiRegionConsistency": "STRONG"}), "Create action"),
+        (json!({"ResourcePolicy": "{}"}), "does not support"),
+        (
+            json!({"StreamSpecification": {"StreamEnabled": false}}),
+            "Disabling Stream",
+        ),
+        (encryption(json!({"Enabled": false})), "by default"),
+        (encryption(json!({"SSEType": "AES256"})), "not supported"),
+        (encryption(json!({"KMSMasterKeyId": "k"})), "is required"),
+        (
+            encryption(json!({"Enabled": false, "SSEType": "KMS"})),
+            "if Enabled is false",
+        ),
+    ] {
+        let error = change(&mut table, request).unwrap_err();
+        assert_eq!(error.exception, Exception::Validation);
+        assert!(error.message.contains(expected), "{expected}: {error}");
+    }
+}
