@@ -21,6 +21,7 @@ use zookeeper::small_file;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timeouts;
+pub(crate) mod variables;
 
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const DEFAULT_MAX_CALLS: usize = 16;

@@ -71,6 +71,7 @@ impl Stack<'_> {
     /// The value of `env:NAME`. The process's own variables win.
     pub(crate) fn environment(&self, name: &str) -> Result<Option<String>> {
         if let Ok(value) = std::env::var(name) {
+            self.project.has_read_secret.set(true);
             return Ok(Some(value));
         }
         let found = self.dotenv.variables.get(name);
@@ -85,6 +86,7 @@ impl Stack<'_> {
         }
         let value = self.expand_dotenv(&variable.at, &variable.text)?;
         self.project.secrets.borrow_mut().add(name, &value);
+        self.project.has_read_secret.set(true);
         Ok(Some(value))
     }
 

@@ -10,7 +10,9 @@
 //! The crate runs no code and uses no network. It reads only the files and the environment
 //! variables that a template names, and the `.env` beside a `serverless.yml`.
 
+mod constructs;
 mod dotenv;
+mod environment;
 mod functions;
 mod names;
 mod nested;
@@ -45,6 +47,9 @@ pub const MAX_BYTES: usize = 4 << 20;
 
 /// The values that the user gives, by name.
 pub type Parameters = BTreeMap<String, String>;
+
+/// The environment variables of a function, by name.
+pub type Variables = BTreeMap<String, String>;
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -137,12 +142,23 @@ pub struct Trigger {
     pub table: String,
     /// The function's name at AWS, then its name in the template.
     pub function_names: Vec<String>,
+    /// Its names in a program of CDK.
+    pub construct_names: ConstructNames,
     /// The logical id by which SAM knows the function. `None` if its name is better for that.
     pub logical_id: Option<String>,
     /// How long the template lets the function run.
     pub timeout: Option<Duration>,
     /// The members of `CreateEventSourceMapping`, without the stream and the function.
     pub settings: Value,
+}
+
+/// The names that a function has from its construct in CDK.
+#[derive(Debug, Clone, Default)]
+pub struct ConstructNames {
+    /// Those that stand for this function.
+    pub own: Vec<String>,
+    /// Those that fit another function as well, and so stand for none.
+    pub shared: Vec<String>,
 }
 
 /// What some templates define together.
@@ -185,6 +201,18 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
     found.warnings = warnings.iter().map(|it| secrets.hide(it)).collect();
     found.secrets = secrets;
     Ok(found)
+}
+
+/// The variables of all functions, for each of their names. Leaves out the values that can't be
+/// resolved, and those from the environment, `.env`, `NoEcho` parameters or sensitive values.
+pub fn variables(
+    templates: &[Template],
+    parameters: &Parameters,
+) -> Result<BTreeMap<String, Variables>> {
+    let project = Project::new(parameters);
+    let found = project.variables(templates);
+    let secrets = project.secrets.take();
+    found.map_err(|Error { at, text }| secrets.hide_in(&at, &text))
 }
 
 /// The flag that gives a missing value, for a message.

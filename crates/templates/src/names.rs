@@ -28,6 +28,8 @@ pub(crate) enum Naming {
     Deployed,
     /// Those of release 0.2.0: no `.env`, and the provider's defaults hide a fallback.
     Earlier,
+    /// As usual, but a stream, a queue or the like gets no made-up ARN.
+    Exact,
 }
 
 /// What a trigger needs to know of a function.
@@ -62,9 +64,10 @@ impl Project<'_> {
             }
         }
         // A mapping may spell a function's name out.
-        for (stack, function) in functions {
-            let _ = stack.function_name(function);
-        }
+        let named = functions.into_iter().filter_map(|(stack, function)| {
+            Some((stack, function, stack.function_name(function).ok()?))
+        });
+        self.name_constructs(&named.collect::<Vec<_>>());
     }
 
     fn separate(&self, is_wanted: fn(&Resource) -> bool) {

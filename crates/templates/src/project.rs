@@ -9,7 +9,10 @@ use crate::names::{Function, Naming};
 use crate::node::Node;
 use crate::outputs::Exports;
 use crate::stack::Stack;
-use crate::{Application, Error, Origin, Parameters, Result, Secrets, Template, quoted, terraform};
+use crate::{
+    Application, ConstructNames, Error, Origin, Parameters, Result, Secrets, Template, quoted,
+    terraform,
+};
 
 /// How many values may wait for each other.
 const MAX_DEPTH: usize = 80;
@@ -27,6 +30,10 @@ pub(crate) struct Project<'a> {
     pub(crate) functions: RefCell<BTreeMap<String, Function>>,
     /// How many functions have each logical id.
     pub(crate) function_ids: RefCell<BTreeMap<String, usize>>,
+    /// The names from CDK's constructs, by the functions' names at AWS.
+    pub(crate) constructs: RefCell<BTreeMap<String, ConstructNames>>,
+    /// Set when a value comes from the environment, `.env` or a `NoEcho` parameter.
+    pub(crate) has_read_secret: Cell<bool>,
     pub(crate) naming: Cell<Naming>,
     pub(crate) secrets: RefCell<Secrets>,
     pub(crate) warnings: RefCell<Vec<String>>,
@@ -46,14 +53,18 @@ impl<'a> Project<'a> {
         }
     }
 
-    pub(crate) fn read(&'a self, templates: &[Template]) -> Result<Application> {
-        let (plans, others): (Vec<_>, Vec<_>) = templates
-            .iter()
-            .partition(|it| it.origin == Origin::Terraform);
-        let stacks = self.load(&others)?;
+    /// Loads the templates that are no plans, and decides their names.
+    pub(crate) fn open(&'a self, templates: &[Template]) -> Result<&'a [Stack<'a>]> {
+        let others = templates.iter().filter(|it| it.origin != Origin::Terraform);
+        let stacks = self.load(&others.collect::<Vec<_>>())?;
         let stacks = self.stacks.get_or_init(|| stacks);
         self.list_exports(None);
         self.settle_names();
+        Ok(stacks)
+    }
+
+    pub(crate) fn read(&'a self, templates: &[Template]) -> Result<Application> {
+        let stacks = self.open(templates)?;
         let mut found = Application::default();
         for stack in stacks {
             stack.warn_of_omissions();
@@ -64,7 +75,7 @@ impl<'a> Project<'a> {
             // Values that are optional ignore errors, but an exhausted budget must be noticed.
             stack.spend(&stack.root, 0)?;
         }
-        for plan in plans {
+        for plan in templates.iter().filter(|it| it.origin == Origin::Terraform) {
             terraform::read(self, plan, &mut found)?;
         }
         self.warn_of_shared_names(&found);

@@ -78,6 +78,9 @@ impl Stack<'_> {
     fn parameter(&self, at: &Node, name: &str, declaration: &Node) -> Result<Node> {
         let kind = declaration.get("Type");
         let kind = kind.as_str().unwrap_or_default();
+        if declaration.get("NoEcho").as_str().and_then(boolean) == Some(true) {
+            self.project.has_read_secret.set(true);
+        }
         // Its default, or what a parent gives, is not the value, but says where that is stored.
         let mut value = if kind.starts_with("AWS::SSM::Parameter::Value") {
             self.required(at, name, "is stored at AWS")?
@@ -109,11 +112,13 @@ impl Stack<'_> {
     /// The attribute is empty for `Ref`.
     fn attribute(&self, at: &Node, resource: &Resource, attribute: &str) -> Result<Option<String>> {
         let (kind, properties) = (resource.kind.as_str(), resource.properties());
+        let is_exact = self.project.naming.get() == Naming::Exact;
         if resource.is_table() {
             let name = self.name(resource)?;
             return Ok(match attribute {
                 "" => Some(name),
                 "Arn" => Some(arn("dynamodb", &format!("table/{name}"))),
+                "StreamArn" if is_exact => None,
                 "StreamArn" if self.member(&properties, "StreamSpecification")?.is_null() => {
                     let id = quoted(&resource.key);
                     return Err(
@@ -154,6 +159,7 @@ impl Stack<'_> {
                 let (function, alias) = (bare_function(&function), alias.as_deref().unwrap_or("1"));
                 Some(arn("lambda", &format!("function:{function}:{alias}")))
             }
+            _ if is_exact => None,
             ("AWS::S3::Bucket", _, "Arn") => {
                 let name = self.member(&properties, "BucketName")?.present();
                 let name = name.map_or_else(|| Ok(resource.key.clone()), |it| self.final_text(&it));

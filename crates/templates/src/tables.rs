@@ -11,6 +11,9 @@ use crate::{Result, Table, quoted};
 
 const GLOBAL: &str = "GlobalSecondaryIndexes";
 const THROUGHPUT: &str = "ProvisionedThroughput";
+const ENCRYPTION: &str = "SSESpecification";
+/// The type with which CDK adds a region of `replicationRegions`.
+const CDK_REPLICA: &str = "Custom::DynamoDBReplica";
 
 /// The settings of a table or an index that must be resolved completely.
 const NEEDED: [&str; 18] = [
@@ -72,6 +75,9 @@ impl Stack<'_> {
             _ => self.settings(&properties, is_on_demand)?,
         };
         table["TableName"] = name.as_str().into();
+        if let Some(replicas) = self.replicas_of_cdk(&name) {
+            table["Replicas"] = replicas;
+        }
         Ok(Some(Table {
             at: resource.node.at.clone(),
             name,
@@ -99,6 +105,8 @@ impl Stack<'_> {
                         member.error(format!("{} is not supported among settings", quoted(name)))
                     );
                 }
+                // A key that only AWS knows must not hide the regions and switches beside it.
+                ENCRYPTION | "Replicas" => self.known_parts(name, member, 2),
                 // The import only warns that such a setting is on, so it needs no exact value.
                 _ => self.setting(name, member).unwrap_or(Value::Bool(true)),
             };
@@ -114,6 +122,44 @@ impl Stack<'_> {
             put(&mut settings, name, value);
         }
         Ok(settings.into())
+    }
+
+    /// A setting with `true` for each part that can't be resolved, down to this depth.
+    fn known_parts(&self, name: &str, node: &Node, depth: usize) -> Value {
+        if let Ok(whole) = self.setting(name, node) {
+            return whole;
+        }
+        let resolved = self.resolve(node).ok().filter(|_| depth > 0);
+        let part = |name: &str, it: &Node| self.known_parts(name, it, depth - 1);
+        match resolved.as_ref().map(|it| &*it.kind) {
+            Some(Kind::List(elements)) => {
+                let parts = elements.iter().map(|it| part("", it));
+                parts.filter(|it| !it.is_null()).collect()
+            }
+            Some(Kind::Map(members)) => {
+                let parts = members.iter();
+                parts
+                    .map(|(name, it)| (name.as_str(), part(name, it)))
+                    .collect()
+            }
+            _ => Value::Bool(true),
+        }
+    }
+
+    /// The regions that CDK's custom resources add to a table, and the stack's own.
+    fn replicas_of_cdk(&self, table: &str) -> Option<Value> {
+        let replicas = self.resources.values().filter(|it| it.kind == CDK_REPLICA);
+        let regions = replicas.filter_map(|replica| {
+            let text = |name| self.text(&replica.properties().get(name)).ok();
+            let is_ours = text("TableName")? == table && self.exists(&replica.node) == Ok(true);
+            text("Region").filter(|_| is_ours)
+        });
+        let mut regions: BTreeSet<_> = regions.collect();
+        if regions.is_empty() {
+            return None;
+        }
+        regions.extend(self.region().ok());
+        Some(regions.iter().map(|it| json!({ "Region": it })).collect())
     }
 
     fn copy_members(&self, node: &Node) -> Result<Members> {
@@ -166,6 +212,14 @@ impl Stack<'_> {
         let replica = replica.or(replicas.first()).unwrap_or(&none);
         let mut table = self.merge(&properties, replica)?;
         table.remove("Region");
+        // The table has the switch, and the replica has the key.
+        let parts = [&properties, replica].map(|it| self.copy_members(&it.get(ENCRYPTION)));
+        if let [Ok(mut encryption), Ok(regional)] = parts
+            && !regional.is_empty()
+        {
+            encryption.extend(regional);
+            table.insert(ENCRYPTION.to_owned(), replica.with(Kind::Map(encryption)));
+        }
         if replicas.len() < 2 {
             table.remove("Replicas");
         }

@@ -5,15 +5,17 @@
 
 mod references;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
 use self::references::{Instance, Plan};
+use crate::environment::Environment;
 use crate::names::bare_function;
 use crate::project::Project;
 use crate::stack::put;
-use crate::{Application, Place, Table, Template, Trigger, quoted};
+use crate::{Application, ConstructNames, Place, Table, Template, Trigger, quoted};
 
 const TABLE: &str = "aws_dynamodb_table";
 const FUNCTION: &str = "aws_lambda_function";
@@ -60,13 +62,7 @@ pub(crate) fn read(
     found: &mut Application,
 ) -> crate::Result<()> {
     let at = &template.at;
-    let root: Value = serde_json::from_str(&template.text)
-        .map_err(|error| at.error(format!("the plan is no valid JSON: {error}")))?;
-    let version = root["format_version"].as_str().unwrap_or_default();
-    if !matches!(version.split('.').next(), Some("0" | "1")) {
-        let version = quoted(version);
-        return Err(at.error(format!("Terraform's format {version} is not supported")));
-    }
+    let root = parse(template)?;
     let plan = Plan::new(&root);
     let reader = Reader { project, plan, at };
     for instance in &reader.plan.instances {
@@ -88,6 +84,57 @@ pub(crate) fn read(
         }
     }
     Ok(())
+}
+
+fn parse(template: &Template) -> crate::Result<Value> {
+    let at = &template.at;
+    let root: Value = serde_json::from_str(&template.text)
+        .map_err(|error| at.error(format!("the plan is no valid JSON: {error}")))?;
+    let version = root["format_version"].as_str().unwrap_or_default();
+    if !matches!(version.split('.').next(), Some("0" | "1")) {
+        let version = quoted(version);
+        return Err(at.error(format!("Terraform's format {version} is not supported")));
+    }
+    Ok(root)
+}
+
+/// The plan's functions. A sensitive value is left out, unless it is a table's name.
+pub(crate) fn environments(
+    project: &Project<'_>,
+    template: &Template,
+) -> crate::Result<Vec<Environment>> {
+    let root = parse(template)?;
+    let (plan, at) = (Plan::new(&root), &template.at);
+    let reader = Reader { project, plan, at };
+    let all = |kind| {
+        reader
+            .plan
+            .instances
+            .iter()
+            .filter(move |it| it.kind == kind)
+    };
+    let tables: BTreeSet<_> = all(TABLE).map(|it| reader.table_name(it)).collect();
+    let environment = |function: &Instance<'_>| {
+        let mut names = Vec::from_iter(reader.known(function, "function_name"));
+        // Modules name each of their functions `this`.
+        if names.is_empty() || function.address == format!("{FUNCTION}.{}", function.name) {
+            names.push(function.name.to_owned());
+        }
+        let block = &function.sensitive["environment"];
+        let marks = &block[0]["variables"];
+        let written = function.values["environment"][0]["variables"].as_object();
+        let variables = written.into_iter().flatten().filter_map(|(name, value)| {
+            let is_sensitive =
+                [block, &block[0], marks, &marks[name]].contains(&&Value::Bool(true));
+            let value = value
+                .as_str()
+                .filter(|it| !is_sensitive || tables.contains(*it))?;
+            Some((name.clone(), value.to_owned()))
+        });
+        let variables = variables.collect();
+        Environment { names, variables }
+    };
+    Ok(all(FUNCTION).map(environment).collect())
 }
 
 impl Reader<'_, '_> {
@@ -204,16 +251,9 @@ impl Reader<'_, '_> {
                 json!({ "PointInTimeRecoveryEnabled": true }),
             );
         }
-        if values["server_side_encryption"][0]["enabled"] == true {
-            set("SSESpecification", json!({ "SSEEnabled": true }));
+        for (name, value) in encryption_and_replicas(values) {
+            set(name, value);
         }
-        set(
-            "Replicas",
-            each(
-                &values["replica"],
-                |it| json!({ "Region": it["region_name"] }),
-            ),
-        );
         let tags = values["tags_all"]
             .as_object()
             .or(values["tags"].as_object());
@@ -263,6 +303,7 @@ impl Reader<'_, '_> {
             at: self.at.clone(),
             table,
             function_names,
+            construct_names: ConstructNames::default(),
             logical_id: None,
             timeout: seconds.map(Duration::from_secs),
             settings: self.settings(mapping)?,
@@ -335,6 +376,42 @@ fn elements(list: &Value) -> impl Iterator<Item = &Value> {
 fn each(list: &Value, translate: impl Fn(&Value) -> Value) -> Value {
     let translated: Vec<_> = elements(list).map(translate).collect();
     (!translated.is_empty()).then_some(translated).into()
+}
+
+/// The properties that a global table has for these. The missing ones are null.
+fn encryption_and_replicas(values: &Value) -> [(&'static str, Value); 4] {
+    let encryption = &values["server_side_encryption"][0];
+    let keyed = |mut members: Value, block: &Value| {
+        if let Some(key) = text(&block["kms_key_arn"]) {
+            members["KMSMasterKeyId"] = key.into();
+        }
+        members
+    };
+    let region = |it: &Value| keyed(json!({ "Region": it["region_name"] }), it);
+    let mut replicas = each(&values["replica"], region);
+    if let (Some(replicas), Some(own)) = (replicas.as_array_mut(), text(&values["region"])) {
+        replicas.push(keyed(json!({ "Region": own }), encryption));
+    }
+    let is_encrypted = encryption["enabled"] == true;
+    let is_strong = elements(&values["replica"]).any(|it| it["consistency_mode"] == "STRONG");
+    let witness = text(&values["global_table_witness"][0]["region_name"]);
+    [
+        (
+            "SSESpecification",
+            is_encrypted
+                .then(|| keyed(json!({ "SSEEnabled": true }), encryption))
+                .into(),
+        ),
+        ("Replicas", replicas),
+        (
+            "MultiRegionConsistency",
+            is_strong.then_some("STRONG").into(),
+        ),
+        (
+            "GlobalTableWitnesses",
+            witness.map(|it| json!([{ "Region": it }])).into(),
+        ),
+    ]
 }
 
 fn index(values: &Value, hash_key: &Value, is_on_demand: bool) -> Value {

@@ -1,5 +1,6 @@
 //! Templates, and the tables, triggers and errors that they give.
 
+mod functions;
 mod projects;
 
 use std::fmt::Write as _;
@@ -245,6 +246,29 @@ Resources:
     ] {
         assert!(outcome(&text.replace(old, new)).contains(expected), "{new}");
     }
+}
+
+#[test]
+fn replicas_and_encryption_survive_keys_that_only_aws_knows() {
+    let text = "Resources:
+  Key: {Type: AWS::KMS::Key}
+  New:
+    Type: AWS::DynamoDB::GlobalTable
+    Properties:
+      SSESpecification: {SSEEnabled: true}
+      Replicas:
+        - {Region: eu-west-1, SSESpecification: {KMSMasterKeyId: !GetAtt Key.Arn}}
+        - {Region: !Ref AWS::Region, SSESpecification: {KMSMasterKeyId: own}}
+  Old: {Type: AWS::DynamoDB::Table}
+  Replica: {Type: Custom::DynamoDBReplica, Properties: {TableName: !Ref Old, Region: eu-west-1}}
+";
+    let tables = load(text).unwrap().tables;
+    let (new, old) = (&tables[0].properties, &tables[1].properties);
+    let encryption = json!({"SSEEnabled": true, "KMSMasterKeyId": "own"});
+    assert_eq!(new["SSESpecification"], encryption);
+    assert_eq!(new["Replicas"][0]["Region"], "eu-west-1");
+    let regions = json!([{"Region": "eu-west-1"}, {"Region": "us-east-1"}]);
+    assert_eq!(old["Replicas"], regions);
 }
 
 fn triggers(found: &Application) -> Value {

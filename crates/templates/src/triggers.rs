@@ -149,6 +149,7 @@ impl Stack<'_> {
             at: at.at.clone(),
             table,
             function_names,
+            construct_names: self.project.construct_names(name),
             timeout: known.as_ref().and_then(|it| it.timeout),
             logical_id: known.filter(|it| it.has_logical_id).map(|it| it.key),
             settings,

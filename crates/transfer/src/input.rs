@@ -1,5 +1,6 @@
 //! Reads files one after the other, and passes their content to a sink.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use items::Kind;
-use templates::Parameters;
+use templates::{Parameters, Template, Variables};
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem};
@@ -85,6 +86,14 @@ pub struct Input {
     bytes_read: Arc<AtomicU64>,
 }
 
+fn in_template(error: &templates::Error) -> Error {
+    Error {
+        message: error.to_string(),
+        restart: None,
+        is_in_template: true,
+    }
+}
+
 impl Input {
     /// Lists the files in these files and folders. No path, or `-`, means standard input.
     pub fn find(paths: &[PathBuf]) -> Result<Self, Error> {
@@ -141,7 +150,9 @@ impl Input {
         };
         let names = self.sources.iter().filter_map(|it| it.name.clone());
         to.selection.announce(names);
-        for source in self.read_templates(options, &mut to)? {
+        let (templates, others) = self.find_templates(options)?;
+        to.templates(&templates, 0).map_err(|it| in_template(&it))?;
+        for source in others {
             self.read_source(source, options, &mut to)?;
         }
         if to.has_next_page {
@@ -153,12 +164,14 @@ impl Input {
         Ok(())
     }
 
-    /// Reads the files that are templates. Returns the other sources.
-    fn read_templates(
-        &self,
-        options: &Options,
-        to: &mut Receiver<'_>,
-    ) -> Result<Vec<&Source>, Error> {
+    /// The variables that the templates give their functions, for each name of a function.
+    pub fn variables(&self, options: &Options) -> Result<BTreeMap<String, Variables>, Error> {
+        let (templates, _) = self.find_templates(options)?;
+        templates::variables(&templates, &options.parameters).map_err(|it| in_template(&it))
+    }
+
+    /// Reads the files that are templates. Returns the other sources too.
+    fn find_templates(&self, options: &Options) -> Result<(Vec<Template>, Vec<&Source>), Error> {
         let (mut templates, mut others) = (Vec::new(), Vec::new());
         for source in &self.sources {
             if let (Format::Json, None, [(path, _)]) =
@@ -171,12 +184,7 @@ impl Input {
                 others.push(source);
             }
         }
-        to.templates(&templates, 0).map_err(|error| Error {
-            message: error.to_string(),
-            restart: None,
-            is_in_template: true,
-        })?;
-        Ok(others)
+        Ok((templates, others))
     }
 
     fn read_source(

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
-use templates::{MAX_BYTES, Origin, Secrets, Template};
+use templates::{ConstructNames, MAX_BYTES, Origin, Secrets, Template};
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem};
@@ -35,6 +35,8 @@ pub struct Trigger {
     pub table: String,
     /// The names under which the function may have an address, the best one first.
     pub function_names: Vec<String>,
+    /// Its names in a program of CDK. An endpoint does not know them.
+    pub construct_names: ConstructNames,
     /// The logical id by which SAM knows the function. `None` if its name is better for that.
     pub logical_id: Option<String>,
     /// How long the template lets the function run.
@@ -222,6 +224,7 @@ impl Receiver<'_> {
                 application.triggers.push(Trigger {
                     table,
                     function_names: trigger.function_names,
+                    construct_names: trigger.construct_names,
                     logical_id: trigger.logical_id,
                     timeout: trigger.timeout,
                     settings: trigger.settings,

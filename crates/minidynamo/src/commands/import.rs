@@ -6,6 +6,7 @@
 mod batches;
 mod large;
 mod left_out;
+mod local_only;
 mod mappings;
 mod pipeline;
 mod seed;

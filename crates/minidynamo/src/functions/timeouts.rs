@@ -14,6 +14,15 @@ pub(crate) type Timeouts = BTreeMap<String, Duration>;
 
 /// Leaves all errors and warnings to the import of the seed.
 pub(crate) fn of_seed(paths: &[PathBuf], parameters: &[String]) -> Timeouts {
+    let mut found = Found::default();
+    if let Some((input, options)) = seed_input(paths, parameters) {
+        drop(input.read(&options, &mut found));
+    }
+    found.0
+}
+
+/// The files of a seed that can be read beside its import. `None` if there are none.
+pub(super) fn seed_input(paths: &[PathBuf], parameters: &[String]) -> Option<(Input, Options)> {
     // A pipe can be read only once.
     let paths = paths.iter().filter(|it| it.is_file() || it.is_dir());
     let paths: Vec<_> = paths.filter(|it| it.as_os_str() != "-").cloned().collect();
@@ -23,11 +32,10 @@ pub(crate) fn of_seed(paths: &[PathBuf], parameters: &[String]) -> Timeouts {
         parameters: pairs.map(|it| (it.0.to_owned(), it.1.to_owned())).collect(),
         ..Options::default()
     };
-    let mut found = Found::default();
-    if !paths.is_empty() {
-        drop(Input::find(&paths).and_then(|input| input.read(&options, &mut found)));
+    if paths.is_empty() {
+        return None;
     }
-    found.0
+    Some((Input::find(&paths).ok()?, options))
 }
 
 /// Templates come first, so it ends the reading at anything else.
@@ -37,7 +45,10 @@ struct Found(Timeouts);
 impl Sink for Found {
     fn application(&mut self, application: Application) -> Result<(), String> {
         for trigger in application.triggers {
-            let ids = trigger.function_names.iter();
+            let ids = trigger
+                .function_names
+                .iter()
+                .chain(&trigger.construct_names.own);
             for name in ids.filter_map(|it| triggers::function_name(it)) {
                 let longest = self.0.entry(name).or_default();
                 *longest = trigger.timeout.unwrap_or_default().max(*longest);

@@ -130,6 +130,55 @@ async fn on_disk_it_is_small_and_a_confirmed_write_survives_a_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_seed_of_cdk_keeps_its_replicas_its_encryption_and_the_names_of_its_constructs() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let (folder, port) = (directory.path().join("project"), free_port());
+    let flags =
+        format!("-port {port} -inMemory --seed t.yaml --function Ship=http://127.0.0.1:{port}");
+    let mut local = local(&directory, &folder, &flags);
+    let template = "Resources:
+  Orders:
+    Type: AWS::DynamoDB::GlobalTable
+    Properties:
+      AttributeDefinitions: [{AttributeName: id, AttributeType: S}]
+      KeySchema: [{AttributeName: id, KeyType: HASH}]
+      BillingMode: PAY_PER_REQUEST
+      StreamSpecification: {StreamViewType: NEW_AND_OLD_IMAGES}
+      SSESpecification: {SSEEnabled: true}
+      Replicas: [{Region: eu-west-1}, {Region: eu-west-2}]
+  ShipC2EE6D16: {Type: AWS::Lambda::Function, Metadata: {'aws:cdk:path': Shop/Ship/Resource}}
+  Mapping:
+    Type: AWS::Lambda::EventSourceMapping
+    Properties:
+      FunctionName: !Ref ShipC2EE6D16
+      EventSourceArn: !GetAtt Orders.StreamArn
+      StartingPosition: LATEST
+";
+    fs::write(folder.join("t.yaml"), template).unwrap();
+    local.spawn();
+    let http = Http(format!("127.0.0.1:{port}"));
+    eventually("it is ready", WITHIN, || async {
+        let answer = http_get(&http.0, "/health/ready").await;
+        let answer = answer.map_err(|it| it.to_string())?;
+        let is_ready = answer.starts_with("HTTP/1.1 200");
+        if is_ready { Ok(()) } else { Err(answer) }
+    })
+    .await;
+    let delete = json!([{"Delete": {"RegionName": "eu-west-2"}}]);
+    let request = json!({"TableName": "Orders", "ReplicaUpdates": delete});
+    let answer = http.call("UpdateTable", request, "").await;
+    let table = &answer["TableDescription"];
+    assert_eq!(table["SSEDescription"]["Status"], "ENABLED", "{answer}");
+    assert_eq!(table["Replicas"][0]["RegionName"], "eu-west-1");
+    assert_eq!(table["Replicas"][1], Value::Null);
+    let triggers = http_get(&http.0, "/2015-03-31/event-source-mappings")
+        .await
+        .unwrap();
+    assert!(triggers.contains(":function:Ship\""), "{triggers}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_mistake_gets_one_line_of_advice_and_changes_nothing() {
     let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();

@@ -24,6 +24,8 @@ pub(super) struct Instance<'a> {
     pub(super) kind: &'a str,
     pub(super) name: &'a str,
     pub(super) values: &'a Value,
+    /// The same tree, with `true` for each sensitive part.
+    pub(super) sensitive: &'a Value,
     /// The calls of modules, the outermost first.
     module: Vec<Part<'a>>,
     key: Option<&'a str>,
@@ -77,6 +79,7 @@ impl<'a> Plan<'a> {
                     kind,
                     name,
                     values: &resource["values"],
+                    sensitive: &resource["sensitive_values"],
                     module,
                     key: *key,
                 });

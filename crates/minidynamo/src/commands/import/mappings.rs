@@ -1,5 +1,7 @@
 //! Creates the triggers of templates.
 
+use std::collections::BTreeSet;
+
 use client::{Client, Reason};
 use serde_json::{Value, json};
 use transfer::Trigger;
@@ -62,7 +64,8 @@ fn candidates(trigger: &Trigger) -> Vec<Candidate<'_>> {
     let others = ids
         .clone()
         .filter(|id| trigger.logical_id.as_ref() != Some(*id));
-    let has_choice = trigger.function_names.len() > 1;
+    let ids = ids.chain(&trigger.construct_names.own);
+    let has_choice = ids.clone().count() > 1;
     let own = ids.filter(|_| has_choice).map(|id| (id, true));
     let any = trigger
         .logical_id
@@ -106,8 +109,8 @@ pub(super) async fn create(
         return Ok(None);
     };
     let candidates = candidates(trigger);
-    // Each name is once among these.
-    for Candidate { name, .. } in candidates.iter().filter(|it| !it.needs_own_url) {
+    let names: BTreeSet<_> = candidates.iter().map(|it| &it.name).collect();
+    for name in names {
         let query = json!({ "EventSourceArn": stream, "FunctionName": name });
         let listed = execute(client, "ListEventSourceMappings", &query).await?;
         if let Some(existing) = listed["EventSourceMappings"].get(0) {
@@ -162,8 +165,15 @@ pub(super) async fn create(
     let mut ids = trigger.function_names.iter();
     let id = ids.rfind(|it| function_name(it).is_some());
     let name = id.map_or("NAME", String::as_str);
+    let shared = trigger
+        .construct_names
+        .shared
+        .iter()
+        .min_by_key(|it| it.len());
+    let shared = shared.map(|it| format!(". The name {it} fits several constructs"));
+    let shared = shared.unwrap_or_default();
     warn(&format!(
-        "is left out, because the function has no address: start the server with --function {name}=URL"
+        "is left out, because the function has no address: start the server with --function {name}=URL{shared}"
     ));
     Ok(None)
 }

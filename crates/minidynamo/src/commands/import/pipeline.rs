@@ -9,7 +9,7 @@ use serde_json::Value;
 use transfer::{Application, Definition, Input, Options, Place, Schema, Secrets, Trigger};
 
 use super::batches::{self, Batch, Event};
-use super::{left_out, mappings, tables, write};
+use super::{left_out, local_only, mappings, tables, write};
 use crate::failure::Failure;
 
 /// How many requests run at the same time.
@@ -241,7 +241,9 @@ impl<'a> Import<'a> {
         skip: u64,
     ) -> Result<(), Failure> {
         let client = self.client;
-        let described = match tables::describe(client, &name).await {
+        let found = tables::describe(client, &name).await;
+        let is_missing = found.is_err();
+        let described = match found {
             Ok(described) => {
                 let lacking = tables::lacking(client, &described, &definition).await?;
                 if !lacking.is_empty() {
@@ -272,7 +274,23 @@ impl<'a> Import<'a> {
                 described
             }
         };
-        let left_out = left_out::settings(&definition.table).join(", ");
+        let mut left_out = left_out::settings(&definition.table);
+        left_out.retain(|it| is_missing || !local_only::has(&described, it));
+        if is_missing
+            && left_out.iter().any(|it| local_only::is_setting(it))
+            && local_only::is_taken(client, &name).await
+        {
+            left_out.retain(|it| !local_only::is_setting(it));
+            if self.created.contains(&name)
+                && let Err(failure) = local_only::apply(client, &name, &definition.table).await
+            {
+                let reason = failure.message;
+                self.warnings.push(format!(
+                    "{at}: table {name} lacks its encryption or its replicas: {reason}"
+                ));
+            }
+        }
+        let left_out = left_out.join(", ");
         if !left_out.is_empty() {
             self.warnings.push(format!(
                 "{at}: these settings of table {name} are left out: {}",

@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(100);
 const CREATION: Duration = Duration::from_mins(1);
 
 /// The elements of a list that may be absent.
-fn elements(list: &Value) -> impl Iterator<Item = &Value> + Clone {
+pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> + Clone {
     list.as_array().into_iter().flatten()
 }
 
