@@ -32,6 +32,6 @@ async fn each_control_and_each_effect_works_through_an_sdk_and_is_guarded() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rough_server_fails_programs_with_the_usual_bugs_and_passes_correct_ones() {
     let seeds = Scale::from_environment().count(2, 20);
-    let seeds = format!("--example-seeds={seeds}");
+    let seeds = format!("--seeds={seeds}");
     check(&["test_rough.py", "test_examples.py", &seeds]).await;
 }

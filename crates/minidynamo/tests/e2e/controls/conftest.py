@@ -12,7 +12,7 @@ from servers import HERE, NODE_MODULES, Function, Server  # noqa: E402
 
 def pytest_addoption(parser):
     parser.addoption("--binary", help="the path of minidynamo")
-    parser.addoption("--example-seeds", type=int, default=2, help="how many seeds of --rough the examples get")
+    parser.addoption("--seeds", type=int, default=2, help="how many seeds of --rough the programs get")
 
 
 def pytest_configure():

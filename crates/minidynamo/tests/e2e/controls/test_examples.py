@@ -14,7 +14,7 @@ PYTEST = [sys.executable, "-m", "pytest", "-q", "--tb=no", "-p", "no:cacheprovid
 
 def pytest_generate_tests(metafunc):
     if "rough_seed" in metafunc.fixturenames:
-        metafunc.parametrize("rough_seed", range(1, metafunc.config.getoption("example_seeds") + 1))
+        metafunc.parametrize("rough_seed", range(1, metafunc.config.getoption("seeds") + 1))
 
 
 def variables(server):

@@ -85,10 +85,9 @@ def test_the_last_parts_of_a_batch_come_back(server):
 def test_a_batch_never_comes_back_whole(server):
     items = [order(number, "bob") for number in range(2)]
     server.fault("unprocessed", count=25, times=0)
-    try:
-        assert server.db.batch_write_item(RequestItems=puts(items))["UnprocessedItems"] == puts(items[1:])
-    except server.db.exceptions.ProvisionedThroughputExceededException:
-        assert server.db.query(**orders_of("bob"))["Items"] == []
+    assert server.db.batch_write_item(RequestItems=puts(items))["UnprocessedItems"] == puts(items[1:])
+    assert error_of(server.db.batch_write_item, RequestItems=puts(items[1:])) == THROTTLED
+    assert server.db.query(**orders_of("bob"))["Items"] == items[:1]
 
 
 def test_a_short_page_ends_after_so_many_evaluated_items(server):

@@ -1,5 +1,6 @@
 """Who may use the controls, and which servers have them."""
 
+import json
 import socket
 import time
 
@@ -13,21 +14,21 @@ JSON = {"Content-Type": "application/json"}
 
 
 @pytest.mark.parametrize(
-    ("headers", "statuses"),
+    ("headers", "status"),
     [
-        ({**JSON, "Origin": "https://shop.example"}, [403]),
-        ({**JSON, "Origin": "http://localhost.shop.example"}, [403]),
-        ({**JSON, "Origin": "null"}, [403]),
-        ({**JSON, "Host": "shop.example"}, [403]),
-        ({"Content-Type": "text/plain"}, [400, 415]),
-        ({}, [400, 415]),
+        ({**JSON, "Origin": "https://shop.example"}, 403),
+        ({**JSON, "Origin": "http://localhost.shop.example"}, 403),
+        ({**JSON, "Origin": "null"}, 403),
+        ({**JSON, "Host": "shop.example"}, 403),
+        ({"Content-Type": "text/plain"}, 400),
+        ({}, 400),
     ],
 )
-def test_a_web_page_of_another_machine_is_refused_whatever_cors_says(server, headers, statuses):
+def test_a_web_page_of_another_machine_is_refused_whatever_cors_says(server, headers, status):
     server.db.update_item(**add_visit())
     for control in ["calls", "reset"]:
-        status, _, answer = server.send(f"/_minidynamo/{control}", "{}", headers)
-        assert status in statuses and "message" in answer.lower() and "UpdateItem" not in answer
+        actual, _, answer = server.send(f"/_minidynamo/{control}", "{}", headers)
+        assert (actual, list(json.loads(answer))) == (status, ["message"])
     assert server.visits() == 1
 
 
@@ -37,7 +38,7 @@ def test_a_web_page_of_this_machine_is_served(server):
 
 def test_only_post_has_an_effect(server):
     server.db.update_item(**add_visit())
-    assert 400 <= server.send("/_minidynamo/reset", None, JSON, method="GET")[0] < 500
+    assert server.send("/_minidynamo/reset", None, JSON, method="GET")[0] == 405
     assert server.visits() == 1
 
 
@@ -62,8 +63,7 @@ def test_a_mistake_is_named_and_changes_nothing(server, control, body, named):
 
 def test_an_empty_body_is_an_empty_object_and_an_unknown_control_is_refused(server):
     assert server.ask("faults", "") == (200, {"faults": []})
-    status, answer = server.ask("restart")
-    assert status in (400, 404) and "reset" in answer["message"]
+    assert "reset" in server.refusal(404, "restart")
 
 
 def test_with_access_keys_only_an_operator_has_the_controls(start, tmp_path):
@@ -79,10 +79,10 @@ def test_with_access_keys_only_an_operator_has_the_controls(start, tmp_path):
         return server.ask("reset", body, dict(request.headers))[0]
 
     assert status("operator", "operator" * 8) == 200
-    assert server.ask("reset")[0] in (400, 403)
-    assert status("dummy", "dummy" * 8) in (400, 403)
-    assert status("operator", "a wrong secret") in (400, 403)
-    assert status("operator", "operator" * 8, body="{ }") in (400, 403)
+    assert server.ask("reset")[0] == 403
+    assert status("dummy", "dummy" * 8) == 403
+    assert status("operator", "a wrong secret") == 403
+    assert status("operator", "operator" * 8, body="{ }") == 403
     assert status("operator", "operator" * 8, Origin="https://shop.example") == 403
 
 
@@ -113,9 +113,8 @@ def test_data_on_disk_is_reset_only_with_the_flag(start, tmp_path):
     with start("local", f"--dbPath={tmp_path}") as server:
         server.db.create_table(**table("users"))
         server.db.update_item(**add_visit())
-        for control, request in [("reset", {}), ("expire", {"at": int(time.time()) + 3600})]:
-            status, answer = server.ask(control, request)
-            assert 400 <= status < 500 and "--controls" in answer["message"]
+        assert "--controls" in server.refusal(403, "reset")
+        assert "--controls" in server.refusal(403, "expire", at=int(time.time()) + 3600)
         assert server.control("expire") == {"expired": 0}
     server = start("local", f"--dbPath={tmp_path}", "--controls")
     server.db.update_item(**add_visit())

@@ -7,8 +7,6 @@ import boto3
 import pytest
 from servers import HERE, Server, add_visit, numbers, order, orders_of, orders_with, puts, run, until
 
-SEEDS = range(1, 21)
-
 
 @pytest.fixture(scope="module")
 def shared_rough(binary, seed):
@@ -131,11 +129,13 @@ def use_the_loops_of_boto3(orders):
     assert [item for item in found if item["customer"] == "bob"] == items[:10]
 
 
-def test_the_paginators_and_batch_writers_of_both_sdks_are_right_with_20_seeds(start):
-    servers = [start("local", "-inMemory", f"--rough={it}", f"--seed={HERE / 'seed/template.yaml'}") for it in SEEDS]
+def test_the_paginators_and_batch_writers_of_both_sdks_are_right(start, pytestconfig):
+    seeds = range(1, max(5, pytestconfig.getoption("seeds")) + 1)
+    servers = [start("local", "-inMemory", f"--rough={it}", f"--seed={HERE / 'seed/template.yaml'}") for it in seeds]
     tables = [boto3.resource("dynamodb", endpoint_url=server.endpoint).Table("orders") for server in servers]
-    with ThreadPoolExecutor(len(SEEDS)) as pool:
+    with ThreadPoolExecutor(len(seeds)) as pool:
         list(pool.map(use_the_loops_of_boto3, tables))
-    choices = {tuple(call["count"] for call in server.calls() if call["index"] is None) for server in servers}
-    assert len(choices) > len(SEEDS) / 2
+    # The first calls come before the test waits for the index, so only the seed makes them differ.
+    choices = {str([(call["fault"], call["count"]) for call in server.calls()[:8]]) for server in servers}
+    assert len(choices) > len(seeds) / 2
     run("node", HERE / "loops.cjs", *[server.endpoint for server in servers])
