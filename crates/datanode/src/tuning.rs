@@ -1,5 +1,8 @@
+use std::sync::Arc;
+
 use model::{ShardId, limits};
 use raft::{Config, Membership, Promises, ReplicaId};
+use rpc::hooks::TestHooks;
 
 /// Times and sizes. They affect a node's timing and resource use, not its results.
 #[derive(Debug, Clone)]
@@ -73,6 +76,8 @@ pub struct Tuning {
     pub split_step_bytes: usize,
     /// Such a copy ends if no router has asked for it this long, in milliseconds.
     pub split_idle_millis: u64,
+    /// Lets tests delay indexes and expiry. The coordination store must be the embedded one.
+    pub hooks: Option<Arc<dyn TestHooks>>,
 }
 
 impl Default for Tuning {
@@ -106,6 +111,7 @@ impl Default for Tuning {
             expiry_bytes_per_second: 4 << 20,
             split_step_bytes: 256 << 10,
             split_idle_millis: 10 * 60_000,
+            hooks: None,
         }
     }
 }

@@ -78,6 +78,12 @@ struct Dispatcher {
 
 /// Runs until it is dropped.
 pub(crate) async fn run(links: Arc<Links>) -> Infallible {
+    if let Some(hooks) = &links.tuning.hooks {
+        // The hooks outlive the node, and must not keep its store open.
+        let weak = Arc::downgrade(&links);
+        let last_write = move |shard| Some(weak.upgrade()?.readers.get(shard)?.last_lsn().0);
+        hooks.add_node(links.node, Box::new(last_write));
+    }
     let mut tables = links.tables.clone();
     let mut dispatcher = Dispatcher {
         tables: Tables::default(),

@@ -24,6 +24,7 @@ mod answer;
 pub mod bench_support;
 mod connect;
 mod connection;
+pub mod hooks;
 pub mod local;
 pub mod multiplexer;
 mod operate;

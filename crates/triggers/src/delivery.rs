@@ -90,6 +90,11 @@ impl Delivery {
         self.rules.flushed_to = self.read_to;
     }
 
+    /// Makes the batches that wait for a retry due at once.
+    pub fn end_pauses(&mut self) {
+        self.lanes.iter_mut().for_each(Lane::end_pause);
+    }
+
     /// The shard has no further records.
     pub fn close(&mut self) {
         self.is_closed = true;

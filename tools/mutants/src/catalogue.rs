@@ -2041,6 +2041,20 @@ catalogue! {
         caught_by: Test("sync"),
     }
 
+    // The controls for tests.
+    ResetKeepsChangedItems "reset-keeps-changed-items" {
+        mistake: "A reset keeps each table whose record has not changed.",
+        violates: "nothing of the earlier state appears after a reset",
+        needs: "a write between two resets",
+        caught_by: Test("router"),
+    }
+    ResetKeepsTokens "reset-keeps-tokens" {
+        mistake: "A router remembers the tokens of transactions across a reset.",
+        violates: "nothing of the earlier state appears after a reset",
+        needs: "the same token before and after a reset",
+        caught_by: Test("router"),
+    }
+
     // The scheduler.
     FirstComeFirstServed "first-come-first-served" {
         mistake: "All requests wait in one queue.",

@@ -211,6 +211,9 @@ impl Replicas {
                 self.seed(shard, table).await?;
             }
         }
+        if self.hands.tuning.hooks.is_some() {
+            self.forget_removed(tables).await?;
+        }
         self.read_settings().await?;
         self.hands.quarantined.set(&plan.scope, self.kept_out(plan));
         // The replicas serve without this, and the regular comparison tries again.
@@ -218,6 +221,23 @@ impl Replicas {
             tracing::warn!(error, "can't record the settings of a table");
         }
         Ok(())
+    }
+
+    /// Drops the records of the destroyed replicas of removed tables, which would grow with each
+    /// reset of a test. They guard against an old backup of ZooKeeper, which `local` and `dev` lack.
+    async fn forget_removed(&mut self, tables: &TableMap) -> Result<(), String> {
+        let mut batch = Batch::new();
+        self.destroyed.retain(|&shard| {
+            let is_listed = tables.contains_key(&shard.table);
+            if !is_listed {
+                batch.delete(Key::Replica(shard).encode());
+            }
+            is_listed
+        });
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.blocking(move |store| Ok(store.write(batch)?)).await
     }
 
     /// The replicas in a plan's scope that are quarantined, not started, or reported as half made.

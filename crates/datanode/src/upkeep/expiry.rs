@@ -40,6 +40,8 @@ struct Searched {
     bytes: usize,
     /// The earliest expiry that it has seen, in seconds since the Unix epoch.
     earliest: Option<u64>,
+    /// The deletions that a test's hooks delay.
+    delayed: Vec<Upkeep>,
 }
 
 impl Searches {
@@ -51,15 +53,25 @@ impl Searches {
         attribute: String,
     ) -> Infallible {
         let tuning = &links.tuning;
+        let hooks = tuning.hooks.as_ref();
+        let Some(delay) = hooks.map_or(Some(Duration::ZERO), |it| it.expiry_delay()) else {
+            return std::future::pending().await;
+        };
         let mut news = links.readers.board().subscribe(reader.shard());
         loop {
             let (lsn, mut searched) = (reader.last_lsn(), Searched::default());
             if self
-                .search(&links, &reader, &attribute, &mut searched)
+                .search(&links, &reader, &attribute, delay, &mut searched)
                 .await
                 .is_none()
             {
                 searched.earliest = Some(0);
+            }
+            if !searched.delayed.is_empty() {
+                sleep(delay).await;
+            }
+            for expire in searched.delayed {
+                links.propose(reader.shard(), expire).await;
             }
             let ended = Instant::now();
             self.rest(searched.bytes, tuning.expiry_bytes_per_second)
@@ -83,6 +95,7 @@ impl Searches {
         links: &Links,
         reader: &ReadHandle,
         attribute: &str,
+        delay: Duration,
         searched: &mut Searched,
     ) -> Option<()> {
         let (shard, mut after) = (reader.shard(), None);
@@ -108,7 +121,11 @@ impl Searches {
                     before_seconds,
                     keys: found.expired,
                 };
-                timeout(PATIENCE, links.propose(shard, expire)).await.ok()?;
+                if delay.is_zero() {
+                    timeout(PATIENCE, links.propose(shard, expire)).await.ok()?;
+                } else {
+                    searched.delayed.push(expire);
+                }
             }
             after = found.last_key;
             if after.is_none() {

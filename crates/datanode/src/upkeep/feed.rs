@@ -17,10 +17,11 @@ use environment::Priority;
 use futures::future::join_all;
 use items::{EncodedItem, Projection};
 use model::{
-    Cause, Change, Cursor, Feed, Index, IndexWrite, NodeId, Response, Shard, ShardId, TableId,
-    TableState, Upkeep, split,
+    Backfill, Cause, Change, Cursor, Feed, Index, IndexWrite, NodeId, Response, Shard, ShardId,
+    TableId, TableState, Upkeep, split,
 };
 use parking_lot::Mutex;
+use rpc::hooks::TestHooks;
 use shard::{Configured, IndexSum, ReadHandle};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -184,6 +185,7 @@ impl<'a> Feeder<'a> {
         let mut applied = board.subscribe(shard);
         let mut held = self.held.subscribe();
         let last = || self.state().map_or(0, |(_, last)| last);
+        let mut released = 0;
         loop {
             applied.mark_unchanged();
             let (first, target) = (self.sent(), last());
@@ -195,6 +197,10 @@ impl<'a> Feeder<'a> {
                 }
                 continue;
             }
+            let target = match &self.links.tuning.hooks {
+                Some(hooks) => self.released_by(&**hooks, target, &mut released).await,
+                None => target,
+            };
             let begun = Instant::now();
             self.waiting_since.lock().get_or_insert(begun);
             let allowed = held.borrow_and_update().map_or(target, |it| it.min(target));
@@ -222,6 +228,20 @@ impl<'a> Feeder<'a> {
                 sleep(GATHER).await;
             }
         }
+    }
+
+    /// Waits until a test's hooks allow some changes up to `last`, and returns how far. `released`
+    /// is what they have allowed before. A backfill never waits.
+    async fn released_by(&self, hooks: &dyn TestHooks, last: u64, released: &mut u64) -> u64 {
+        let Some(Backfill::Logged(filled)) = self.state().map(|(feed, _)| feed.backfill) else {
+            return last;
+        };
+        *released = filled.max(*released);
+        if *released <= self.sent() {
+            hooks.before_index_writes().await;
+            *released = last;
+        }
+        last.min(*released)
     }
 
     /// Sends the next changes, at most up to the position `last`. Returns the time of the first

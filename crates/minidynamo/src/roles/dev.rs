@@ -378,6 +378,7 @@ impl Dev {
             options.environment.network = plan.security.network(Admits::Members);
             options.local_nodes = local_nodes.clone();
             options.tuning = plan.tuning.clone();
+            options.tuning.hooks = controls.as_ref().map(|it| it.node_hooks());
             options.log.segment_bytes = plan.segment_bytes;
             options.min_free_bytes = plan.min_free_bytes;
             // A copy of the directory of `dev` contains all nodes, so it is consistent.

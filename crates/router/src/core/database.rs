@@ -34,6 +34,7 @@ pub(crate) mod turn;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use ::dynamodb::access::Right;
 use api::Error;
@@ -78,6 +79,8 @@ pub(crate) struct Database {
     pub(crate) requests: Requests,
     pub(crate) activity: Activity,
     pub(crate) insecure: Insecure,
+    /// A test holds or delays the global indexes, so reads don't wait for them.
+    pub(crate) indexes_lag: AtomicBool,
     /// Why the router does not speak DynamoDB's protocol, although it should.
     no_dynamodb: Option<String>,
     request_ids: RequestIds,
@@ -123,6 +126,7 @@ impl Database {
             health: watch::Sender::new(Health::starting()),
             requests: Requests::default(),
             insecure: Insecure::default(),
+            indexes_lag: AtomicBool::new(false),
             no_dynamodb,
             request_ids: RequestIds::new(clock),
             options,

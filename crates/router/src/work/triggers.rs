@@ -13,6 +13,7 @@
 //! | [`runner`] | holds the [claim], starts a task for each shard, and saves what they [note](run) |
 //! | [`shard`] | that task. It uses the [reader] and the [sender] |
 //! | [`budget`] | bounds the memory of all triggers together |
+//! | [`steering`], [`saved`] | let the controls for tests stop, hurry and replace the triggers |
 
 mod budget;
 pub(crate) mod calls;
@@ -23,9 +24,11 @@ mod reader;
 mod record;
 mod run;
 mod runner;
+pub(crate) mod saved;
 mod sender;
 mod shard;
 mod start;
+pub(crate) mod steering;
 pub(crate) mod supervisor;
 
 use std::collections::BTreeMap;
@@ -41,6 +44,7 @@ use tracing::warn;
 
 use self::budget::Budget;
 use self::record::{Known, Trigger};
+use self::steering::Steering;
 use crate::core::functions::Function;
 
 /// How long a router that shuts down waits for its calls.
@@ -57,17 +61,20 @@ pub(crate) struct Triggers {
     changing: tokio::sync::Mutex<()>,
     closing: CancellationToken,
     tasks: TaskTracker,
+    steering: Steering,
 }
 
 impl Triggers {
     /// The records and events of all triggers may take `memory` bytes.
     pub(crate) fn new(memory: usize) -> Self {
+        let closing = CancellationToken::new();
         Self {
+            steering: Steering::new(&closing),
             budget: Budget::new(memory),
             known: watch::Sender::default(),
             calls: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
-            closing: CancellationToken::new(),
+            closing,
             tasks: TaskTracker::new(),
         }
     }

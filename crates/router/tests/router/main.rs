@@ -8,6 +8,7 @@
     unreachable_pub
 )]
 
+mod controls;
 mod damage;
 mod data;
 mod direct;

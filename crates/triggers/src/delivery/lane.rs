@@ -208,6 +208,12 @@ impl Lane {
         }
     }
 
+    pub(super) fn end_pause(&mut self) {
+        if let State::PausedUntil(at) = &mut self.state {
+            *at = 0;
+        }
+    }
+
     /// How many records precede the first failed one. An unknown number fails the whole batch.
     fn judge_partial(&self, failed: &[String], shard: u32) -> (usize, Failure) {
         let batch = self.records().take(self.batch);

@@ -1,5 +1,7 @@
 //! Reads pages of tables and indexes.
 
+use std::sync::atomic::Ordering;
+
 use api::Error;
 use model::{
     Consistency, HashRange, IndexSource, KeyHash, Operation, Page, Progress, Read, Response, Scan,
@@ -136,7 +138,9 @@ impl Database {
 
     /// Whether a read of a global index must wait for recent writes to its table.
     pub(super) fn waits_for_indexes(&self, owner: &OpenTable) -> bool {
-        self.options.fresh_index_reads && self.own_writes.touch(owner.value.id, None)
+        self.options.fresh_index_reads
+            && !self.indexes_lag.load(Ordering::Relaxed)
+            && self.own_writes.touch(owner.value.id, None)
     }
 
     /// The state of the change log in the shard that has a hash, and that shard's range.

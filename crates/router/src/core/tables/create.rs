@@ -122,7 +122,8 @@ async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Ta
 }
 
 /// The records of a table and of its index tables. If they are too large for one write, or the
-/// table is loading, the controller creates the index tables afterwards.
+/// table is loading, the controller creates the index tables afterwards. A caller that loads those
+/// too gives their ids.
 fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Table>), Error> {
     // A real cluster that knows one node is still starting.
     let fewest = if admin.options.allow_single_replica {
@@ -151,17 +152,20 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     let mut record = place(id, table.name.clone(), shards)?;
     let (mut features, mut index_tables) = (table.features.clone(), Vec::new());
     let fits = (features.global.len() + 1) * shards as usize <= MAX_SHARDS as usize / 2;
-    if fits && features.backups.loading.is_none() {
-        for global in &mut features.global {
-            let id = TableId(rand::random());
-            let name = record.index_table_name(&global.index.name, id);
-            index_tables.push(place(
-                id,
-                name.map_err(|error| Error::invalid("index", error))?,
-                global.index.initial_shards(shards),
-            )?);
-            global.building = Some(id);
-        }
+    let is_loading = features.backups.loading.is_some();
+    for global in &mut features.global {
+        let id = match global.building {
+            Some(id) if is_loading => id,
+            _ if fits && !is_loading => TableId(rand::random()),
+            _ => continue,
+        };
+        let name = record.index_table_name(&global.index.name, id);
+        index_tables.push(place(
+            id,
+            name.map_err(|error| Error::invalid("index", error))?,
+            global.index.initial_shards(shards),
+        )?);
+        global.building = Some(id);
     }
     (record.settings, record.features) = (table.settings.clone(), features);
     Ok((record, index_tables))

@@ -116,6 +116,10 @@ impl Transactions {
         mutant!(RepeatConfirmedEarly) || in_time.await.is_ok()
     }
 
+    pub(crate) fn forget_tokens(&self) {
+        *self.tokens.lock() = Recent::new(REMEMBERED);
+    }
+
     /// Remembers the token of a committed transaction.
     pub(super) fn has_committed(self: &Arc<Self>, client: &str, token: Token) {
         let now = self.now_millis();

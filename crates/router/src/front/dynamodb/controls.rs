@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use http::StatusCode;
+use rpc::hooks::TestHooks;
 
 use self::state::State;
 use self::traffic::Traffic;
@@ -77,6 +78,22 @@ impl Controls {
     pub(crate) fn attach(&self, service: &Arc<Service>) {
         self.state.attach(service);
         self.traffic.attach(service);
+    }
+
+    /// Each data node of the process needs these.
+    pub fn node_hooks(&self) -> Arc<dyn TestHooks> {
+        self.state.node_hooks()
+    }
+
+    /// A reset continues after its client has disconnected.
+    async fn reset(self: &Arc<Self>, to: Option<String>) -> Result<(), Refusal> {
+        let this = Arc::clone(self);
+        let reset = async move { this.state.reset(to.as_deref(), &this.traffic).await };
+        let broken = |error| {
+            let message = format!("the reset has failed: {error}; reset again");
+            Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message))
+        };
+        tokio::spawn(reset).await.unwrap_or_else(broken)
     }
 
     /// Remembers the state to which `reset` returns. Call it after the seed, before the port opens.

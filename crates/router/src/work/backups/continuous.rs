@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use backup::{Definition, End, Ending, Gap, Info};
-use model::{Archive, Level, Table, TableName, Timestamp};
+use model::{Archive, Level, Table, TableId, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::round::Writer;
@@ -94,6 +94,14 @@ pub(crate) async fn turn_off(
     if let Some(entry) = record::cancel(admin, name, continuous, deadline).await? {
         note_end(admin, &entry.value, Ending::TurnedOff).await;
     }
+    Ok(())
+}
+
+/// Deletes the history of a table that is gone.
+pub(crate) async fn discard(admin: &Admin, table: TableId, archive: u64) -> Result<(), Error> {
+    let folder = own_folder(admin, table, archive)?;
+    folder.withdraw().await?;
+    folder.purge().await?;
     Ok(())
 }
 

@@ -188,7 +188,7 @@ impl Catalog<'_> {
     }
 
     /// Applies the writes that `plan` returns, if no trigger has changed since it saw them.
-    async fn change_triggers<T>(
+    pub(super) async fn change_triggers<T>(
         &self,
         plan: impl Fn(&[Trigger]) -> Result<(T, Vec<MultiOp>), Error>,
     ) -> Result<T, Error> {

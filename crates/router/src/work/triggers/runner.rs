@@ -51,6 +51,7 @@ pub(super) async fn run(
         changed: Notify::new(),
     });
     if let Some(mut claim) = Box::pin(claim(&run)).await {
+        run.shared.steering.add(&run);
         let ended = CancellationToken::new();
         let deliver = async {
             let _ended = ended.clone().drop_guard();

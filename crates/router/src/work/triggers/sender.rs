@@ -93,5 +93,6 @@ pub(super) async fn report(run: &Run, dropped: &Dropped) -> Option<Result<(), St
         "a trigger has dropped a batch"
     );
     run.change(|it| it.state.dropped_batches += 1);
+    run.shared.steering.note_drop();
     Some(Ok(()))
 }

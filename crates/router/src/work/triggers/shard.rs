@@ -70,11 +70,12 @@ pub(super) async fn deliver(
         successors: None,
     };
     let mut is_full = run.is_full.subscribe();
+    let mut hurry = run.shared.steering.hurry.subscribe();
     while !run.stop.is_cancelled() && !shard.delivery.is_finished() {
         let now = run.admin().now_millis();
         // No batch can grow, so its window would only hold up the other shards.
         let room = shard.room();
-        if *is_full.borrow_and_update() || room == 0 {
+        if *is_full.borrow_and_update() || room == 0 || *hurry.borrow() > 0 {
             shard.delivery.flush();
         }
         shard.start_calls(now);
@@ -93,6 +94,11 @@ pub(super) async fn deliver(
             }
             () = sleep(Duration::from_millis(wait.unwrap_or(0))), if wait.is_some() => {}
             Ok(()) = is_full.changed(), if wait.is_some() => {}
+            Ok(()) = hurry.changed() => {
+                if *hurry.borrow() > 0 {
+                    shard.delivery.end_pauses();
+                }
+            }
         }
     }
     while let Some(event) = shard.work.next().await {
@@ -108,13 +114,15 @@ impl<'a> Shard<'a> {
             self.work.push(Box::pin(async move {
                 Some(match action {
                     Action::Call(call) => {
-                        let outcome = sender::invoke(
-                            run,
-                            settings.function_id(),
-                            || call.event(),
-                            settings.partial_failures,
-                        );
-                        Event::Answered(call.lane, outcome.await?)
+                        let invoke = || {
+                            let (name, event) = (settings.function_id(), || call.event());
+                            sender::invoke(run, name, event, settings.partial_failures)
+                        };
+                        let mut outcome = invoke().await?;
+                        if outcome.problem().is_none() && run.shared.steering.repeats() {
+                            outcome = invoke().await.unwrap_or(outcome);
+                        }
+                        Event::Answered(call.lane, outcome)
                     }
                     Action::Drop(batch) => {
                         Event::Reported(batch.lane, sender::report(run, &batch).await?)
@@ -203,6 +211,7 @@ impl<'a> Shard<'a> {
         if let Some(problem) = problem {
             self.failing_lanes.insert(lane);
             self.run.note_error(problem);
+            self.run.shared.steering.note_failure(self.run);
         } else {
             self.failing_lanes.remove(&lane);
         }

@@ -34,6 +34,7 @@ pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, sessio
     let mut watch = share::watch(store, &Node::Triggers).await;
     let mut roster = admin.shared.share.roster.subscribe();
     let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, Task>::new());
+    let mut permits = shared.steering.permit.subscribe();
     let mut change = Some(Change::Everything);
     loop {
         let mut may_move = true;
@@ -47,7 +48,9 @@ pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, sessio
                 backoff.pause().await;
             };
         }
-        if may_move && !shared.closing.is_cancelled() {
+        may_move |= permits.has_changed().unwrap_or(false);
+        let permit = permits.borrow_and_update().clone();
+        if may_move && !permit.is_cancelled() {
             let own = own_triggers(admin, shared, session);
             running.retain(|_, task| !task.handle.is_finished());
             for (uuid, task) in &running {
@@ -60,8 +63,7 @@ pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, sessio
             }
             for (uuid, trigger) in own {
                 running.entry(uuid).or_insert_with(|| {
-                    let (modified_millis, stop) =
-                        (trigger.modified_millis, shared.closing.child_token());
+                    let (modified_millis, stop) = (trigger.modified_millis, permit.child_token());
                     let run = runner::run(
                         Arc::clone(database),
                         Arc::clone(shared),
@@ -85,6 +87,7 @@ pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, sessio
             biased;
             Some(_) = tasks.join_next() => {}
             Ok(()) = roster.changed() => {}
+            Ok(()) = permits.changed() => {}
             changed = watch.changed() => match changed {
                 Ok(changed) => change = Some(changed),
                 Err(_) => return,

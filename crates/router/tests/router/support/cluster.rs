@@ -108,7 +108,7 @@ impl Cluster {
         Self::tuned(nodes, |_| {}).await
     }
 
-    pub async fn tuned(nodes: usize, tune: fn(&mut Tuning)) -> Self {
+    pub async fn tuned(nodes: usize, tune: impl Fn(&mut Tuning) + Copy) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let store = Embedded::open(directory.path()).unwrap();
         registry::initialise(&*store.session()).await.unwrap();
@@ -203,7 +203,12 @@ impl Cluster {
 }
 
 impl Node {
-    async fn start(number: usize, store: &Embedded, peers: &Peers, tune: fn(&mut Tuning)) -> Self {
+    async fn start(
+        number: usize,
+        store: &Embedded,
+        peers: &Peers,
+        tune: impl Fn(&mut Tuning),
+    ) -> Self {
         let coordination: Arc<dyn Connect> = Arc::new(Flaky::new(store));
         let listen = own_address();
         let mut options = datanode::Options::new(coordination, format!("/{number}").into(), listen);

@@ -1,5 +1,6 @@
 //! `POST /_minidynamo/NAME`: who may call a control, and what each one takes and answers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::access::Right;
@@ -140,7 +141,12 @@ impl Service {
 }
 
 impl Controls {
-    async fn run(&self, name: &str, control: Control, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+    async fn run(
+        self: &Arc<Self>,
+        name: &str,
+        control: Control,
+        body: &[u8],
+    ) -> Result<Vec<u8>, Refusal> {
         let (mut members, name) = (Members::parse(body)?, &format!("`{name}`"));
         let (state, traffic) = (&self.state, &self.traffic);
         let mut answer = json!({});
@@ -149,7 +155,7 @@ impl Controls {
                 let to = members.text("to")?;
                 members.finish(name)?;
                 self.check_may_reset("`reset`")?;
-                state.reset(to.as_deref(), traffic).await?;
+                self.reset(to).await?;
             }
             Control::Snapshot => {
                 let given = members.text("name")?;

@@ -1,0 +1,139 @@
+//! Answers the hooks of the data nodes: delays their indexes and expiry, and knows their last writes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use model::{NodeId, ShardId};
+use parking_lot::Mutex;
+use rpc::hooks::{LastWrites, TestHooks};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::ControlSettings;
+
+/// Under `--rough`, changes wait so many milliseconds for their index. A change that comes during
+/// such a wait also waits for its end, so the lag is 0.3 to 1 s.
+const ROUGH_WAIT_MILLIS: Range<u64> = 300..450;
+/// Under `--rough`, an expired item stays at least this long.
+const ROUGH_EXPIRY: Duration = Duration::from_secs(3);
+
+pub(super) struct Nodes {
+    is_rough: bool,
+    has_manual_expiry: bool,
+    pace: watch::Sender<Pace>,
+    last_writes: Mutex<BTreeMap<NodeId, LastWrites>>,
+}
+
+#[derive(Default)]
+struct Pace {
+    is_held: bool,
+    /// The number of [`Hurry`].
+    hurry: usize,
+}
+
+/// While it exists, indexes don't lag on purpose.
+pub(super) struct Hurry<'a>(&'a Nodes);
+
+impl Drop for Hurry<'_> {
+    fn drop(&mut self) {
+        self.0.pace.send_modify(|it| it.hurry -= 1);
+    }
+}
+
+impl Nodes {
+    pub(super) fn new(settings: &ControlSettings) -> Self {
+        Self {
+            is_rough: settings.rough.is_some(),
+            has_manual_expiry: settings.manual_expiry,
+            pace: watch::Sender::default(),
+            last_writes: Mutex::default(),
+        }
+    }
+
+    pub(super) fn holds_indexes(&self) -> bool {
+        self.pace.borrow().is_held
+    }
+
+    pub(super) fn hold_indexes(&self, is_held: bool) {
+        self.pace.send_modify(|it| it.is_held = is_held);
+    }
+
+    pub(super) fn hurry(&self) -> Hurry<'_> {
+        self.pace.send_modify(|it| it.hurry += 1);
+        Hurry(self)
+    }
+
+    /// It rises with each change of an item, and with each committed transaction.
+    pub(super) fn last_write(&self, shard: ShardId) -> Option<u64> {
+        let nodes = self.last_writes.lock();
+        nodes.values().filter_map(|last| last(shard)).max()
+    }
+}
+
+impl TestHooks for Nodes {
+    fn add_node(&self, node: NodeId, last_writes: LastWrites) {
+        self.last_writes.lock().insert(node, last_writes);
+    }
+
+    fn before_index_writes(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut pace = self.pace.subscribe();
+            if self.is_rough {
+                let lag = Duration::from_millis(rand::random_range(ROUGH_WAIT_MILLIS));
+                drop(timeout(lag, pace.wait_for(|it| it.hurry > 0)).await);
+            }
+            // Can't fail: the sender is still there.
+            drop(pace.wait_for(|it| !it.is_held).await);
+        })
+    }
+
+    fn expiry_delay(&self) -> Option<Duration> {
+        (!self.has_manual_expiry).then(|| ROUGH_EXPIRY * u32::from(self.is_rough))
+    }
+}
+
+impl fmt::Debug for Nodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Nodes").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    fn nodes(rough: Option<u64>, manual_expiry: bool) -> Nodes {
+        Nodes::new(&ControlSettings {
+            rough,
+            manual_expiry,
+            ..ControlSettings::default()
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rough_index_lags_unless_a_control_waits_for_it() {
+        let nodes = nodes(Some(1), false);
+        let begun = Instant::now();
+        nodes.before_index_writes().await;
+        assert!((300..500).contains(&begun.elapsed().as_millis()));
+
+        let mut waiting = nodes.before_index_writes();
+        assert_eq!((&mut waiting).now_or_never(), None);
+        let _hurry = nodes.hurry();
+        assert_eq!(waiting.now_or_never(), Some(()));
+    }
+
+    #[test]
+    fn manual_expiry_wins_over_rough() {
+        let delay = |rough, manual| nodes(rough, manual).expiry_delay();
+        assert_eq!(delay(None, false), Some(Duration::ZERO));
+        assert_eq!(delay(Some(1), false), Some(ROUGH_EXPIRY));
+        assert_eq!(delay(Some(1), true), None);
+    }
+}
