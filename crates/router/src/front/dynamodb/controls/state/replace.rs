@@ -172,13 +172,11 @@ async fn load_items(
     until_led(cluster, table).await?;
     configure(cluster, table, features).await?;
     let mut by_shard: BTreeMap<u32, Vec<IndexWrite>> = BTreeMap::new();
-    let mut last = 0;
-    for (key, item) in items {
+    for (position, (key, item)) in (1..).zip(items) {
         let (key, entry) = (key.clone(), item.clone());
-        last += 1;
         let writes = by_shard.entry(shard_of(table, &key)).or_default();
         writes.push(IndexWrite {
-            position: last,
+            position,
             key,
             entry,
         });
