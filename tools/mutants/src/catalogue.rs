@@ -2054,6 +2054,18 @@ catalogue! {
         needs: "the same token before and after a reset",
         caught_by: Test("router"),
     }
+    ControlsFollowCors "controls-follow-cors" {
+        mistake: "The controls let in the web pages that -cors names.",
+        violates: "a web page of another machine can't use the controls",
+        needs: "a server with -cors",
+        caught_by: Test("router"),
+    }
+    ResetWithoutConsent "reset-without-consent" {
+        mistake: "A reset works on data on disk without --controls.",
+        violates: "plain `local` keeps a user's data",
+        needs: "a reset of a server with a directory",
+        caught_by: Test("router"),
+    }
 
     // The scheduler.
     FirstComeFirstServed "first-come-first-served" {

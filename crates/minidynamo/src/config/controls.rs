@@ -1,8 +1,11 @@
 //! The flags for tests of `local` and `dev`. No variable and no file sets them, so that none reaches
 //! a server by accident.
 
+use std::path::PathBuf;
+
 use router::ControlSettings;
 
+use crate::functions::variables;
 use crate::number;
 
 #[derive(Debug, clap::Args)]
@@ -44,13 +47,18 @@ impl Flags {
     }
 
     /// `keeps_data`: the data outlives the process.
-    pub(crate) fn settings(&self, keeps_data: bool) -> ControlSettings {
+    pub(crate) fn settings(
+        &self,
+        keeps_data: bool,
+        seed: &[PathBuf],
+        parameters: &[String],
+    ) -> ControlSettings {
         ControlSettings {
             may_reset: self.controls || !keeps_data,
             rough: self.rough,
             throttle: self.throttle,
             manual_expiry: self.expiry == Some(Expiry::Manual),
-            ..ControlSettings::default()
+            variables: variables::of_seed(seed, parameters),
         }
     }
 }

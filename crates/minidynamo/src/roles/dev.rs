@@ -116,7 +116,13 @@ fn controls(args: &Args, plan: &Plan) -> Result<Option<ControlSettings>, Failure
         (true, _) if plan.dynamodb.is_none() => {
             "--controls needs DynamoDB's port: leave out --dynamodb-listen off".to_owned()
         }
-        (true, _) => return Ok(Some(args.tests.settings(true))),
+        (true, _) => {
+            return Ok(Some(args.tests.settings(
+                true,
+                &plan.seed,
+                &plan.parameters,
+            )));
+        }
     };
     Err(Failure::usage(mistake))
 }

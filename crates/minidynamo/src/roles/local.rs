@@ -62,7 +62,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             &args.parameter,
             false,
         )?,
-        controls: Some(args.tests.settings(!args.in_memory)),
+        controls: Some(
+            args.tests
+                .settings(!args.in_memory, &args.seed, &args.parameter),
+        ),
         fresh_index_reads: true,
         recent_writes: Some(1 << 14),
         split_bytes: 0,

@@ -75,7 +75,11 @@ pub(crate) fn check_source(
 ) -> Result<(), Refusal> {
     let strict = Sources {
         any_host: options.sources.any_host || has_keys,
-        pages: Vec::new(),
+        pages: if mutant!(ControlsFollowCors) {
+            options.sources.pages.clone()
+        } else {
+            Vec::new()
+        },
     };
     let message = match strict.check(&head.headers, &head.uri) {
         Ok(()) if head.headers.get_all(ORIGIN).iter().count() <= 1 => return Ok(()),
@@ -209,7 +213,7 @@ impl Controls {
     }
 
     fn check_may_reset(&self, what: &str) -> Result<(), Refusal> {
-        if self.settings.may_reset {
+        if self.settings.may_reset || mutant!(ResetWithoutConsent) {
             return Ok(());
         }
         let message = format!(
@@ -230,5 +234,58 @@ impl Controls {
         Refusal::mistake(format!(
             "`function`: the seed has no function {function}; {advice}"
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::super::ControlSettings;
+    use super::*;
+    use crate::core::access::sources::WebPage;
+
+    #[test]
+    fn only_pages_of_this_machine_are_let_in_whatever_cors_says() {
+        let mut options = DynamoDb::new(([127, 0, 0, 1], 0).into());
+        options.sources.pages = vec![WebPage::Any];
+        for (origin, is_let_in) in [
+            ("http://localhost:3000", true),
+            ("http://[::1]", true),
+            ("https://example.com", false),
+            ("http://localhost.example.com", false),
+            ("http://192.168.1.2", false),
+            ("null", false),
+        ] {
+            let request = http::Request::builder().header(ORIGIN, origin).body(());
+            let (head, ()) = request.unwrap().into_parts();
+            for has_keys in [false, true] {
+                let checked = check_source(&options, has_keys, &head);
+                assert_eq!(checked.is_ok(), is_let_in, "{origin}");
+            }
+        }
+    }
+
+    #[test]
+    fn data_on_disk_is_deleted_only_with_consent() {
+        let controls = Controls::new(ControlSettings::default());
+        for (control, body) in [(Control::Reset, "{}"), (Control::Expire, r#"{"at": 1}"#)] {
+            let answer = controls.run("", control, body.as_bytes()).now_or_never();
+            assert_eq!(answer.unwrap().unwrap_err().status, StatusCode::FORBIDDEN);
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn open_doors_are_noticed() {
+        use mutants::{Mutant, is_noticed};
+        assert!(is_noticed(
+            Mutant::ControlsFollowCors,
+            only_pages_of_this_machine_are_let_in_whatever_cors_says
+        ));
+        assert!(is_noticed(
+            Mutant::ResetWithoutConsent,
+            data_on_disk_is_deleted_only_with_consent
+        ));
     }
 }
