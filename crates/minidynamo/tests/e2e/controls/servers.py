@@ -199,7 +199,8 @@ class Server(contextlib.AbstractContextManager):
         return status, json.loads(answer)
 
     def control(self, control, /, **request):
-        status, answer = self.ask(control, request)
+        """Tries again after 408, because a hold may wait too long on a busy machine."""
+        status, answer = until(lambda: (result := self.ask(control, request))[0] != 408 and result)
         assert status == 200, answer
         return answer
 

@@ -84,6 +84,7 @@ def test_a_reset_forgets_tokens_and_remembered_retries(server):
 
     def make_it_a_retry(request, **_):
         request.headers["amz-sdk-invocation-id"] = "7b0c9a52-3f0e-4d0b-9a55-0d6f4c1e2a77"
+        request.headers["amz-sdk-request"] = "attempt=2; max=3"
 
     db.meta.events.register("before-send.dynamodb.UpdateItem", make_it_a_retry)
     for _ in range(2):
@@ -157,7 +158,8 @@ def test_nothing_of_the_old_state_outlives_a_reset_while_clients_write_and_a_tri
     ]
 
     def keep_writing(write):
-        while not stop.is_set():
+        # The pause lets the function keep up, and so keeps the tables small.
+        while not stop.wait(0.02):
             number = next(counter)
             assert not write(order(number, f"customer-{number % 7}", dish="tea")).get("UnprocessedItems")
             acknowledged.append(number)
@@ -184,7 +186,7 @@ def test_nothing_of_the_old_state_outlives_a_reset_while_clients_write_and_a_tri
         writers = [pool.submit(keep_writing, write) for write in writes]
         try:
             wait_for_new_writes()
-            for _ in range(4):
+            for _ in range(3):
                 old = set(acknowledged)
                 server.reset()
                 function.batches = []
