@@ -65,10 +65,11 @@ export interface Call {
   operation: string;
   tables: string[];
   index: string | null;
-  status: number;
+  /** `null` if a fault has closed the connection. */
+  status: number | null;
   /** The exception's short name. */
   error: string | null;
-  /** The effect of a fault or of `rough`. */
+  /** The effect of a rule, of `rough` or of `throttle`. */
   fault: string | null;
   count: number | null;
   scannedCount: number | null;

@@ -44,7 +44,7 @@ class Call(TypedDict):
     operation: str
     tables: list[str]
     index: str | None
-    status: int
+    status: int | None
     error: str | None
     fault: str | None
     count: int | None
