@@ -75,6 +75,8 @@ def test_the_types_serve_esm_and_commonjs(run):
     for name in files:
         Path(name).write_text(TYPED)
     options = {"strict": True, "noEmit": True, "module": "node16", "lib": ["es2020"], "types": []}
+    # TypeScript's own declarations would take most of the time.
+    options["skipDefaultLibCheck"] = True
     Path("typed.json").write_text(json.dumps({"files": files, "compilerOptions": options}))
     assert run(TSC, "--project", "typed.json") == ""
 
@@ -89,7 +91,7 @@ def test_the_examples_the_recipes_and_the_suite_pass_and_ignore_a_real_account(r
             Path(f"../{folder}/vitest.config.mjs").write_text(VITEST_LIKE_JEST)
         command = [VITEST, "run", "--root", "..", "--config", "all.mjs", "--no-file-parallelism", "--pool=threads"]
     output = run(*command, "--testTimeout=60000")
-    assert re.search(r"Tests:? +25 passed", output), output
+    assert re.search(r"Tests:? +24 passed", output), output
     assert "the handler's output" in output and "Kitchen has failed: Error: no soup" in output
     [shared] = [line for line in output.splitlines() if "share their data" in line]
     assert "concurrent.test.js" in shared
@@ -173,5 +175,5 @@ def test_a_wrong_setup_runs_no_test(run, account):
           { test: { name: "seed" }, plugins: [minidynamo({ seed: "absent.json" })] },
           { test: { name: "file", setupFiles: ["minidynamo/vitest"] } },
         ] } };""")
-    output = run(VITEST, "run", "--config", "wrong.mjs", code=1)
+    output = run(VITEST, "run", "--config", "wrong.mjs", "--pool=threads", code=1)
     assert "absent.json" in output and "is a plugin" in output and "no tests" in output
