@@ -102,6 +102,9 @@ pub(crate) async fn serve(
             stop,
         ));
     }
+    if let Some(controls) = &service.controls {
+        controls.traffic.end_delays();
+    }
     connections.close();
     connections.wait().await;
 }

@@ -118,6 +118,11 @@ impl Traffic {
         self.door.read().await
     }
 
+    /// Sends the delayed answers, so that they don't hold up a shutdown.
+    pub(crate) fn end_delays(&self) {
+        self.memory.lock().cleared.cancel();
+    }
+
     /// Returns the rule's id.
     pub(super) fn add_rule(&self, members: Members) -> Result<u64, Refusal> {
         let rule = Rule::parse(members)?;
