@@ -11,8 +11,8 @@ use crate::number;
 #[derive(Debug, clap::Args)]
 #[group(id = "control_flags")]
 pub struct Flags {
-    /// Let tests control the server at /_minidynamo/, and reset data on disk. `local` has the other
-    /// controls without this flag
+    /// Let tests control the server at /_minidynamo/. `local` needs this only to reset data on
+    /// disk
     #[arg(long)]
     pub controls: bool,
     /// Do what DynamoDB may do: cut pages, leave parts of batches unprocessed, let indexes lag, and

@@ -96,7 +96,11 @@ impl Service {
         let asked = write.returns.is_some();
         let database = &*self.database;
         let mut result = if let Some(attempt) = context.attempt {
-            identity = attempt.admit_write(&table.value, write, identity)?;
+            let admitted = attempt.admit_write(&table.value, write, identity);
+            if let (Some(identity), Err(_)) = (identity, &admitted) {
+                self.retries.not_applied(identity);
+            }
+            identity = admitted?;
             Box::pin(attempt.write((database, call), table, write, identity)).await
         } else {
             database

@@ -142,9 +142,13 @@ impl Retries {
 
     /// Notes that an attempt has failed. A throttled attempt was certainly not applied.
     pub(super) fn failed(&self, identity: RequestId, error: &Error) {
-        if error.exception != Exception::Throttling {
-            return;
+        if error.exception == Exception::Throttling {
+            self.not_applied(identity);
         }
+    }
+
+    /// Notes that an attempt was certainly not applied.
+    pub(super) fn not_applied(&self, identity: RequestId) {
         let mut calls = self.calls.lock();
         if let Some(call) = calls.find_identified(identity)
             && call.doubtful < u8::MAX

@@ -232,7 +232,7 @@ impl Controls {
         };
         let function = quoted(function);
         Refusal::mistake(format!(
-            "`function`: the seed has no function {function}; {advice}"
+            "`function`: the seed has no function {function}, or several; {advice}"
         ))
     }
 }

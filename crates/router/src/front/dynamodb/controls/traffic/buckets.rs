@@ -51,8 +51,9 @@ impl Buckets {
             units: per_second * BURST_SECONDS,
             filled: now,
         });
-        bucket.add(0.0, now);
+        // So the first request after an `UpdateTable` already has the new capacity.
         bucket.per_second = per_second;
+        bucket.add(0.0, now);
         Some(bucket)
     }
 

@@ -164,7 +164,7 @@ impl Rule {
         )?;
         keep(
             &|it| self.table.is_none() || names_tables(it),
-            format!("`table`: {shown} names no table"),
+            format!("`table`: a rule for {shown} can't choose a table; leave that member out"),
         )?;
         keep(
             &|it| self.index.is_none() || (reads_index(it) && self.effect != Effect::Conflict),
@@ -253,7 +253,18 @@ fn reads_index(operation: Op) -> bool {
 }
 
 fn names_tables(operation: Op) -> bool {
-    ![Op::DescribeEndpoints, Op::DescribeLimits, Op::ListTables].contains(&operation)
+    use Op::{DeleteBackup, DescribeBackup, DescribeEndpoints, DescribeLimits, ListTables};
+    let is_of_job = ["Export", "Import", "Restore"]
+        .iter()
+        .any(|it| operation.name().contains(it));
+    let others = [
+        DeleteBackup,
+        DescribeBackup,
+        DescribeEndpoints,
+        DescribeLimits,
+        ListTables,
+    ];
+    !is_of_job && !others.contains(&operation)
 }
 
 /// The rules with their ids, oldest first.

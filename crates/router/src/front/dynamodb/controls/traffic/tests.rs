@@ -116,6 +116,10 @@ fn a_wrong_rule_is_refused_with_its_member() {
             json!({"effect": "fail", "operation": "PutItem", "index": "i"}),
             "index",
         ),
+        (
+            json!({"effect": "fail", "operation": "Restore*", "table": "*"}),
+            "table",
+        ),
         (json!({"effect": "stale", "index": "i"}), "index"),
         (json!({"effect": "conflict", "index": "i"}), "index"),
         (

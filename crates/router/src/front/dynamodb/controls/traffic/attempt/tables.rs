@@ -1,11 +1,13 @@
 //! The tables of a request that has opened none for its items.
 
+use ::dynamodb::backup::{BackupArn, CreateBackup, UpdateContinuousBackups};
 use ::dynamodb::expiry::UpdateTimeToLive;
+use ::dynamodb::job::NewJob;
 use ::dynamodb::json::Json;
 use ::dynamodb::partiql::ExecuteStatement;
-use ::dynamodb::table::{self, CreateTable, UpdateTable};
+use ::dynamodb::table::{self, CreateTable, Restore, UpdateTable};
 use ::dynamodb::tags::{TagResource, UntagResource};
-use ::dynamodb::{OperationName as Op, operation};
+use ::dynamodb::{OperationName as Op, Region, operation};
 use model::limits::{MAX_BATCH_ITEMS, MAX_TABLE_NAME_BYTES};
 
 use crate::core::database::Database;
@@ -44,6 +46,13 @@ pub(super) fn is_valid_change(
         Op::UpdateTimeToLive => UpdateTimeToLive::parse(request).is_ok(),
         Op::TagResource => TagResource::parse(request).is_ok(),
         Op::UntagResource => UntagResource::parse(request).is_ok(),
+        Op::CreateBackup => CreateBackup::parse(request).is_ok(),
+        Op::DeleteBackup => BackupArn::parse(request).is_ok(),
+        Op::UpdateContinuousBackups => UpdateContinuousBackups::parse(request).is_ok(),
+        Op::RestoreTableFromBackup => Restore::from_backup(request).is_ok(),
+        Op::RestoreTableToPointInTime => Restore::to_point_in_time(request).is_ok(),
+        Op::ExportTableToPointInTime => NewJob::export(request, Region::default()).is_ok(),
+        Op::ImportTable => NewJob::import(request).is_ok(),
         _ => true,
     };
     let (right, snapshot) = (operation.right(), database.directory.snapshot());
