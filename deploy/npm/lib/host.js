@@ -1,7 +1,10 @@
 // Test runners load modules in a sandbox. Its `process` may be a copy, which gets no events and lasts for one file.
 "use strict";
 
+const { Socket } = require("node:net");
 const { runInThisContext } = require("node:vm");
+
+const { connect } = Socket.prototype;
 
 /** @type {NodeJS.Process & Record<symbol, any>} */
 const realProcess = runInThisContext("process");
@@ -10,6 +13,7 @@ const realProcess = runInThisContext("process");
  * What the test files of this worker share.
  * @type {{
  *   timers: typeof import("node:timers"),
+ *   connect: (port: number, host?: string) => import("node:net").Socket,
  *   warned: Set<string>,
  *   file?: import("./test-file.js").TestFile,
  *   pool?: import("./keeper.js").Pool,
@@ -20,6 +24,8 @@ const realProcess = runInThisContext("process");
 const worker = (realProcess[Symbol.for("minidynamo.worker")] ??= {
   // jsdom and fake timers replace the global ones, and vitest also those of the module.
   timers: { ...require("node:timers") },
+  // nock and msw replace the method.
+  connect: (/** @type {number} */ port, host = "127.0.0.1") => Reflect.apply(connect, new Socket(), [{ port, host }]),
   warned: new Set(),
 });
 
@@ -32,4 +38,4 @@ function warnOnce(text, key = text) {
   worker.warned.add(key);
 }
 
-module.exports = { realProcess, timers: worker.timers, warnOnce, worker };
+module.exports = { connect: worker.connect, realProcess, timers: worker.timers, warnOnce, worker };

@@ -1,9 +1,9 @@
 // Sends JSON to the server. It uses a bare socket, because tests mock `fetch` and `node:http`, or give them a proxy.
 "use strict";
 
-const { connect: connectPlain } = require("node:net");
 // jsdom replaces the global one.
 const { URL } = require("node:url");
+const { connect } = require("./host.js");
 
 /**
  * @param {string} endpoint
@@ -24,7 +24,7 @@ function post(endpoint, path, request, headers, timeout) {
     const socket =
       url.protocol === "https:"
         ? require("node:tls").connect({ host, port: Number(url.port || 443) })
-        : connectPlain({ host, port: Number(url.port || 80) });
+        : connect(Number(url.port || 80), host);
     let received = "";
     socket.setEncoding("utf8").on("data", (text) => (received += text));
     socket.setTimeout(timeout, () => socket.destroy(new Error(`${timeout / 1000} s have passed`)));

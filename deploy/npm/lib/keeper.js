@@ -4,7 +4,7 @@
 const { once } = require("node:events");
 const net = require("node:net");
 const { control } = require("./controls.js");
-const { warnOnce } = require("./host.js");
+const { connect, warnOnce } = require("./host.js");
 const { post } = require("./http.js");
 const { functionArguments, parseOptions } = require("./options.js");
 const { fingerprint } = require("./seed.js");
@@ -135,7 +135,7 @@ class Relay {
     caller.unref().on("error", () => caller.destroy());
     // The trigger repeats such a call without using a retry.
     if (!this.#target) return void caller.resume().end("HTTP/1.0 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n");
-    const callee = net.connect(this.#target, "127.0.0.1").unref();
+    const callee = connect(this.#target).unref();
     callee.on("error", () => caller.destroy());
     this.#sockets.add(caller);
     caller.on("close", () => this.#sockets.delete(caller) && callee.destroy());
@@ -184,7 +184,7 @@ async function renew(endpoint, startsWithEmptyStreams) {
  * @param {number} port
  */
 function reserve(port) {
-  const socket = net.connect(port, "127.0.0.1").setTimeout(1000, () => socket.destroy());
+  const socket = connect(port).setTimeout(1000, () => socket.destroy());
   socket.resume().write("GET /health/live HTTP/1.0\r\n\r\n");
   return new Promise((resolve) => socket.on("close", resolve).on("error", resolve));
 }

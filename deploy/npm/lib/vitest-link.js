@@ -1,8 +1,8 @@
 // A worker's connection to vitest's main process, which owns the servers. Each message is one line of JSON.
 "use strict";
 
-const { connect } = require("node:net");
 const { createInterface } = require("node:readline");
+const { connect } = require("./host.js");
 const { LOG_CHARACTERS } = require("./server.js");
 
 class Link {
@@ -15,7 +15,7 @@ class Link {
   /** @param {number} port */
   constructor(port) {
     this.port = port;
-    this.#socket = connect(port, "127.0.0.1").setNoDelay();
+    this.#socket = connect(port).setNoDelay();
     const lines = createInterface(this.#socket).on("error", () => {});
     lines.on("line", (line) => {
       const { running, logged, ...answer } = JSON.parse(line);

@@ -24,7 +24,8 @@ redirect(process.env, file.server.endpoint, onlyDynamoDB);
 /** @typedef {() => Promise<void>} Run */
 
 async function addHooks() {
-  const vitest = await load("vitest");
+  // @ts-expect-error The project has this package. The pool vmThreads finds it only by a literal name.
+  const vitest = await import("vitest");
   const getHooks = vitest.TestRunner?.getSuiteHooks ?? (await load("vitest/suite")).getHooks;
   /** @type {Map<Task, number>} */
   const levels = new Map();

@@ -1,5 +1,6 @@
 // The reset for each test, and functions in the test's process, under jest and under vitest.
 const http = require("node:http");
+const { Socket } = require("node:net");
 const { server } = require("minidynamo");
 const { db, ids, put } = require("./db.js");
 
@@ -44,6 +45,7 @@ describe("with fake timers and a mocked network", () => {
   beforeAll(() => {
     runner.useFakeTimers();
     runner.spyOn(globalThis, "fetch").mockImplementation(refuse);
+    runner.spyOn(Socket.prototype, "connect").mockImplementation(refuse);
     runner.spyOn(http, "request").mockImplementation(refuse);
   });
   afterAll(() => {
