@@ -98,11 +98,11 @@ export interface Connection {
   /** Remembers the tables, their items and triggers. It replaces a snapshot of the same name. */
   snapshot(name: string | { name: string }): Promise<void>;
   /** Adds a rule, and returns its id. */
-  fault(rule: Fault | Fault["effect"]): Promise<number>;
+  fault(rule: Fault | Fault["effect"], more?: Omit<Fault, "effect">): Promise<number>;
   /** Lists the rules. With `clear`, it then removes them. */
-  faults(request?: { clear?: boolean }): Promise<(Fault & { id: number; hits: number })[]>;
+  faults(clear?: boolean | { clear?: boolean }): Promise<(Fault & { id: number; hits: number })[]>;
   /** Lists the requests, oldest first. `dropped` counts older ones. With `clear`, it then forgets them. */
-  calls(request?: { clear?: boolean }): Promise<Call[] & { readonly dropped: number }>;
+  calls(clear?: boolean | { clear?: boolean }): Promise<Call[] & { readonly dropped: number }>;
   /** Deletes the items that expire before a time, by default now, and counts them. A number is seconds since 1970. */
   expire(at?: Date | number | { at?: Date | number }): Promise<number>;
   /** Indexes show no new writes, or triggers make no calls, until `release`. */

@@ -74,10 +74,10 @@ function connection(endpoint, onlyDynamoDB, functions) {
       await (functions ? functions.pausedFor(reset) : reset());
     },
     snapshot: async (name) => void (await send("snapshot", withMember("name", name))),
-    fault: async (rule) => (await send("fault", withMember("effect", rule))).id,
-    faults: async (request) => (await send("faults", request)).faults,
+    fault: async (rule, more = {}) => (await send("fault", { ...withMember("effect", rule), ...more })).id,
+    faults: async (request) => (await send("faults", withMember("clear", request))).faults,
     async calls(request) {
-      const { calls, dropped } = await send("calls", request);
+      const { calls, dropped } = await send("calls", withMember("clear", request));
       // It is not enumerable, so the list equals a plain one.
       return Object.defineProperty(calls, "dropped", { value: dropped });
     },

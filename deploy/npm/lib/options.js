@@ -32,7 +32,7 @@ const RULES = {
   expiry: ['"manual"', (value) => value === "manual"],
   controls: BOOLEAN,
   functions: [
-    'an object of names and handlers, such as { Ship: "src/ship.js" }',
+    'an object of names and handlers, such as { Ship: "src/ship.js" }, with - for each / in a name',
     areFunctions((it) => isPath(it) || typeof it === "function"),
   ],
 };
@@ -40,7 +40,10 @@ const RULES = {
 /** A runner copies its options to other processes, so they must be JSON. @type {Record<string, Rule>} */
 const RUNNER_RULES = {
   ...RULES,
-  functions: ['an object of names and paths, such as { Ship: "src/ship.js" }', areFunctions(isPath)],
+  functions: [
+    'an object of names and paths, such as { Ship: "src/ship.js" }, with - for each / in a name',
+    areFunctions(isPath),
+  ],
   reset: ['"file" or "test"', (value) => value === "file" || value === "test"],
 };
 

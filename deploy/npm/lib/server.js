@@ -65,7 +65,8 @@ class ServerProcess {
     createInterface(child.stderr).on("line", (line) => {
       const found = SEED_WARNING.exec(line);
       if (!found) return;
-      const warning = found[1] ?? JSON.parse(`"${found[2]}"`);
+      const text = found[1] ?? JSON.parse(`"${found[2]}"`);
+      const warning = text.replace(/--function (\S+)=URL/, "$&, or name $1 in the option functions");
       this.warnings.push(warning);
       warn?.(warning);
     });

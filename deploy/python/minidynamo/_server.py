@@ -134,7 +134,9 @@ class Server(Connection):
                 else:
                     self.log = (self.log + line)[-LOG_CHARACTERS:]
                     if found := SEED_WARNING.search(line):
-                        self.warnings.append(found[1] or json.loads(f'"{found[2]}"'))
+                        text = found[1] or json.loads(f'"{found[2]}"')
+                        advice = r"\g<0>, or name \1 in the option functions"
+                        self.warnings.append(re.sub(r"--function (\S+)=URL", advice, text))
         self._ready_or_ended.set()
 
     def _wait_until_ready(self, timeout: float) -> None:
@@ -196,7 +198,10 @@ def start(
         (isinstance(throttle, bool), "throttle must be True or False"),
         (expiry in (None, "manual"), 'expiry must be "manual"'),
         (isinstance(controls, bool), "controls must be True or False"),
-        (_are_functions(functions), "functions must map names to handlers, such as Ship to app.ship.handler"),
+        (
+            _are_functions(functions),
+            "functions must map names to handlers, such as Ship to app.ship.handler, with - for each / in a name",
+        ),
     ]:
         if not is_valid:
             raise ValueError(f"minidynamo: {rule}")

@@ -24,7 +24,7 @@ async function controls() {
   await own.hold("triggers");
   for (const [refused, words] of [
     [() => other.fault({ effect: "explode" }), "effect"],
-    [() => other.fault({ effect: "fail", tabel: "orders" }), "tabel"],
+    [() => other.fault("fail", { tabel: "orders" }), "tabel"],
     [() => own.reset("äbsent"), ""],
     [() => own.reset({ to: "absent" }), "absent"],
     [() => own.settle(), "triggers"],
