@@ -1,5 +1,6 @@
 //! A state store in memory that can simulate crashes.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Bound;
@@ -60,6 +61,8 @@ struct Inner {
     fail_persist: Option<String>,
     fail_write: Option<String>,
     full: bool,
+    /// See [`MemoryStore::discarding`].
+    discards: bool,
 }
 
 struct Version {
@@ -71,6 +74,14 @@ impl MemoryStore {
     /// An empty store.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An empty store that drops a discarded range at once, also for its views. Other ones keep the
+    /// keys, which is the harder case for their callers.
+    pub fn discarding() -> Self {
+        let store = Self::new();
+        store.inner.write().discards = true;
+        store
     }
 
     /// Drops every batch that was not persisted, and clears an earlier failure, as if the store had
@@ -232,7 +243,7 @@ impl StateStore for MemoryStore {
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
-        let mut inner = self.inner.write();
+        let inner = &mut *self.inner.write();
         inner.check()?;
         if batches.iter().all(Batch::is_empty) {
             return Ok(());
@@ -244,8 +255,12 @@ impl StateStore for MemoryStore {
         inner.written += 1;
         let (number, wanted) = (inner.written, inner.oldest_wanted());
         for (key, value) in batches.into_iter().flatten() {
-            inner.unpruned.insert(key.clone());
-            let versions = inner.entries.entry(key).or_default();
+            let entry = inner.entries.entry(key);
+            // The first value of a key hides nothing.
+            if value.is_none() || matches!(entry, Entry::Occupied(_)) {
+                inner.unpruned.insert(entry.key().clone());
+            }
+            let versions = entry.or_insert_with(|| Vec::with_capacity(1));
             versions.push(Version {
                 batch: number,
                 value,
@@ -276,6 +291,18 @@ impl StateStore for MemoryStore {
             state,
             crashes: inner.crashes,
         })
+    }
+
+    fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
+        let mut inner = self.inner.write();
+        if inner.discards && range.start < range.end {
+            let [start, end] = [&range.start, &range.end].map(|it| Bytes::copy_from_slice(it));
+            let dropped: Vec<_> = inner.entries.extract_if(start..end, |_, _| true).collect();
+            // Freeing them takes longer, and needs no lock.
+            drop(inner);
+            drop(dropped);
+        }
+        Ok(())
     }
 
     fn stats(&self) -> StoreStats {
@@ -363,5 +390,24 @@ impl Drop for MemoryView {
                 inner.views.remove(&self.state);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_discarding_store_drops_exactly_the_range() {
+        let store = MemoryStore::discarding();
+        let mut batch = Batch::new();
+        for key in ["a", "b", "bb", "c"] {
+            batch.put(key, "value");
+        }
+        store.write(batch).unwrap();
+        let (start, end) = (b"b".to_vec(), b"c".to_vec());
+        store.discard(&KeyRange { start, end }).unwrap();
+        let has = |key: &str| store.get(key.as_bytes()).unwrap().is_some();
+        assert_eq!(["a", "b", "bb", "c"].map(has), [true, false, false, true]);
     }
 }

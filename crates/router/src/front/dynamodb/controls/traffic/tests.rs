@@ -159,7 +159,7 @@ fn the_first_rule_wins_that_fits_and_neither_skips_nor_is_used_up() {
     ]);
     let mut next = || {
         plan(subject(Op::PutItem, &put), |it, plan| {
-            rules.decide(it, plan)
+            rules.decide(it, plan);
         })
         .fault
     };
@@ -347,7 +347,7 @@ fn a_bucket_holds_300_seconds_and_an_empty_index_holds_up_writes() {
     let send = |buckets: &mut Buckets, operation, parts: &[Part<'_>], seconds| {
         let now = start + Duration::from_secs(seconds);
         plan(subject(operation, parts), |it, plan| {
-            drop(buckets.decide(it, plan, now))
+            drop(buckets.decide(it, plan, now));
         })
     };
     for _ in 0..12 {
