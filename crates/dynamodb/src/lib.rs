@@ -35,6 +35,10 @@
 
 #![warn(missing_docs)]
 
+#[macro_use]
+#[path = "../../../tools/mutants/src/site.rs"]
+mod mutant;
+
 pub mod access;
 mod attribute;
 pub mod backup;

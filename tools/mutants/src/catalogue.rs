@@ -2067,6 +2067,152 @@ catalogue! {
         caught_by: Test("router"),
     }
 
+    // Policies, roles and temporary keys.
+    PolicyDenyIgnored "policy-deny-ignored" {
+        mistake: "An Allow wins against a Deny.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("policy"),
+    }
+    PolicyUnknownKeyAllows "policy-unknown-key-allows" {
+        mistake: "An Allow with an unknown condition key allows.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("policy"),
+    }
+    PolicyVariableIsPattern "policy-variable-is-pattern" {
+        mistake: "A `*` in the value of a variable is a wildcard.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("policy"),
+    }
+    PolicyOneValueSuffices "policy-one-value-suffices" {
+        mistake: "`ForAllValues` holds if one value fits.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("policy"),
+    }
+    PolicyItemRuleAllowsAll "policy-item-rule-allows-all" {
+        mistake: "A statement with a condition on items allows a copy of all items.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("policy"),
+    }
+    JudgeFirstKeyOnly "judge-first-key-only" {
+        mistake: "Only the first partition key of a request is judged.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    JudgeSkipsConditions "judge-skips-conditions" {
+        mistake: "The attributes in conditions and filters are not judged.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    JudgeIgnoresFailureValues "judge-ignores-failure-values" {
+        mistake: "The item that a failed condition returns is not judged.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    JudgeCopiesDespiteDeny "judge-copies-despite-deny" {
+        mistake: "A stream or a restore is allowed although a Deny hides items.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    JudgeGivesOperator "judge-gives-operator" {
+        mistake: "A policy allows what needs `operator`.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    JudgeOwnTagsUnguarded "judge-own-tags-unguarded" {
+        mistake: "A `minidynamo:` tag needs only `TagResource`.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    CutKeyFileWidens "cut-key-file-widens" {
+        mistake: "A key or role that is cut off is accepted.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TokenOfOtherKey "token-of-other-key" {
+        mistake: "A session token works with any access key id.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TokenOutlivesItsEnd "token-outlives-its-end" {
+        mistake: "A temporary key works after its end.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TokenRevived "token-revived" {
+        mistake: "A key or role that is made again revives its temporary keys.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TagsWithoutTagSession "tags-without-tag-session" {
+        mistake: "A session gets tags without `sts:TagSession`.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    WebTokenUnsigned "web-token-unsigned" {
+        mistake: "A web token's signature is not checked.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    WebTokenAnyAudience "web-token-any-audience" {
+        mistake: "A web token for another audience is accepted.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    WebTokenEnded "web-token-ended" {
+        mistake: "A web token works after its end.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    KeyOutlivesItsEnd "key-outlives-its-end" {
+        mistake: "An access key works after its `expires`.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
+    UnjudgedTableOpens "unjudged-table-opens" {
+        mistake: "A caller with policies opens a table that was not judged.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
+    ReplacedTableKeepsVerdict "replaced-table-keeps-verdict" {
+        mistake: "A verdict also holds for a new table with the same name.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
+    RetriesSharedByCallers "retries-shared-by-callers" {
+        mistake: "Two callers with policies share the identities of writes and transactions.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
+    HiddenTableByPolicy "hidden-table-by-policy" {
+        mistake: "A policy allows an index table by its own name.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
+
     // The scheduler.
     FirstComeFirstServed "first-come-first-served" {
         mistake: "All requests wait in one queue.",

@@ -23,8 +23,13 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "dynamodb",
-        &["items", "model", "stint", "vectors"],
+        &["items", "model", "mutants", "policy", "stint", "vectors"],
         &["tokio", "tonic", "futures", "rand", "hyper"],
+    ),
+    (
+        "policy",
+        &["mutants"],
+        &["tokio", "tonic", "futures", "rand"],
     ),
     (
         "storage",
