@@ -14,6 +14,7 @@
 //! | [`insecure`] | counts the clients that only `--insecure-listen` lets in |
 
 pub(crate) mod audit;
+pub(crate) mod clearance;
 pub(crate) mod insecure;
 pub(crate) mod keyring;
 pub(crate) mod last_used;

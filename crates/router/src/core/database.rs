@@ -7,6 +7,7 @@
 //! | [`call`] | says who asks, and waits for a leader if the caller wants that |
 //! | [`gate`] | checks the caller's rights, and opens tables |
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
+//! | [`judge`] | asks the policies of a caller that has some |
 //! | [`measure`] | counts each operation for its table and its access key |
 //! | [`pages`] | reads pages of tables and indexes |
 //! | [`route`] | sends an operation to its shard |
@@ -24,6 +25,7 @@ mod admission;
 pub(crate) mod call;
 pub(crate) mod gate;
 mod items;
+mod judge;
 mod measure;
 mod pages;
 mod proofs;

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::signature::{self, SignedRequest};
-use ::dynamodb::{Error, Exception, OperationName, Region, constant, off};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant, off, permission};
 use environment::Connection;
 use items::KeySchema;
 use model::{TableName, Write};
@@ -140,7 +140,8 @@ impl Service {
         let grant = self.signer(peer, head, sent)?;
         let options = &self.database.options;
         let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
-            .since(deadline - server::TIMEOUT);
+            .since(deadline - server::TIMEOUT)
+            .secure(peer.is_encrypted());
         let region = Region::of_request(&head.headers, head.uri.query().unwrap_or_default());
         let traffic = self.controls.as_ref().map(|it| &it.traffic);
         let attempt = traffic.map(|it| it.attempt(operation, (&request, body), region));
@@ -169,14 +170,15 @@ impl Service {
         result
     }
 
-    /// An invalid request does not reach the gate, but a missing right comes first.
+    /// An invalid request does not reach the gate, but a missing right comes first. Policies
+    /// are asked only about valid requests.
     pub(crate) fn denial_first(
         &self,
         operation: OperationName,
         call: Call<'_>,
         failure: Failure,
     ) -> Failure {
-        if failure.error.exception == Exception::AccessDenied {
+        if failure.error.exception == Exception::AccessDenied || call.caller.has_policies() {
             return failure;
         }
         let permitted = self.database.permit(call, None, operation.right());
@@ -191,6 +193,9 @@ impl Service {
         context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let call = context.call;
+        if call.caller.has_policies() {
+            Box::pin(self.judge(operation, request, call)).await?;
+        }
         if let Some(attempt) = context.attempt {
             attempt.admit_change(&self.database, call)?;
         }
@@ -273,6 +278,24 @@ impl Service {
         }
     }
 
+    /// Asks the caller's policies about a whole request.
+    async fn judge(
+        &self,
+        operation: OperationName,
+        request: &Json<'_>,
+        call: Call<'_>,
+    ) -> Result<(), Failure> {
+        let needs = permission::needs(operation, request, self.database.now_millis())?;
+        if operation != OperationName::ExecuteTransaction {
+            return Ok(self.database.judge(call, || Ok(needs)).await?);
+        }
+        let denials = self.database.denials(call, needs).await?;
+        if denials.iter().any(Option::is_some) {
+            return Err(permission::canceled(&denials).into());
+        }
+        Ok(())
+    }
+
     /// The access key that has signed a request with this body. `None`: every key is accepted.
     fn signer(
         &self,
@@ -281,7 +304,8 @@ impl Service {
         body: &[u8],
     ) -> Result<Option<Arc<Grant>>, Error> {
         let Some(keyring) = &self.database.options.access.keyring else {
-            return Ok(None);
+            let controls = self.controls.as_ref();
+            return controls.map_or(Ok(None), |it| it.role(&head.headers));
         };
         let signed = SignedRequest {
             method: head.method.as_str(),
@@ -290,8 +314,13 @@ impl Service {
             headers: &head.headers,
             body,
         };
-        let is_lambda = lambda::is_addressed(&head.uri, &head.headers);
-        let service = if is_lambda { "lambda" } else { "dynamodb" };
+        let service = if lambda::is_addressed(&head.uri, &head.headers) {
+            "lambda"
+        } else if sts::is_addressed(&head.uri, &head.headers) {
+            "sts"
+        } else {
+            "dynamodb"
+        };
         let grant = keyring.signer(service, &signed, self.database.now_millis() / 1000);
         grant.map(Some).inspect_err(|_| self.turn_away(peer, head))
     }

@@ -46,6 +46,10 @@ pub(crate) enum Outcome {
 pub(crate) struct Entry<'a> {
     pub(crate) millis: u64,
     pub(crate) key: Option<&'a str>,
+    /// The ARN of a temporary key.
+    pub(crate) session: Option<&'a str>,
+    /// The statement of a policy that has decided.
+    pub(crate) statement: Option<&'a str>,
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) operation: &'a str,
     pub(crate) table: Option<&'a str>,
@@ -54,14 +58,20 @@ pub(crate) struct Entry<'a> {
 
 impl Entry<'_> {
     fn json(&self) -> Value {
-        json!({
+        let mut line = json!({
             "time": ::dynamodb::time::utc(self.millis),
             "key": self.key,
             "address": self.peer.map(|peer| peer.to_string()),
             "operation": cut(self.operation),
             "table": self.table.map(cut),
             "outcome": format!("{:?}", self.outcome).to_lowercase(),
-        })
+        });
+        for (name, text) in [("session", self.session), ("statement", self.statement)] {
+            if let Some(text) = text {
+                line[name] = text.into();
+            }
+        }
+        line
     }
 }
 
@@ -70,9 +80,9 @@ pub(crate) fn cut(name: &str) -> &str {
     &name[..name.floor_char_boundary(MOST_NAME_CHARS)]
 }
 
-/// What makes two refusals the same: key, machine, operation, table and outcome.
+/// What makes two refusals the same: key and statement, machine, operation, table and outcome.
 type Kind = (
-    Option<String>,
+    [Option<String>; 2],
     Option<IpAddr>,
     String,
     Option<String>,
@@ -155,7 +165,7 @@ impl AuditLog {
     /// Records a refusal, or counts it if it is a repetition.
     pub(crate) fn refuse(&self, entry: &Entry<'_>) {
         let kind = Some((
-            entry.key.map(str::to_owned),
+            [entry.session.or(entry.key), entry.statement].map(|it| it.map(str::to_owned)),
             entry.peer.map(|peer| peer.ip()),
             cut(entry.operation).to_owned(),
             entry.table.map(|table| cut(table).to_owned()),
@@ -278,6 +288,8 @@ mod tests {
 
     fn entry(table: &str, outcome: Outcome) -> Entry<'_> {
         Entry {
+            session: None,
+            statement: None,
             millis: 1000,
             key: Some("shop"),
             peer: Some(([10, 0, 0, 9], 1).into()),

@@ -1,18 +1,20 @@
 //! One operation of a client.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::OperationName;
-use ::dynamodb::access::Right;
+use ::dynamodb::access::{Principal, Right};
+use ::dynamodb::permission::{Allowed, Circumstances, Denial, Judge, Need};
 use api::{Error, Reason};
 use environment::Clock;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::audit::{AuditLog, Entry, Outcome, cut};
+use super::clearance::{Clearance, Judged};
 use super::keyring::Grant;
 use super::limits::{Bucket, Use};
 use crate::core::activity::slow::Trace;
@@ -25,6 +27,8 @@ pub(crate) enum Operation {
     Lambda(&'static str),
     /// One of the controls for tests.
     Control(&'static str),
+    /// One of the calls of STS.
+    Sts(&'static str),
     /// A call of gRPC, by its path.
     Call(http::Uri),
     /// An operation on gRPC's stream.
@@ -39,7 +43,7 @@ impl Operation {
                 matches!(it, BatchExecuteStatement | BatchGetItem | BatchWriteItem)
             }
             Self::Call(_) => matches!(self.name(), "BatchGet" | "BatchPut"),
-            Self::Lambda(_) | Self::Control(_) | Self::Streamed(_) => false,
+            Self::Lambda(_) | Self::Control(_) | Self::Sts(_) | Self::Streamed(_) => false,
         }
     }
 
@@ -47,7 +51,9 @@ impl Operation {
         match self {
             Self::Dynamodb(operation) => operation.name(),
             Self::Call(uri) => uri.path().rsplit('/').next().unwrap_or_default(),
-            Self::Lambda(name) | Self::Control(name) | Self::Streamed(name) => name,
+            Self::Lambda(name) | Self::Control(name) | Self::Sts(name) | Self::Streamed(name) => {
+                name
+            }
         }
     }
 }
@@ -62,6 +68,14 @@ pub(crate) struct Visit {
     pub(crate) operation: Operation,
     pub(crate) reads: Mutex<Reads>,
     audit: Option<Audit>,
+    /// Only for a caller with policies.
+    policies: Option<Box<WithPolicies>>,
+}
+
+struct WithPolicies {
+    source: Option<IpAddr>,
+    is_secure: bool,
+    clearance: Mutex<Clearance>,
 }
 
 /// What an operation has read for its answer.
@@ -84,6 +98,8 @@ struct Noted {
     is_privileged: bool,
     tables: BTreeSet<String>,
     outcome: Option<Outcome>,
+    /// The statement of a policy that has decided.
+    statement: Option<String>,
 }
 
 impl Visit {
@@ -99,7 +115,14 @@ impl Visit {
             peer,
             noted: Mutex::default(),
         });
+        let has_policies = grant.as_ref().is_some_and(|it| it.key.policies().is_some());
+        let policies = || WithPolicies {
+            source: peer.map(|it| it.ip().to_canonical()),
+            is_secure: false,
+            clearance: Mutex::default(),
+        };
         Self {
+            policies: has_policies.then(|| Box::new(policies())),
             trace: options.slow_log.as_ref().map(Trace::new),
             grant,
             operation,
@@ -116,6 +139,7 @@ impl Visit {
             operation,
             reads: Mutex::default(),
             audit: None,
+            policies: None,
         }
     }
 
@@ -123,6 +147,14 @@ impl Visit {
     pub(crate) fn since(mut self, arrived: Instant) -> Self {
         if let Some(trace) = &mut self.trace {
             trace.arrived = arrived;
+        }
+        self
+    }
+
+    /// Says whether the request has come over TLS.
+    pub(crate) fn secure(mut self, is_secure: bool) -> Self {
+        if let Some(policies) = &mut self.policies {
+            policies.is_secure = is_secure;
         }
         self
     }
@@ -138,14 +170,80 @@ impl Visit {
         self.grant.as_ref().map(|grant| grant.key.id())
     }
 
+    pub(crate) fn principal(&self) -> Option<&Principal> {
+        self.grant.as_ref().map(|grant| &grant.principal)
+    }
+
+    pub(crate) fn has_policies(&self) -> bool {
+        self.policies.is_some()
+    }
+
+    /// `None` without policies.
+    pub(crate) fn judge(&self, now_millis: u64) -> Option<Judge<'_>> {
+        let (grant, policies) = self.grant.as_ref().zip(self.policies.as_ref())?;
+        let circumstances = Circumstances {
+            source: policies.source,
+            is_secure: policies.is_secure,
+            now_millis,
+        };
+        Some(Judge::new(&grant.key, &grant.principal, circumstances))
+    }
+
+    /// Notes that the judge has allowed a need for this table.
+    pub(crate) fn clear(
+        &self,
+        need: &Need,
+        table: Option<(&str, Judged)>,
+        how: &Allowed<'_>,
+    ) -> Result<(), Error> {
+        let Some(policies) = &self.policies else {
+            return Ok(());
+        };
+        let mut clearance = policies.clearance.lock();
+        if let Allowed::ByStatement(statement) = how {
+            clearance.lists_all |= need.is_list;
+            if let Some(audit) = self.audit.as_ref().filter(|_| need.right >= Right::Admin) {
+                let noted = &mut audit.noted.lock().statement;
+                noted.get_or_insert_with(|| statement.to_string());
+            }
+        }
+        clearance.add(table, need.right)
+    }
+
+    pub(crate) fn judged(&self, table: &str) -> Judged {
+        let policies = self.policies.as_ref();
+        policies.map_or(Judged::ByName, |it| it.clearance.lock().judged(table))
+    }
+
+    /// Whether a list may show something that needs this right.
     pub(crate) fn allows(&self, right: Right, table: Option<&str>) -> bool {
+        let policies = self.policies.as_ref().filter(|_| right < Right::Operator);
+        self.has_right(right, table)
+            || policies.is_some_and(|it| {
+                let clearance = it.clearance.lock();
+                clearance.allows(right, table) || (clearance.lists_all && right == Right::Read)
+            })
+    }
+
+    fn has_right(&self, right: Right, table: Option<&str>) -> bool {
         let grant = self.grant.as_ref();
         grant.is_none_or(|grant| grant.key.allows(right, table))
     }
 
-    /// Like [`allows`](Self::allows), for an operation that fails without the right.
+    /// With policies, `rights` alone open nothing below `operator`, because a Deny beats them.
+    fn opens(&self, right: Right, table: Option<&str>) -> bool {
+        match &self.policies {
+            Some(it) if right < Right::Operator => it.clearance.lock().allows(right, table),
+            Some(it) => {
+                self.has_right(right, table) && it.clearance.lock().add(None, right).is_ok()
+            }
+            None => self.has_right(right, table),
+        }
+    }
+
+    /// For an operation that fails without this right.
     pub(crate) fn demand(&self, right: Right, table: Option<&str>) -> Result<(), Error> {
-        let Some(grant) = self.grant.as_ref().filter(|_| !self.allows(right, table)) else {
+        let Some(grant) = self.grant.as_ref().filter(|_| !self.opens(right, table)) else {
             if let Some(audit) = self.audit.as_ref().filter(|_| right >= Right::Admin) {
                 let mut noted = audit.noted.lock();
                 noted.is_privileged = true;
@@ -192,10 +290,31 @@ impl Visit {
         }
     }
 
+    /// Gives the operation a line in the audit log, whatever its rights.
+    pub(crate) fn note_privileged(&self) {
+        if let Some(audit) = &self.audit {
+            audit.noted.lock().is_privileged = true;
+        }
+    }
+
+    /// Records that a policy has refused an operation without a table.
+    pub(crate) fn refuse_with(&self, denial: &Denial) {
+        self.deny(None, denial);
+    }
+
+    pub(crate) fn deny(&self, table: Option<&str>, denial: &Denial) {
+        self.refuse_by(denial.statement.as_deref(), table, Outcome::Denied);
+    }
+
     fn refuse(&self, table: Option<&str>, outcome: Outcome) {
+        self.refuse_by(None, table, outcome);
+    }
+
+    fn refuse_by(&self, statement: Option<&str>, table: Option<&str>, outcome: Outcome) {
         if let Some(audit) = &self.audit {
             audit.noted.lock().outcome = Some(outcome);
-            audit.log.refuse(&self.entry(audit, table, outcome));
+            let entry = self.entry(audit, table, outcome);
+            audit.log.refuse(&Entry { statement, ..entry });
         }
     }
 
@@ -203,6 +322,11 @@ impl Visit {
         Entry {
             millis: audit.clock.now().wall_millis,
             key: self.key_id(),
+            session: self
+                .principal()
+                .filter(|it| it.is_session)
+                .map(|it| it.arn.as_str()),
+            statement: None,
             peer: audit.peer,
             operation: self.operation.name(),
             table,
@@ -224,7 +348,11 @@ impl Drop for Visit {
         }
         let tables = noted.tables.iter().map(|table| Some(table.as_str()));
         for table in tables.chain(noted.tables.is_empty().then_some(None)) {
-            audit.log.record(&self.entry(audit, table, outcome));
+            let (statement, entry) = (
+                noted.statement.as_deref(),
+                self.entry(audit, table, outcome),
+            );
+            audit.log.record(&Entry { statement, ..entry });
         }
     }
 }

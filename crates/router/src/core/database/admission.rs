@@ -36,6 +36,8 @@ impl Database {
             log.refuse(&Entry {
                 millis: self.now_millis(),
                 key: id.filter(is_known),
+                session: None,
+                statement: None,
                 peer,
                 operation,
                 table: None,

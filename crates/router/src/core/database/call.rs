@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use ::dynamodb::access::Right;
+use ::dynamodb::access::{Principal, Right};
 use api::{Error, Reason};
 use model::Consistency;
 use tokio::time::{Instant, sleep};
 
+use crate::core::access::clearance::Judged;
 use crate::core::access::limits::{Use, read_units};
 use crate::core::access::visit::Visit;
 
@@ -34,6 +35,23 @@ impl<'a> Caller<'a> {
 
     pub(crate) fn allows(self, right: Right, table: Option<&str>) -> bool {
         self.visit().is_none_or(|visit| visit.allows(right, table))
+    }
+
+    pub(crate) fn has_policies(self) -> bool {
+        self.visit().is_some_and(Visit::has_policies)
+    }
+
+    pub(super) fn judged(self, table: &str) -> Judged {
+        self.visit().map_or(Judged::ByName, |it| it.judged(table))
+    }
+
+    /// Whose own the identities of writes and transactions must be. Otherwise a tenant could get
+    /// another one's result, or keep its write from being applied.
+    pub(crate) fn tenant(self) -> Option<&'a Principal> {
+        let visit = self.visit().filter(|_| !mutant!(RetriesSharedByCallers))?;
+        visit
+            .principal()
+            .filter(|it| it.is_session || visit.has_policies())
     }
 
     /// Charges the key for an operation, if it has a limit.

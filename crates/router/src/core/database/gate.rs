@@ -6,6 +6,8 @@
 //! The gate checks the right before it looks for the table. So a refusal does not show whether the
 //! table exists.
 //!
+//! A caller with policies opens only the tables that the [judge](super::judge) has cleared.
+//!
 //! The name of a hidden table gives no rights. An index table has those of its *owner*, the table
 //! whose index it holds. Only operators may use other hidden tables.
 
@@ -21,6 +23,7 @@ use model::{Features, Table, TableId, TableName, Write};
 
 use super::Database;
 use super::call::Call;
+use crate::core::access::clearance::Judged;
 use crate::core::access::limits::Use;
 use crate::core::access::visit::Visit;
 use crate::core::admin::Admin;
@@ -34,15 +37,28 @@ use crate::core::tables::{describe, list};
 pub(crate) struct OpenTable {
     entry: Arc<TableEntry>,
     right: Right,
+    judged: Judged,
 }
 
 impl OpenTable {
+    fn new(call: Call<'_>, entry: Arc<TableEntry>, right: Right) -> Result<Self, Error> {
+        let name = entry.value.name.as_str();
+        let judged = call.caller.judged(name);
+        judged.check(name, entry.value.id)?;
+        Ok(Self {
+            entry,
+            right,
+            judged,
+        })
+    }
+
     pub(crate) fn reference(&self) -> TableRef<'_> {
         TableRef {
             name: self.value.name.as_str(),
             schema: &self.value.settings.schema,
             features: Some(&self.value.features),
             right: self.right,
+            judged: self.judged,
         }
     }
 }
@@ -56,7 +72,8 @@ impl Deref for OpenTable {
 }
 
 /// A table that the caller may use, by its name and key attributes. An operation goes to whichever
-/// table has the name by then. It is refused if that table has other key attributes.
+/// table has the name by then. It is refused if that table has other key attributes, or if policies
+/// were judged on another one.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TableRef<'a> {
     name: &'a str,
@@ -64,6 +81,7 @@ pub(crate) struct TableRef<'a> {
     /// `None` if it was opened without its record.
     features: Option<&'a Features>,
     right: Right,
+    judged: Judged,
 }
 
 impl<'a> TableRef<'a> {
@@ -79,6 +97,7 @@ impl<'a> TableRef<'a> {
         if found.value.is_hidden() {
             return Err(not_found(&found.value.name));
         }
+        self.judged.check(self.name, found.value.id)?;
         if found.value.settings.schema == *self.schema {
             return Ok(());
         }
@@ -151,7 +170,7 @@ impl Database {
         if may_be_hidden(name) {
             self.permit_table(call, &entry.value, right)?;
         }
-        Ok(OpenTable { entry, right })
+        OpenTable::new(call, entry, right)
     }
 
     /// Opens a table whose key attributes the caller knows. The operation looks the table up.
@@ -168,6 +187,7 @@ impl Database {
             schema,
             features: None,
             right,
+            judged: call.caller.judged(name),
         })
     }
 
@@ -186,7 +206,7 @@ impl Database {
         }
         let (entry, outdated) = describe::find(&self.admin, name, call.deadline).await?;
         self.permit_table(call, &entry.value, right)?;
-        Ok((OpenTable { entry, right }, outdated))
+        Ok((OpenTable::new(call, entry, right)?, outdated))
     }
 
     /// Opens a table in any state, if this router knows it without asking ZooKeeper.
@@ -199,7 +219,9 @@ impl Database {
         self.permit(call, Some(name), right)?;
         let entry = self.directory.snapshot().by_name(name).cloned();
         let entry = entry.filter(|entry| !entry.value.is_hidden());
-        Ok(entry.map(|entry| OpenTable { entry, right }))
+        entry
+            .map(|entry| OpenTable::new(call, entry, right))
+            .transpose()
     }
 
     /// An open table with the splits that its record does not show yet.
@@ -300,7 +322,7 @@ impl Database {
 /// ones are cut off.
 type Owners<'a> = BTreeMap<TableId, &'a TableName>;
 
-fn owners(snapshot: &Snapshot) -> Owners<'_> {
+pub(super) fn owners(snapshot: &Snapshot) -> Owners<'_> {
     let mut owners = Owners::new();
     for table in snapshot.tables().map(|entry| &entry.value) {
         owners.extend(
@@ -314,7 +336,11 @@ fn owners(snapshot: &Snapshot) -> Owners<'_> {
 }
 
 /// The right that a key needs to use a table with `right`, and for which name.
-fn needed<'a>(table: &'a Table, right: Right, owners: &Owners<'a>) -> (Right, &'a TableName) {
+pub(super) fn needed<'a>(
+    table: &'a Table,
+    right: Right,
+    owners: &Owners<'a>,
+) -> (Right, &'a TableName) {
     match owners.get(&table.id) {
         Some(owner) => (right, owner),
         None if table.is_hidden() => (Right::Operator, &table.name),
@@ -323,7 +349,7 @@ fn needed<'a>(table: &'a Table, right: Right, owners: &Owners<'a>) -> (Right, &'
 }
 
 /// Each hidden table has a dot in its name, and its id at the end.
-fn may_be_hidden(name: &str) -> bool {
+pub(super) fn may_be_hidden(name: &str) -> bool {
     let end = name
         .rsplit_once('.')
         .and_then(|(_, end)| end.split_once('-'));

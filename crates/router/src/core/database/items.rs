@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::Error;
 use environment::Clock;
+use model::limits::MAX_TOKEN_BYTES;
 use model::{
     Command, Consistency, Key, Operation, Read, RequestId, Response, TableId, VersionedValue,
     Write, Written,
@@ -121,6 +122,7 @@ impl Database {
         let measure = self.measure(call, Subject::Write(table.name(), write));
         table.check_writable()?;
         table.check_indexes(write)?;
+        let request = request.map(|id| own_request(call, id));
         self.check_rate(call, Use::Write)?;
         let attempt = || async {
             let counted = self.requests.begin(Kind::of(&write.action));
@@ -184,6 +186,13 @@ impl Database {
             .map(|(_, write)| 2.0 * write_units(write, None));
         call.caller.charge(Use::Write, || units.sum());
         let client = call.caller.visit().and_then(Visit::key_id);
+        // An empty token is none, and a long one gets its error later.
+        let tenant = call
+            .caller
+            .tenant()
+            .filter(|_| (1..=MAX_TOKEN_BYTES).contains(&token.len()));
+        let own_token = tenant.map(|it| format!("{:032x}", it.own(token.as_bytes())));
+        let token = own_token.as_deref().unwrap_or(token);
         // The wait for a turn must leave the time that a transaction needs.
         let deadline = call
             .deadline
@@ -262,6 +271,22 @@ impl Database {
         call.paid_read(attempt, |items| items.iter().map(units).sum())
             .await
             .inspect(|all| measure.read(all.iter().map(|it| size(it.as_ref())).sum()))
+    }
+}
+
+fn own_request(call: Call<'_>, id: RequestId) -> RequestId {
+    let Some(tenant) = call.caller.tenant() else {
+        return id;
+    };
+    let own = tenant.own(
+        [id.client, id.sequence]
+            .map(u64::to_le_bytes)
+            .as_flattened(),
+    );
+    RequestId {
+        client: (own >> 64) as u64,
+        sequence: own as u64,
+        ..id
     }
 }
 

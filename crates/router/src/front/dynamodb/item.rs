@@ -80,8 +80,13 @@ impl Service {
             return Ok(None);
         };
         let now_millis = self.database.now_millis();
-        self.retries
-            .identify(headers, body, Instant::now(), now_millis)
+        self.retries.identify_as(
+            context.call.caller.tenant(),
+            headers,
+            body,
+            Instant::now(),
+            now_millis,
+        )
     }
 
     /// Writes an item. Returns what the write asked for, if anything.

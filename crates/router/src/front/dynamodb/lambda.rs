@@ -117,7 +117,8 @@ impl Service {
         let signer = std::pin::pin!(async { self.signer(peer, head, body) });
         let grant = self.database.decoding(body.len(), signer).await?;
         let operation = Operation::Lambda(action.name());
-        let visit = Visit::new(&self.database.options, grant, peer.peer(), operation);
+        let visit = Visit::new(&self.database.options, grant, peer.peer(), operation)
+            .secure(peer.is_encrypted());
         let call = Call {
             caller: Caller::Client(&visit),
             deadline,

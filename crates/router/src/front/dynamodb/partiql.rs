@@ -10,6 +10,7 @@ use ::dynamodb::partiql::{
     BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ItemPlan, Outcome, Read,
     Selection, Statement,
 };
+use ::dynamodb::permission::Need;
 use model::{RequestId, Write};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -138,7 +139,7 @@ impl Service {
         );
         let mut runs = Vec::with_capacity(plans.len());
         for (position, planned) in plans.iter().enumerate() {
-            let identify = move || self.identify_in_batch(http, position);
+            let identify = move || self.identify_in_batch(call, http, position);
             let part = (context, next_part);
             next_part += usize::from(planned.is_ok());
             runs.push(self.run_in_batch(part, &batch, planned.as_ref(), identify));
@@ -154,6 +155,9 @@ impl Service {
         batch: &BatchExecuteStatement,
         statement: &'s Statement,
     ) -> Result<Planned<'s>, Error> {
+        let need = || Ok(vec![Need::of_batch_statement(statement, batch.wanted)]);
+        let judged = self.database.judge(call, need).await;
+        judged.map_err(|error| Failure::from(error).error)?;
         let table = self.table(call, &statement.table, statement.right()).await;
         let table = table.map_err(|failure| failure.error)?;
         Ok(Planned {
@@ -167,6 +171,7 @@ impl Service {
     /// the hash of its body.
     fn identify_in_batch(
         &self,
+        call: Call<'_>,
         http: Option<(&http::HeaderMap, u64)>,
         position: usize,
     ) -> Result<Option<RequestId>, Error> {
@@ -175,8 +180,13 @@ impl Service {
         };
         let part = [body, position as u64].map(u64::to_le_bytes);
         let now_millis = self.database.now_millis();
-        self.retries
-            .identify(headers, part.as_flattened(), Instant::now(), now_millis)
+        self.retries.identify_as(
+            call.caller.tenant(),
+            headers,
+            part.as_flattened(),
+            Instant::now(),
+            now_millis,
+        )
     }
 
     /// `part` counts only the statements that are ready to run.

@@ -20,6 +20,7 @@ mod results;
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use ::dynamodb::access::Principal;
 use ::dynamodb::{Error, Exception};
 use model::{RequestId, limits};
 use parking_lot::Mutex;
@@ -72,8 +73,9 @@ impl Retries {
 
     /// The identity of a write. `None` if the request has no invocation id. Fails if the call is
     /// new and there is no room to remember it.
-    pub(super) fn identify(
+    pub(super) fn identify_as(
         &self,
+        tenant: Option<&Principal>,
         headers: &http::HeaderMap,
         body: &[u8],
         now: Instant,
@@ -88,6 +90,7 @@ impl Retries {
         // Some programs always send the same id, for example in tests. Their calls differ by the
         // body, or else by a first attempt that arrives again.
         let id = id ^ u128::from(xxh3_64(body));
+        let id = tenant.map_or(id, |it| it.own(&id.to_le_bytes()));
         let (client, sequence) = ((id >> 64) as u64, id as u64);
         let first = text("amz-sdk-request").map_or(0, first_attempt_bit);
         let key = key_of(client, sequence);
@@ -112,6 +115,17 @@ impl Retries {
             client,
             sequence,
         }))
+    }
+
+    #[cfg(test)]
+    fn identify(
+        &self,
+        headers: &http::HeaderMap,
+        body: &[u8],
+        now: Instant,
+        now_millis: u64,
+    ) -> Result<Option<RequestId>, Error> {
+        self.identify_as(None, headers, body, now, now_millis)
     }
 
     /// Notes the result of an attempt, and returns the result for the SDK. That is the result of

@@ -1,6 +1,8 @@
 //! `Tables.CreateTable`.
 
+use ::dynamodb::OperationName;
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::v1::{self, CreateTableRequest, TableDescription};
 use api::{Error, convert};
 use items::limits::MAX_KEY_NAME_BYTES;
@@ -39,6 +41,13 @@ pub(crate) async fn create_table(
         return Err(Error::invalid("sort_key", message));
     }
     let name = convert::table_name("name", &request.name)?;
+    let need = || {
+        Ok(vec![Need::of_table(
+            OperationName::CreateTable,
+            name.clone(),
+        )])
+    };
+    database.judge(call, need).await?;
     let admin = database.admin(call, Some(&name), Right::Admin)?;
     // In the middle of an upgrade, the table gets no expiry.
     let may_expire = settings.schema == KeySchema::plain()

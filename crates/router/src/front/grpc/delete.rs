@@ -1,6 +1,7 @@
 //! `KeyValue.Delete`.
 
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::Error;
 use api::v1::{DeleteRequest, DeleteResponse};
 
@@ -15,6 +16,8 @@ pub(crate) async fn delete(
     call: Call<'_>,
 ) -> Result<DeleteResponse, Error> {
     let write = plain::delete(request.key, request.condition.as_ref())?;
+    let need = |table| Need::of_plain_write(table, &write, false);
+    plain::judge(database, call, &request.table, need).await?;
     let id = request.request_id.map(Into::into);
     let table = plain::open(database, call, &request.table, Right::Write)?;
     database.write(call, table, &write, id).await?;

@@ -1,5 +1,7 @@
 //! `Tables.DeleteTable`.
 
+use ::dynamodb::OperationName;
+use ::dynamodb::permission::Need;
 use api::v1::{DeleteTableRequest, DeleteTableResponse};
 use api::{Error, convert};
 
@@ -14,6 +16,13 @@ pub(crate) async fn delete_table(
     call: Call<'_>,
 ) -> Result<DeleteTableResponse, Error> {
     let name = convert::table_name("name", &request.name)?;
+    let need = || {
+        Ok(vec![Need::of_table(
+            OperationName::DeleteTable,
+            name.clone(),
+        )])
+    };
+    database.judge(call, need).await?;
     let admin = database.admin_to_delete(call, &name).await?;
     delete_table::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
     Ok(DeleteTableResponse {})

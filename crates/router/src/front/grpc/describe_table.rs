@@ -1,6 +1,8 @@
 //! `Tables.DescribeTable`.
 
+use ::dynamodb::OperationName;
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::v1::{
     self, DescribeTableRequest, ReplicaDescription, ReplicaState, ShardDescription,
     TableDescription,
@@ -19,6 +21,13 @@ pub(crate) async fn describe_table(
     call: Call<'_>,
 ) -> Result<TableDescription, Error> {
     let name = convert::table_name("name", &request.name)?;
+    let need = || {
+        Ok(vec![Need::of_table(
+            OperationName::DescribeTable,
+            name.clone(),
+        )])
+    };
+    database.judge(call, need).await?;
     // Nodes remove a parent as soon as its children are listed, which would look like a loss.
     let mut may_repeat = !request.verify;
     loop {

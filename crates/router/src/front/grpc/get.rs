@@ -1,6 +1,7 @@
 //! `KeyValue.Get`.
 
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::v1::{GetRequest, GetResponse};
 use api::{Error, convert};
 use model::{Consistency, Key, VersionedValue};
@@ -16,6 +17,8 @@ pub(crate) async fn get(
 ) -> Result<GetResponse, Error> {
     let key = convert::key(request.key)?;
     let consistency = Consistency::strong_if(request.consistent);
+    let need = |table| Need::of_plain_get(table, &key, false);
+    plain::judge(database, call, &request.table, need).await?;
     let table = plain::open(database, call, &request.table, Right::Read)?;
     let item = database.get(call, table, &key, consistency);
     response(&key, item.await?)

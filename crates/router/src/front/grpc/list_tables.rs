@@ -1,5 +1,6 @@
 //! `Tables.ListTables`.
 
+use ::dynamodb::permission::Need;
 use api::Error;
 use api::v1::{self, ListTablesRequest, ListTablesResponse, TableSummary};
 use model::Table;
@@ -16,6 +17,9 @@ pub(crate) async fn list_tables(
         0 => usize::MAX,
         limit => limit,
     };
+    database
+        .judge(call, || Ok(vec![Need::of_list_tables()]))
+        .await?;
     let page = database.list_tables(call, &request.after, limit).await?;
     Ok(ListTablesResponse {
         tables: page

@@ -6,11 +6,12 @@
 use std::sync::LazyLock;
 
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::{Error, convert, v1};
 use bytes::Bytes;
 use items::encoded::View;
 use items::{EncodedItem, KeySchema, Value, ValueRef};
-use model::{Action, Key, VersionedValue, Write};
+use model::{Action, Key, TableName, VersionedValue, Write};
 
 use crate::core::database::Database;
 use crate::core::database::call::Call;
@@ -22,6 +23,17 @@ const VALUE: &str = "value";
 pub(super) const EXPIRES: &str = "expires";
 
 static SCHEMA: LazyLock<KeySchema> = LazyLock::new(KeySchema::plain);
+
+/// Asks the caller's policies, if it has some. `need` gets the table.
+pub(super) async fn judge(
+    database: &Database,
+    call: Call<'_>,
+    name: &str,
+    need: impl FnOnce(TableName) -> Need,
+) -> Result<(), Error> {
+    let needs = || Ok(vec![need(convert::table_name("table", name)?)]);
+    database.judge(call, needs).await
+}
 
 /// Opens a table for plain values.
 pub(super) fn open<'a>(

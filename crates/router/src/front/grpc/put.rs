@@ -1,6 +1,7 @@
 //! `KeyValue.Put`.
 
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::Error;
 use api::v1::{PutRequest, PutResponse};
 use model::Response;
@@ -21,6 +22,8 @@ pub(crate) async fn put(
         request.expires,
         request.condition.as_ref(),
     )?;
+    let need = |table| Need::of_plain_write(table, &write, false);
+    plain::judge(database, call, &request.table, need).await?;
     if request.expires > 0 {
         let table = database.open(call, &request.table, Right::Write).await?;
         if table.value.features.expiry.as_deref() != Some(plain::EXPIRES) {

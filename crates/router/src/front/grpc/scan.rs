@@ -1,6 +1,7 @@
 //! `KeyValue.Scan`.
 
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::v1::{ScanRequest, ScanResponse, ScannedItem};
 use api::{Error, convert};
 use model::{Consistency, HashRange, Scan, Select, limits};
@@ -43,6 +44,8 @@ pub(crate) async fn scan(
         },
     };
     let consistency = Consistency::strong_if(request.consistent);
+    let need = |table| Need::of_plain_scan(table, request.keys_only);
+    plain::judge(database, call, &request.table, need).await?;
     let table = plain::open(database, call, &request.table, Right::Read)?;
     let page = database.scan(call, table, &scan, consistency).await?;
     let items = page.items.into_iter().map(|(key, item)| {

@@ -75,7 +75,8 @@ impl Sender {
             Some(Holder::Key(grant)) => Some(grant),
             None => None,
         };
-        Ok(Visit::new(&database.options, grant, self.peer(), operation))
+        Ok(Visit::new(&database.options, grant, self.peer(), operation)
+            .secure(self.connection.is_encrypted()))
     }
 
     /// `None`: it may do without a key.
@@ -98,7 +99,11 @@ impl Sender {
             }
             (Demands::KeysAndTls, None) => NO_KEY,
             (_, Some((id, secret))) => {
-                match access.keyring.as_ref().and_then(|it| it.holder(id, secret)) {
+                match access
+                    .keyring
+                    .as_ref()
+                    .and_then(|it| it.holder(id, secret, database.now_millis() / 1000))
+                {
                     None => WRONG_KEY,
                     holder => return Ok(holder),
                 }

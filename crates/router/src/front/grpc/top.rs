@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ::dynamodb::access::Right;
+use ::dynamodb::permission::Need;
 use api::Error;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{TopRequest, TopResponse, TopRow};
@@ -20,7 +21,7 @@ use crate::core::access::visit::Visit;
 use crate::core::activity::report::{Report, Row};
 use crate::core::admin::Admin;
 use crate::core::database::Database;
-use crate::core::database::call::{Call, Caller};
+use crate::core::database::call::Call;
 
 pub(super) const KEY_HEADER: &str = "authorization";
 const DEFAULT_ROWS: u32 = 10;
@@ -47,7 +48,7 @@ pub(super) async fn top(
         Box::pin(add_others(&mut all, admin, key.as_ref(), call.deadline)).await;
     }
     for rows in lists(&mut all) {
-        rows.retain(|row| may_see(call.caller, row) || mutant!(TopUnchecked));
+        rows.retain(|row| may_see(database, call, row) || mutant!(TopUnchecked));
         *rows = busiest(std::mem::take(rows), limit as usize);
     }
     Ok(all)
@@ -62,10 +63,14 @@ fn lists(top: &mut TopResponse) -> [&mut Vec<TopRow>; 4] {
     ]
 }
 
-fn may_see(caller: Caller<'_>, row: &TopRow) -> bool {
+fn may_see(database: &Database, call: Call<'_>, row: &TopRow) -> bool {
+    let caller = call.caller;
     if row.table.is_empty() {
         let own = caller.visit().and_then(Visit::key_id);
         own == Some(row.name.as_str()) || caller.allows(Right::Operator, None)
+    } else if caller.has_policies() {
+        let need = row.table.parse().map(Need::of_all_items);
+        need.is_ok_and(|it| database.policies_allow(call, &it))
     } else {
         caller.allows(Right::Read, Some(&row.table))
     }

@@ -1,7 +1,8 @@
 //! `KeyValue.TransactGet`.
 
 use ::dynamodb::access::Right;
-use api::v1::{TransactGetRequest, TransactGetResponse};
+use ::dynamodb::permission::Need;
+use api::v1::{TableKey, TransactGetRequest, TransactGetResponse};
 use api::{Error, convert};
 
 use super::get::response;
@@ -15,6 +16,15 @@ pub(crate) async fn transact_get(
     request: TransactGetRequest,
     call: Call<'_>,
 ) -> Result<TransactGetResponse, Error> {
+    let need = |of: &TableKey| {
+        let (table, key) = (convert::table_name("table", &of.table)?, of.key.clone());
+        Ok(Need::of_plain_get(table, &convert::key(key)?, true))
+    };
+    let needs = || {
+        convert::batch_len("keys", request.keys.len())?;
+        request.keys.iter().map(need).collect()
+    };
+    database.judge(call, needs).await?;
     let keys = request.keys.iter();
     let keys = keys.map(|of| {
         let table = plain::open(database, call, &of.table, Right::Read)?;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use ::dynamodb::access::Right;
-use api::Error;
-use api::v1::{TransactAction, TransactPutRequest, TransactPutResponse};
+use ::dynamodb::permission::Need;
+use api::v1::{TransactAction, TransactItem, TransactPutRequest, TransactPutResponse};
+use api::{Error, convert};
 use model::{Action, Write};
 
 use super::plain;
@@ -17,16 +18,17 @@ pub(crate) async fn transact_put(
     request: TransactPutRequest,
     call: Call<'_>,
 ) -> Result<TransactPutResponse, Error> {
+    let need = |item: &TransactItem| {
+        let table = convert::table_name("table", &item.table)?;
+        Ok(Need::of_plain_write(table, &write(item)?, true))
+    };
+    let needs = || {
+        convert::batch_len("items", request.items.len())?;
+        request.items.iter().map(need).collect()
+    };
+    database.judge(call, needs).await?;
     let writes = request.items.iter().map(|item| {
-        let (key, condition) = (item.key.clone(), item.condition.as_ref());
-        let write = match item.action() {
-            TransactAction::Put => plain::put(key, &item.value, 0, condition)?,
-            TransactAction::Delete => plain::delete(key, condition)?,
-            TransactAction::Check => Write {
-                action: Action::Keep,
-                ..plain::delete(key, condition)?
-            },
-        };
+        let write = write(item)?;
         Ok((
             plain::open(database, call, &item.table, Right::Write)?,
             write,
@@ -36,4 +38,16 @@ pub(crate) async fn transact_put(
     let token = &request.client_request_token;
     let versions = database.transact_write(call, &writes, token).await?;
     Ok(TransactPutResponse { versions })
+}
+
+fn write(item: &TransactItem) -> Result<Write, Error> {
+    let (key, condition) = (item.key.clone(), item.condition.as_ref());
+    match item.action() {
+        TransactAction::Put => plain::put(key, &item.value, 0, condition),
+        TransactAction::Delete => plain::delete(key, condition),
+        TransactAction::Check => Ok(Write {
+            action: Action::Keep,
+            ..plain::delete(key, condition)?
+        }),
+    }
 }

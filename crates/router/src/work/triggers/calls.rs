@@ -2,11 +2,15 @@
 //!
 //! Every call needs `admin` for the stream's table. A trigger sends that table's data elsewhere, so
 //! its function and its destination must list the table too. Otherwise the caller needs `operator`.
+//! In place of `admin`, a policy may allow Lambda's action and the reading of the stream.
 
 use ::dynamodb::access::{Right, matches};
+use ::dynamodb::permission::Need;
 use ::triggers::{
     Destination, Error, Exception, OWN_URL, Operation, Request, Settings, parse_tags, uuid_of_arn,
 };
+use api::Reason;
+use model::TableName;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout_at;
 
@@ -57,11 +61,18 @@ pub(crate) async fn execute(
     parameters: Map<String, Value>,
     body: &[u8],
 ) -> Result<String, Error> {
-    let admin = database.admin(call, None, Right::Admin).map_err(denied)?;
+    // Policies are asked once the trigger is known.
+    let least = if call.caller.has_policies() {
+        Right::Read
+    } else {
+        Right::Admin
+    };
+    let admin = database.admin(call, None, least).map_err(denied)?;
     let calls = Calls {
         database,
         catalog: Catalog { admin, shared },
         call,
+        action,
     };
     let answer = async {
         let request = database
@@ -100,7 +111,12 @@ pub(crate) fn too_long() -> Error {
 }
 
 fn denied(error: api::Error) -> Error {
-    Error::new(Exception::AccessDenied, error.message)
+    let exception = match error.reason {
+        Reason::PermissionDenied => Exception::AccessDenied,
+        // The gate could not look the table up.
+        _ => Exception::Service,
+    };
+    Error::new(exception, error.message)
 }
 
 /// The calls of one caller.
@@ -108,6 +124,7 @@ struct Calls<'a> {
     database: &'a Database,
     catalog: Catalog<'a>,
     call: Call<'a>,
+    action: Action,
 }
 
 impl Calls<'_> {
@@ -119,6 +136,7 @@ impl Calls<'_> {
         {
             Request::Create(settings) => {
                 let table = settings.stream()?.table;
+                self.judge(None, &table, &settings).await?;
                 self.permit(table.as_str(), Right::Admin)?;
                 self.permit_targets(table.as_str(), &settings)?;
                 if request[OWN_URL] == true
@@ -130,11 +148,7 @@ impl Calls<'_> {
             }
             Request::List(list) => {
                 let mut all = catalog.triggers().await?;
-                all.retain(|it| {
-                    self.call
-                        .caller
-                        .allows(Right::Admin, Some(it.table.as_str()))
-                });
+                all.retain(|it| self.may_list(it));
                 let answer = || list.answer(all.iter().map(|it| catalog.mapping(it)).collect());
                 return Ok(scheduler.compute(|| answer().to_string()).await);
             }
@@ -187,11 +201,46 @@ impl Calls<'_> {
     /// A trigger of a table that the caller administers. A refusal does not name the table.
     async fn open(&self, uuid: &str) -> Result<Trigger, Error> {
         let trigger = self.catalog.trigger(uuid).await?;
+        let judged = self.judge(Some(uuid), &trigger.table, &trigger.settings);
+        judged.await?;
         let message =
             "the access key lacks the right `admin` for this trigger's table: use another key";
         let permitted = self.permit(trigger.table.as_str(), Right::Admin);
         permitted.map_err(|error| Error::new(error.exception, message))?;
         Ok(trigger)
+    }
+
+    async fn judge(
+        &self,
+        uuid: Option<&str>,
+        table: &TableName,
+        settings: &Settings,
+    ) -> Result<(), Error> {
+        let needs = || {
+            Ok(Need::of_trigger(
+                self.action.name(),
+                uuid,
+                table,
+                &settings.stream_arn,
+            ))
+        };
+        self.database.judge(self.call, needs).await.map_err(denied)
+    }
+
+    fn may_list(&self, trigger: &Trigger) -> bool {
+        let (caller, table) = (self.call.caller, &trigger.table);
+        if !caller.has_policies() {
+            return caller.allows(Right::Admin, Some(table.as_str()));
+        }
+        let needs = Need::of_trigger(
+            self.action.name(),
+            None,
+            table,
+            &trigger.settings.stream_arn,
+        );
+        needs
+            .iter()
+            .all(|it| self.database.policies_allow(self.call, it))
     }
 
     fn permit(&self, table: &str, right: Right) -> Result<(), Error> {
