@@ -1,37 +1,97 @@
-//! Access keys: which clients may do what with which tables.
+//! Access keys and roles: which clients may do what with which tables.
+//!
+//! One file lists the keys, the roles and the issuers of web tokens. It names further files with
+//! policies. The caller reads them all into [`KeyFiles`], so this module does no I/O.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::num::NonZeroU32;
 
-use serde::{Deserialize, Deserializer, de};
+use policy::{Policies, Scope};
+use serde::Deserialize;
 use subtle::ConstantTimeEq as _;
 
 use crate::{Error, Exception};
 
+mod fields;
+mod file;
+mod order;
+mod principal;
 #[cfg(test)]
 mod tests;
 
-/// The access keys in a file.
-#[derive(Debug)]
+pub use principal::Principal;
+
+/// The text of the file of access keys, and of the files that it names.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct KeyFiles {
+    /// The file of access keys.
+    pub text: String,
+    /// The text for each of the [named files](AccessKeys::named_files).
+    pub files: BTreeMap<String, String>,
+}
+
+/// The access keys, roles and issuers in a file.
 pub struct AccessKeys {
     keys: Vec<AccessKey>,
     positions: HashMap<String, usize>,
+    roles: BTreeMap<String, Role>,
+    issuers: Vec<Issuer>,
+    token_secrets: Vec<String>,
+    scope: Scope,
+    named_files: BTreeSet<String>,
+    warnings: Vec<String>,
 }
 
-/// An access key's id, secret, rights and limits.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// An access key's id, secret, rights, policies and limits.
+#[derive(Clone, Default, PartialEq)]
 pub struct AccessKey {
-    #[serde(deserialize_with = "id")]
     id: String,
-    #[serde(deserialize_with = "secret")]
     secret: String,
-    rights: Right,
+    rights: Option<Right>,
     /// Names of tables, in which `*` stands for any text. `None` allows every table.
     tables: Option<Vec<String>>,
     read_units: Option<NonZeroU32>,
     write_units: Option<NonZeroU32>,
+    policy_files: Vec<String>,
+    policies: Option<Policies>,
+    tags: BTreeMap<String, String>,
+    expires: Option<u64>,
+}
+
+/// Rights that a caller can get for a time, with a temporary key.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Role {
+    /// Its name in ARNs.
+    pub name: String,
+    /// Its rights, policies, tags and limits, with the id `role/NAME`. This key never signs.
+    pub key: AccessKey,
+    /// Who may assume it.
+    pub trust: Policies,
+    /// The text of the trust policy.
+    pub trust_text: String,
+}
+
+/// An issuer of `OpenID Connect` tokens, such as a Kubernetes cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Issuer {
+    /// The claim `iss` of its tokens.
+    pub url: String,
+    /// Its public keys.
+    pub keys: IssuerKeys,
+    /// A token must be for one of these.
+    pub audiences: Vec<String>,
+}
+
+/// Where the public keys of an issuer are, as a JSON Web Key Set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IssuerKeys {
+    /// The issuer's discovery document has their address.
+    Discovery,
+    /// At this address.
+    Url(String),
+    /// In this text of a file.
+    Text(String),
 }
 
 /// What an operation needs. Each right includes those before it.
@@ -69,38 +129,74 @@ impl Right {
 #[error("{0}")]
 pub struct InvalidAccessKeys(String);
 
+impl KeyFiles {
+    /// Tells these files apart from those of other routers.
+    pub fn checksum(&self) -> u32 {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(self.text.as_bytes());
+        // The text has their names.
+        for text in self.files.values() {
+            hasher.update(&(text.len() as u64).to_le_bytes());
+            hasher.update(text.as_bytes());
+        }
+        hasher.finalize()
+    }
+}
+
+impl fmt::Debug for KeyFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyFiles")
+            .field("files", &self.files.keys())
+            .finish_non_exhaustive()
+    }
+}
+
 impl AccessKeys {
-    /// Parses a file with one `[[key]]` for each access key.
+    /// Parses a file with one `[[key]]` for each access key, without the files that it names. Their
+    /// policies are empty, so a server must use [`load`](Self::load).
     pub fn parse(text: &str) -> Result<Self, InvalidAccessKeys> {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct File {
-            key: Vec<AccessKey>,
-        }
-        let file: File = toml::from_str(text).map_err(|error| {
-            // The error's own text quotes the line, which may contain a secret.
-            let before = error.span().and_then(|span| text.get(..span.start));
-            let line = before.unwrap_or_default().matches('\n').count() + 1;
-            InvalidAccessKeys(format!("line {line}: {}", error.message()))
-        })?;
-        let mut positions = HashMap::new();
-        for (position, key) in file.key.iter().enumerate() {
-            if key.rights == Right::Operator && key.tables.is_some() {
-                return Err(InvalidAccessKeys(format!(
-                    "the key `{}` has the right `operator`, which holds for all tables: leave out \
-                     its tables, or choose `admin`",
-                    key.id
-                )));
-            }
-            if positions.insert(key.id.clone(), position).is_some() {
-                let id = &key.id;
-                return Err(InvalidAccessKeys(format!(
-                    "two keys have the id `{id}`: remove or rename one of them"
-                )));
-            }
-        }
-        let keys = file.key;
-        Ok(Self { keys, positions })
+        file::read(text, None).map_err(InvalidAccessKeys)
+    }
+
+    /// Parses a file of access keys together with the files that it names.
+    pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
+        file::read(&files.text, Some(&files.files)).map_err(InvalidAccessKeys)
+    }
+
+    /// The paths of policies and of issuers' keys, as the file spells them.
+    pub fn named_files(&self) -> BTreeSet<&str> {
+        self.named_files.iter().map(String::as_str).collect()
+    }
+
+    /// The role with this name.
+    pub fn role(&self, name: &str) -> Option<&Role> {
+        self.roles.get(name)
+    }
+
+    /// All roles, in the order of their names.
+    pub fn roles(&self) -> impl Iterator<Item = &Role> {
+        self.roles.values()
+    }
+
+    /// All issuers, in the order of the file.
+    pub fn issuers(&self) -> &[Issuer] {
+        &self.issuers
+    }
+
+    /// The first one seals temporary keys, and each one opens them. They must not appear in logs or
+    /// errors.
+    pub fn token_secrets(&self) -> &[String] {
+        &self.token_secrets
+    }
+
+    /// The account and the region in ARNs.
+    pub fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
+    /// What the policies say that their authors may not mean.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.clone()
     }
 
     /// The access key with this id.
@@ -114,15 +210,53 @@ impl AccessKeys {
     }
 }
 
+impl fmt::Debug for AccessKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AccessKeys")
+            .field("keys", &self.keys)
+            .field("roles", &self.roles.keys())
+            .finish_non_exhaustive()
+    }
+}
+
 impl AccessKey {
+    /// A key without a secret, which may do only what these policies allow.
+    pub fn with_policies(id: &str, policies: Policies) -> Self {
+        Self {
+            id: id.to_owned(),
+            policies: Some(policies),
+            ..Self::default()
+        }
+    }
+
     /// Its name.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// The highest right that it has.
-    pub fn rights(&self) -> Right {
+    /// The highest right that it has. `None`: only its policies allow anything.
+    pub fn rights(&self) -> Option<Right> {
         self.rights
+    }
+
+    /// `None` if it names no policy.
+    pub fn policies(&self) -> Option<&Policies> {
+        self.policies.as_ref()
+    }
+
+    /// The paths of its policies, as the file spells them.
+    pub fn policy_files(&self) -> &[String] {
+        &self.policy_files
+    }
+
+    /// The values of `aws:PrincipalTag`.
+    pub fn tags(&self) -> &BTreeMap<String, String> {
+        &self.tags
+    }
+
+    /// When it stops working, in seconds since the Unix epoch. `None`: never.
+    pub fn expires(&self) -> Option<u64> {
+        self.expires
     }
 
     /// The patterns of its tables. `None`: all tables.
@@ -135,10 +269,11 @@ impl AccessKey {
         [self.read_units, self.write_units]
     }
 
-    /// Whether the key has this right, for this table if the operation is about one.
+    /// Whether the key has this right, for this table if the operation is about one. Policies do
+    /// not count here.
     pub fn allows(&self, right: Right, table: Option<&str>) -> bool {
         let patterns = self.tables.as_ref();
-        self.rights >= right
+        self.rights.is_some_and(|rights| rights >= right)
             && table.is_none_or(|table| {
                 patterns.is_none_or(|patterns| patterns.iter().any(|p| matches(p, table)))
             })
@@ -190,29 +325,4 @@ pub fn matches(pattern: &str, name: &str) -> bool {
                 .is_some()
         })
     })
-}
-
-fn id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    let id = String::deserialize(deserializer)?;
-    // Signatures separate the id from what follows by `/`, `,` or a blank.
-    if id.is_empty()
-        || !id
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
-    {
-        return Err(de::Error::custom(
-            "`id` must consist of letters, digits, `-`, `_` and `.`",
-        ));
-    }
-    Ok(id)
-}
-
-/// Serde's own error for a wrong type would show the secret.
-fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    match toml::Value::deserialize(deserializer)? {
-        toml::Value::String(secret) if !secret.is_empty() => Ok(secret),
-        _ => Err(de::Error::custom(
-            "`secret` must be a text in quotes that is not empty",
-        )),
-    }
 }

@@ -1,0 +1,99 @@
+//! Who is calling, in the terms of IAM.
+
+use std::collections::BTreeMap;
+
+use policy::{Context, Scope};
+use ring::digest;
+
+use super::AccessKey;
+
+/// A user, which is an access key, or a session of a role.
+#[derive(Debug, Clone)]
+pub struct Principal {
+    /// Its name in refusals.
+    pub arn: String,
+    /// The value of `aws:userid`: the id of a key, or `ROLE:SESSION`.
+    pub user_id: String,
+    /// The account and the region in ARNs.
+    pub scope: Scope,
+    /// The condition keys that are the same for all of its requests.
+    pub context: Context,
+    /// Whether it has assumed a role.
+    pub is_session: bool,
+    /// A hash of the ARN, the tags and the claims.
+    identity: digest::Digest,
+}
+
+impl Principal {
+    /// The holder of an access key.
+    pub fn user(key: &AccessKey, scope: &Scope) -> Self {
+        let arn = format!("arn:aws:iam::{}:user/{}", scope.account(), key.id());
+        let id = key.id().to_owned();
+        let mut user = Self::new(arn.clone(), id, key.tags(), &BTreeMap::new(), scope);
+        user.context.set("aws:PrincipalArn", arn);
+        user.context.set("aws:PrincipalType", "User");
+        user.context.set("aws:username", key.id());
+        user
+    }
+
+    /// The holder of a temporary key. `tags` include those of the role. `claims` are condition keys,
+    /// such as `ISSUER:sub`.
+    pub fn session(
+        role: &str,
+        name: &str,
+        tags: &BTreeMap<String, String>,
+        claims: &BTreeMap<String, Vec<String>>,
+        scope: &Scope,
+    ) -> Self {
+        let account = scope.account();
+        let arn = format!("arn:aws:sts::{account}:assumed-role/{role}/{name}");
+        let mut session = Self::new(arn, format!("{role}:{name}"), tags, claims, scope);
+        session.is_session = true;
+        // As at AWS, this is the role's ARN and not the session's.
+        let role_arn = format!("arn:aws:iam::{account}:role/{role}");
+        session.context.set("aws:PrincipalArn", role_arn);
+        session.context.set("aws:PrincipalType", "AssumedRole");
+        session
+    }
+
+    fn new(
+        arn: String,
+        user_id: String,
+        tags: &BTreeMap<String, String>,
+        claims: &BTreeMap<String, Vec<String>>,
+        scope: &Scope,
+    ) -> Self {
+        let mut context = Context::default();
+        for (name, values) in claims {
+            context.set_all(name, values.clone());
+        }
+        for (name, value) in tags {
+            context.set(&format!("aws:PrincipalTag/{name}"), value.as_str());
+        }
+        context.set("aws:PrincipalAccount", scope.account());
+        context.set("aws:PrincipalIsAWSService", "false");
+        context.set("aws:userid", user_id.as_str());
+        context.set("aws:RequestedRegion", scope.region());
+        // JSON keeps the parts apart.
+        let parts = serde_json::json!([arn, tags, claims]).to_string();
+        Self {
+            arn,
+            user_id,
+            scope: scope.clone(),
+            context,
+            is_session: false,
+            identity: digest::digest(&digest::SHA256, parts.as_bytes()),
+        }
+    }
+
+    /// Makes the identity of a write or of a token this caller's own. Another caller who sends the
+    /// same `id` gets another result, and so never sees this caller's remembered answer.
+    pub fn own(&self, id: &[u8]) -> u128 {
+        let mut hash = digest::Context::new(&digest::SHA256);
+        hash.update(self.identity.as_ref());
+        hash.update(id);
+        let hash = hash.finish();
+        let bytes = hash.as_ref().iter().take(size_of::<u128>());
+        bytes.fold(0, |number, byte| (number << 8) | u128::from(*byte))
+    }
+}
