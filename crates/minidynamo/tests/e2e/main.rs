@@ -28,6 +28,7 @@ mod migrate;
 mod neighbours;
 mod operators;
 mod pods;
+mod policies;
 mod processes;
 mod programs;
 mod quarantined;

@@ -21,6 +21,7 @@ mod memory;
 mod operate;
 mod operators;
 mod partiql;
+mod policies;
 mod rights;
 mod security;
 mod support;

@@ -1,6 +1,6 @@
 //! The rights of access keys: every operation that names a table refuses a key without them.
 
-mod triggers;
+pub mod triggers;
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -31,15 +31,18 @@ key = [
 const MILLIS: u64 = 1_000_000_000_000;
 
 /// The operations that name no table. Every key may call them.
-const WITHOUT_TABLE: [&str; 3] = ["DescribeEndpoints", "DescribeLimits", "ListTables"];
+pub const WITHOUT_TABLE: [&str; 3] = ["DescribeEndpoints", "DescribeLimits", "ListTables"];
 
 /// Valid requests of an operation for this table, and the right that they need.
 #[allow(clippy::too_many_lines)] // A list of cases.
-fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
+pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
     use Right::{Admin, Operator, Read, Write};
     let key = json!({"key": {"B": "YQ=="}});
     let keyed = |table: &str| json!({"TableName": table, "Key": key});
-    let statement = |table: &str| json!({"Statement": format!("DELETE FROM \"{table}\"")});
+    let statement = |table: &str| {
+        let text = format!(r#"DELETE FROM "{table}" WHERE "key" = ?"#);
+        json!({"Statement": text, "Parameters": [key["key"]]})
+    };
     let arn = format!("arn:aws:dynamodb:local:000000000000:table/{table}");
     let stream = format!("{arn}/stream/2001-09-09T01:46:40.000");
     let backup = |table: &str| {
@@ -330,7 +333,7 @@ pub async fn send(router: &RouterService, key: &str, operation: &str, request: &
 }
 
 /// Returns the head and the body of the response.
-async fn exchange(router: &RouterService, request: &str) -> (String, Value) {
+pub async fn exchange(router: &RouterService, request: &str) -> (String, Value) {
     let address = router.dynamodb_address().unwrap();
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -343,7 +346,7 @@ async fn exchange(router: &RouterService, request: &str) -> (String, Value) {
 }
 
 /// A request with a signature of version 4. `line` has the method, the path and a canonical query.
-fn signed_request(
+pub fn signed_request(
     key: &str,
     service: &str,
     line: &str,

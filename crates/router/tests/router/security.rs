@@ -37,7 +37,7 @@ async fn start(
     (cluster, router, keyring)
 }
 
-fn client(router: &RouterService, id: &str) -> Client {
+pub fn client(router: &RouterService, id: &str) -> Client {
     let security = Security::default().with_key(Key::new(id, "secret"));
     let options = client::Options {
         data_timeout: Duration::from_secs(20),
@@ -46,13 +46,13 @@ fn client(router: &RouterService, id: &str) -> Client {
     Client::with_security([router.address().to_string()], &options, &security).unwrap()
 }
 
-fn basic(key: &str) -> String {
+pub fn basic(key: &str) -> String {
     use base64::Engine as _;
     format!("Basic {}", base64::prelude::BASE64_STANDARD.encode(key))
 }
 
 /// Makes a call with `ID:SECRET`, and returns its code and all its bytes as text.
-async fn call(
+pub async fn call(
     router: &RouterService,
     key: Option<&str>,
     route: &str,
@@ -80,7 +80,7 @@ async fn call(
 }
 
 /// The right that a route needs, and a valid request for the table `existing`.
-fn sample(route: &str) -> (Right, Vec<u8>) {
+pub fn sample(route: &str) -> (Right, Vec<u8>) {
     use Right::{Admin, Operator, Read, Write};
     macro_rules! of {
         ($name:ident { $($field:ident $(: $value:expr)?),* $(,)? }) => {{
@@ -172,7 +172,7 @@ fn sample(route: &str) -> (Right, Vec<u8>) {
     }
 }
 
-fn transaction(table: &str, key: &'static str, token: &str) -> v1::TransactPutRequest {
+pub fn transaction(table: &str, key: &'static str, token: &str) -> v1::TransactPutRequest {
     let item = v1::TransactPutItem {
         table: table.to_owned(),
         key: key.into(),
@@ -184,7 +184,7 @@ fn transaction(table: &str, key: &'static str, token: &str) -> v1::TransactPutRe
     }
 }
 
-fn routes() -> Vec<String> {
+pub fn routes() -> Vec<String> {
     let files = prost_types::FileDescriptorSet::decode(api::DESCRIPTORS)
         .unwrap()
         .file;
@@ -200,8 +200,8 @@ fn routes() -> Vec<String> {
 
 const UNAUTHENTICATED: &str = "16";
 const HEALTH: &str = "/grpc.health.v1.Health/Check";
-const LIST: &str = "/minidynamo.v1.Tables/ListTables";
-const TOP: &str = "/minidynamo.v1.Cluster/Top";
+pub const LIST: &str = "/minidynamo.v1.Tables/ListTables";
+pub const TOP: &str = "/minidynamo.v1.Cluster/Top";
 
 #[tokio::test]
 async fn rights_hold_for_every_route() {

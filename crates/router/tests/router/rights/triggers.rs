@@ -11,11 +11,11 @@ use triggers::Outcome;
 
 use super::{exchange, keys_without, samples, send, signed_request, start_with};
 
-const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
+pub const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
 const HEADER: (&str, &str) = ("user-agent", "test");
 
 /// The function `ours` lists the table `orders`, and `theirs` does not.
-struct Teams;
+pub struct Teams;
 
 #[async_trait::async_trait]
 impl Functions for Teams {
@@ -43,7 +43,13 @@ impl Functions for Teams {
 }
 
 /// Sends a signed request, checks the status, and returns the body.
-async fn call(router: &RouterService, key: &str, line: &str, body: &Value, status: u16) -> Value {
+pub async fn call(
+    router: &RouterService,
+    key: &str,
+    line: &str,
+    body: &Value,
+    status: u16,
+) -> Value {
     let request = signed_request(key, "lambda", line, HEADER, &body.to_string());
     let (head, answer) = exchange(router, &request).await;
     assert_eq!(
@@ -60,7 +66,7 @@ async fn call(router: &RouterService, key: &str, line: &str, body: &Value, statu
 }
 
 /// Creates the table `orders`, and returns the ARN of its stream.
-async fn create_stream(router: &RouterService) -> Value {
+pub async fn create_stream(router: &RouterService) -> Value {
     let mut table = samples("CreateTable", "orders").1.remove(0);
     table["StreamSpecification"] = json!({"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"});
     send(router, "admin", "CreateTable", &table).await;

@@ -1,0 +1,23 @@
+//! The recipes of docs/policies.md.
+//!
+//! The test itself is `policies/check.py`, because its client is AWS's SDK.
+
+use std::path::Path;
+
+use tokio::process::Command;
+
+use crate::support::{BINARY, Machine, Output};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_recipes_work_as_printed() {
+    let _machine = Machine::shared().await;
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut check = Command::new("python3");
+    check
+        .arg("-B")
+        .arg(here.join("tests/e2e/policies/check.py"))
+        .arg(BINARY)
+        .env("PYTHONPATH", here.join("../../target/programs/python"));
+    let output = Output::of_scenario(check).await;
+    assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
+}
