@@ -2,7 +2,7 @@
 
 use ::dynamodb::access::Right;
 use ::dynamodb::permission::Need;
-use api::v1::{TableKey, TransactGetRequest, TransactGetResponse};
+use api::v1::{KeyOf, TransactGetRequest, TransactGetResponse};
 use api::{Error, convert};
 
 use super::get::response;
@@ -16,7 +16,7 @@ pub(crate) async fn transact_get(
     request: TransactGetRequest,
     call: Call<'_>,
 ) -> Result<TransactGetResponse, Error> {
-    let need = |of: &TableKey| {
+    let need = |of: &KeyOf| {
         let (table, key) = (convert::table_name("table", &of.table)?, of.key.clone());
         Ok(Need::of_plain_get(table, &convert::key(key)?, true))
     };

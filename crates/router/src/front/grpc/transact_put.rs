@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::permission::Need;
-use api::v1::{TransactAction, TransactItem, TransactPutRequest, TransactPutResponse};
+use api::v1::{TransactAction, TransactPutItem, TransactPutRequest, TransactPutResponse};
 use api::{Error, convert};
 use model::{Action, Write};
 
@@ -18,7 +18,7 @@ pub(crate) async fn transact_put(
     request: TransactPutRequest,
     call: Call<'_>,
 ) -> Result<TransactPutResponse, Error> {
-    let need = |item: &TransactItem| {
+    let need = |item: &TransactPutItem| {
         let table = convert::table_name("table", &item.table)?;
         Ok(Need::of_plain_write(table, &write(item)?, true))
     };
@@ -40,7 +40,7 @@ pub(crate) async fn transact_put(
     Ok(TransactPutResponse { versions })
 }
 
-fn write(item: &TransactItem) -> Result<Write, Error> {
+fn write(item: &TransactPutItem) -> Result<Write, Error> {
     let (key, condition) = (item.key.clone(), item.condition.as_ref());
     match item.action() {
         TransactAction::Put => plain::put(key, &item.value, 0, condition),
