@@ -6,6 +6,7 @@ use coordination::registry::{self, Error as RegistryError};
 use model::{Table, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::directory::{not_found, read, unavailable};
 use crate::core::session::Session;
@@ -20,7 +21,18 @@ pub(crate) async fn delete(
     wait: Wait,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let id = begin(admin, name, deadline).await?;
+    delete_judged(admin, name, Judged::ByName, wait, deadline).await
+}
+
+/// The same for a client, whose policies may have allowed only one table of this name.
+pub(crate) async fn delete_judged(
+    admin: &Admin,
+    name: &TableName,
+    judged: Judged,
+    wait: Wait,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let id = begin(admin, name, judged, deadline).await?;
     match wait {
         Wait::No => {}
         // `gone` asks all data nodes for the reason shortly before its own deadline. That is not
@@ -36,9 +48,14 @@ pub(crate) async fn delete(
 }
 
 /// Returns once the deletion is certain. The controller then removes the table.
-async fn begin(admin: &Admin, name: &TableName, deadline: Instant) -> Result<TableId, Error> {
+async fn begin(
+    admin: &Admin,
+    name: &TableName,
+    judged: Judged,
+    deadline: Instant,
+) -> Result<TableId, Error> {
     let session = admin.sessions.connected()?;
-    let condemned = timeout_at(deadline, condemn(admin, &session, name, deadline)).await;
+    let condemned = timeout_at(deadline, condemn(admin, &session, name, judged, deadline)).await;
     let table = condemned.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm the deletion of table {name} in time"
@@ -52,6 +69,7 @@ async fn condemn(
     admin: &Admin,
     session: &Session,
     name: &TableName,
+    judged: Judged,
     deadline: Instant,
 ) -> Result<Table, Error> {
     let store = &*session.store;
@@ -61,6 +79,7 @@ async fn condemn(
         let Some(table) = table.map_err(unavailable)? else {
             return Err(not_found(name));
         };
+        judged.check(name.as_str(), table.value.id)?;
         if table.value.state == TableState::Deleting {
             return Ok(table.value);
         }

@@ -41,7 +41,7 @@ impl<'a> Caller<'a> {
         self.visit().is_some_and(Visit::has_policies)
     }
 
-    pub(super) fn judged(self, table: &str) -> Judged {
+    pub(crate) fn judged(self, table: &str) -> Judged {
         self.visit().map_or(Judged::ByName, |it| it.judged(table))
     }
 

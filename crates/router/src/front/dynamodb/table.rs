@@ -187,8 +187,10 @@ impl Service {
             )
             .await?;
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
-        let deleted = delete_table::delete(admin, &name, Wait::AMoment, call.deadline).await;
-        deleted.map_err(|error| {
+        let judged = call.caller.judged(name.as_str());
+        let deleted =
+            delete_table::delete_judged(admin, &name, judged, Wait::AMoment, call.deadline);
+        deleted.await.map_err(|error| {
             if error.metadata.contains_key(HELD_BY_BACKUP) {
                 Failure::reported_as(Exception::ResourceInUse, error)
             } else {

@@ -24,6 +24,7 @@ pub(crate) async fn delete_table(
     };
     database.judge(call, need).await?;
     let admin = database.admin_to_delete(call, &name).await?;
-    delete_table::delete(admin, &name, Wait::UntilDone, call.deadline).await?;
+    let judged = call.caller.judged(name.as_str());
+    delete_table::delete_judged(admin, &name, judged, Wait::UntilDone, call.deadline).await?;
     Ok(DeleteTableResponse {})
 }
