@@ -88,6 +88,16 @@ impl<'r> BatchGetItem<'r> {
         self.tables.iter().map(|table| &table.table)
     }
 
+    /// Each table with its projection and its keys, as the request names them.
+    pub(crate) fn parts(
+        &self,
+    ) -> impl Iterator<Item = (&TableName, Option<&Projection>, Vec<EncodedItem>)> {
+        self.tables.iter().map(|it| {
+            let keys = it.keys.iter().map(|(_, key)| key.clone());
+            (&it.table, it.projection.as_ref(), keys.collect())
+        })
+    }
+
     /// All keys. `schema` returns `None` for a table that does not exist.
     pub fn keys<'s>(
         &self,
@@ -274,6 +284,11 @@ impl<'r> BatchWriteItem<'r> {
     /// The table of each write. [`writes`](Self::writes) needs their schemas.
     pub fn tables(&self) -> impl Iterator<Item = &TableName> {
         self.writes.iter().map(|write| &write.write.table)
+    }
+
+    /// The writes, as the request names them.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &WriteItem> {
+        self.writes.iter().map(|it| &it.write)
     }
 
     /// All writes. `schema` returns `None` for a table that does not exist.

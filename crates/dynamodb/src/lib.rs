@@ -25,6 +25,7 @@
 //! |---|---|
 //! | `operation` | finding the operation that a request names |
 //! | `signature`, `access` | signatures, access keys and their rights |
+//! | `permission` | what a request needs of its caller's policies, and the verdict |
 //! | `json`, `attribute`, `item_file` | the JSON of requests, of values, and of items in files |
 //! | `member`, `constraints`, `echo`, `error` | checking a request's members, with DynamoDB's messages |
 //! | `expression`, `legacy` | compiling expressions, and the parameters that they have replaced |
@@ -62,6 +63,7 @@ pub mod off;
 pub mod operation;
 pub mod page;
 pub mod partiql;
+pub mod permission;
 pub mod read;
 mod region;
 pub mod search;

@@ -27,13 +27,13 @@ pub struct ReadPage {
     /// How recent the result must be.
     pub consistency: Consistency,
     /// Only for a Query: which items to read.
-    condition: Option<KeyCondition>,
+    pub(crate) condition: Option<KeyCondition>,
     after: Option<EncodedItem>,
     /// What does not depend on the table's schema.
-    scan: Scan,
+    pub(crate) scan: Scan,
     index: Option<String>,
     /// `Select` is `ALL_ATTRIBUTES`.
-    wants_all: bool,
+    pub(crate) wants_all: bool,
     capacity: Detail,
 }
 

@@ -17,6 +17,7 @@ mod literal;
 mod next_token;
 mod parser;
 mod ranges;
+mod reach;
 mod select;
 mod statement;
 #[cfg(test)]
@@ -28,6 +29,7 @@ mod update;
 pub use batch::{BatchExecuteStatement, ItemPlan, Outcome};
 pub use execute::ExecuteStatement;
 pub use item::Lookup;
+pub(crate) use reach::Verb;
 pub use select::{Read, Selection};
 pub use statement::{Statement, error_place};
 pub use transaction::ExecuteTransaction;

@@ -19,7 +19,7 @@ pub struct GetItem {
     /// How recent the result must be.
     pub consistency: Consistency,
     pub(crate) key: EncodedItem,
-    projection: Option<Projection>,
+    pub(crate) projection: Option<Projection>,
     capacity: Detail,
 }
 

@@ -26,7 +26,7 @@ const LEAST_CAPACITY_BYTES: u64 = 1024;
 pub struct SearchVectors {
     /// The table.
     pub table: TableName,
-    index: String,
+    pub(crate) index: String,
     /// Packed.
     vector: Bytes,
     limit: u32,

@@ -124,7 +124,7 @@ impl StreamSpecification {
 pub struct StreamName {
     /// The stream's table.
     pub table: TableName,
-    label: String,
+    pub(crate) label: String,
     /// It does not identify the stream. Responses repeat it.
     region: String,
 }

@@ -30,7 +30,7 @@ const MAX_TAGS: usize = 50;
 pub struct TagResource {
     /// Whose tags change.
     pub resource: Resource,
-    tags: Tags,
+    pub(crate) tags: Tags,
 }
 
 /// `UntagResource`. Its response has an empty body.
@@ -38,7 +38,7 @@ pub struct TagResource {
 pub struct UntagResource {
     /// Whose tags change.
     pub resource: Resource,
-    keys: Vec<String>,
+    pub(crate) keys: Vec<String>,
 }
 
 impl TagResource {

@@ -23,7 +23,7 @@ pub(crate) const DUPLICATES: &str =
 pub struct TransactWriteItems {
     /// Identifies repeated attempts of the same transaction.
     pub token: Option<String>,
-    actions: Vec<WriteItem>,
+    pub(crate) actions: Vec<WriteItem>,
     /// What the response says about the cost.
     pub wanted: Wanted,
 }
@@ -141,7 +141,7 @@ fn parse_action(request: &Json<'_>) -> Result<WriteItem, Error> {
 /// `TransactGetItems`
 #[derive(Debug, Clone)]
 pub struct TransactGetItems {
-    reads: Vec<GetItem>,
+    pub(crate) reads: Vec<GetItem>,
     capacity: Detail,
 }
 

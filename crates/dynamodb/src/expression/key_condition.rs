@@ -17,7 +17,7 @@ type Range = (Bound<Bytes>, Bound<Bytes>);
 
 /// The conditions of a Query on key attributes, not yet compared with a table's schema.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct KeyCondition(Vec<KeyTest>);
+pub(crate) struct KeyCondition(pub(crate) Vec<KeyTest>);
 
 /// A comparison of one attribute with constants.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use crate::{Error, Exception, key, member};
 #[derive(Debug)]
 pub struct ExecuteTransaction {
     /// All of them are reads, or none.
-    statements: Vec<Statement>,
+    pub(crate) statements: Vec<Statement>,
     token: Option<String>,
     wanted: Wanted,
 }

@@ -23,7 +23,7 @@ const MAX_STORED_BYTES: usize = 80 << 10;
 pub struct Resource {
     /// The table, or that of the stream.
     pub table: TableName,
-    stream: Option<StreamName>,
+    pub(crate) stream: Option<StreamName>,
 }
 
 impl Resource {

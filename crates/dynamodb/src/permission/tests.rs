@@ -1,0 +1,1 @@
+//! Requests, the condition keys that they give, and the verdicts on them.
