@@ -18,10 +18,10 @@ use tokio::task::spawn_blocking;
 use triggers::{MAX_ANSWER_BYTES, Outcome, function_name};
 use zookeeper::small_file;
 
+pub(crate) mod seeded;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timeouts;
-pub(crate) mod variables;
 
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const DEFAULT_MAX_CALLS: usize = 16;

@@ -1,6 +1,6 @@
-//! The environment variables of functions.
+//! The environment variables of functions, and the list of functions with their roles.
 //!
-//! Whoever reaches the server may read them. So a value that depends on a secret is left out,
+//! Whoever reaches the server may read the variables. So a value that depends on a secret is left out,
 //! unless it only names a table, which the list of tables shows anyway.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,21 +10,22 @@ use crate::node::Members;
 use crate::project::Project;
 use crate::references::arn;
 use crate::resources::{Resource, SAM_FUNCTION, SERVERLESS_FUNCTION};
+use crate::roles::Roles;
 use crate::stack::Stack;
-use crate::{Origin, Result, Template, Variables, terraform};
+use crate::{Function, Origin, Result, Template, Variables, terraform};
 
 /// A function in a template.
 pub(crate) struct Environment {
     /// Its name at AWS, then its other names.
     pub(crate) names: Vec<String>,
-    pub(crate) variables: Variables,
+    pub(crate) function: Function,
 }
 
 impl<'a> Project<'a> {
-    pub(crate) fn variables(
+    pub(crate) fn describe_functions(
         &'a self,
         templates: &[Template],
-    ) -> Result<BTreeMap<String, Variables>> {
+    ) -> Result<BTreeMap<String, Function>> {
         let stacks = self.open(templates)?;
         let mut public = BTreeSet::new();
         for stack in stacks {
@@ -33,7 +34,7 @@ impl<'a> Project<'a> {
                 public.extend([arn("dynamodb", &format!("table/{name}")), name]);
             }
         }
-        let mut functions = Vec::new();
+        let mut found = Vec::new();
         for stack in stacks {
             let all = stack.resources.iter();
             let all = all.filter(|it| it.1.is_lambda() || it.1.kind == SERVERLESS_FUNCTION);
@@ -47,8 +48,16 @@ impl<'a> Project<'a> {
                 names.extend(self.construct_names(&name).own);
                 let variables = || stack.variables(function, &public);
                 let variables = self.with_naming(Naming::Exact, variables);
-                functions.push(Environment { names, variables });
+                found.push((stack, function, names, variables));
             }
+        }
+        // Roles come last, so that they can't use up the budget for the variables.
+        let (mut roles, mut functions) = (Roles::new(self), Vec::new());
+        for (stack, function, names, variables) in found {
+            let role = roles.of(stack, function);
+            let role = role.map_err(|it| self.secrets.borrow().hide(&it.to_string()));
+            let function = Function { variables, role };
+            functions.push(Environment { names, function });
         }
         for plan in templates.iter().filter(|it| it.origin == Origin::Terraform) {
             functions.extend(terraform::environments(self, plan)?);
@@ -58,7 +67,7 @@ impl<'a> Project<'a> {
 }
 
 /// A name belongs to the function that has it at AWS, or else to the only one that has it.
-fn by_name(functions: &[Environment]) -> BTreeMap<String, Variables> {
+fn by_name(functions: &[Environment]) -> BTreeMap<String, Function> {
     let mut owners: BTreeMap<&String, BTreeSet<(bool, usize)>> = BTreeMap::new();
     for (number, function) in functions.iter().enumerate() {
         for name in &function.names {
@@ -69,7 +78,7 @@ fn by_name(functions: &[Environment]) -> BTreeMap<String, Variables> {
     let clear = owners.into_iter().filter_map(|(name, owners)| {
         let &(is_other, number) = owners.first()?;
         let is_clear = !is_other || owners.len() == 1;
-        is_clear.then(|| (name.clone(), functions[number].variables.clone()))
+        is_clear.then(|| (name.clone(), functions[number].function.clone()))
     });
     clear.collect()
 }

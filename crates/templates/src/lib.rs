@@ -21,6 +21,7 @@ mod outputs;
 mod project;
 mod references;
 mod resources;
+mod roles;
 mod secrets;
 mod serverless;
 mod stack;
@@ -161,6 +162,29 @@ pub struct ConstructNames {
     pub shared: Vec<String>,
 }
 
+/// What a function has at AWS.
+#[derive(Debug, Clone)]
+pub struct Function {
+    /// Without the values that can't be resolved, and those from the environment, `.env`, `NoEcho`
+    /// parameters or sensitive values.
+    pub variables: Variables,
+    /// Its role, or one line on why that can't be resolved.
+    pub role: std::result::Result<Arc<Role>, String>,
+}
+
+/// The role of a function.
+#[derive(Debug)]
+pub struct Role {
+    /// Its name in the template.
+    pub name: String,
+    /// The region of its stack.
+    pub region: String,
+    /// For each statement about DynamoDB, its place and a policy in JSON that has only it.
+    pub policies: Vec<(String, String)>,
+    /// Whether a value in the policies may be a secret, which no message may show.
+    pub has_secret: bool,
+}
+
 /// What some templates define together.
 #[derive(Debug, Default)]
 pub struct Application {
@@ -203,14 +227,13 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
     Ok(found)
 }
 
-/// The variables of all functions, for each of their names. Leaves out the values that can't be
-/// resolved, and those from the environment, `.env`, `NoEcho` parameters or sensitive values.
-pub fn variables(
+/// All functions, for each of their names.
+pub fn functions(
     templates: &[Template],
     parameters: &Parameters,
-) -> Result<BTreeMap<String, Variables>> {
+) -> Result<BTreeMap<String, Function>> {
     let project = Project::new(parameters);
-    let found = project.variables(templates);
+    let found = project.describe_functions(templates);
     let secrets = project.secrets.take();
     found.map_err(|Error { at, text }| secrets.hide_in(&at, &text))
 }

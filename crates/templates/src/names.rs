@@ -30,6 +30,8 @@ pub(crate) enum Naming {
     Earlier,
     /// As usual, but a stream, a queue or the like gets no made-up ARN.
     Exact,
+    /// As usual, and roles and managed policies get made-up names.
+    Rights,
 }
 
 /// What a trigger needs to know of a function.

@@ -16,6 +16,12 @@ impl Stack<'_> {
             return self.parameter(at, name, &declaration);
         }
         let (id, attribute) = name.split_once('.').unwrap_or((name, ""));
+        if self.project.naming.get() == Naming::Rights
+            && self.given(name).is_none()
+            && let Some(text) = self.iam_reference(id, attribute)
+        {
+            return Ok(at.with_text(text));
+        }
         if let Some(resource) = self.resources.get(id) {
             if !self.exists(&resource.node)? {
                 return Err(at.error(format!(

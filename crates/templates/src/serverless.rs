@@ -232,7 +232,7 @@ fn wrapped(path: &[&str], value: Node) -> Node {
 }
 
 /// Serverless takes an ARN alone, or as a member beside settings.
-fn arn_in(node: &Node) -> Node {
+pub(crate) fn arn_in(node: &Node) -> Node {
     node.get("arn").present().unwrap_or_else(|| node.clone())
 }
 
@@ -244,10 +244,10 @@ fn capitalised(mut name: String) -> String {
 }
 
 /// A function's key, as it begins logical ids.
-fn normalised(key: &str) -> String {
+pub(crate) fn normalised(key: &str) -> String {
     capitalised(key.replace('-', "Dash").replace('_', "Underscore"))
 }
 
-fn function_id(key: &str) -> String {
+pub(crate) fn function_id(key: &str) -> String {
     normalised(key) + "LambdaFunction"
 }

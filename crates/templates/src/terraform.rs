@@ -4,6 +4,7 @@
 //! the ARN of a new stream. For those, `references` finds the resource in the configuration.
 
 mod references;
+mod roles;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::environment::Environment;
 use crate::names::bare_function;
 use crate::project::Project;
 use crate::stack::put;
-use crate::{Application, ConstructNames, Place, Table, Template, Trigger, quoted};
+use crate::{Application, ConstructNames, Function, Place, Table, Template, Trigger, quoted};
 
 const TABLE: &str = "aws_dynamodb_table";
 const FUNCTION: &str = "aws_lambda_function";
@@ -132,7 +133,10 @@ pub(crate) fn environments(
             Some((name.clone(), value.to_owned()))
         });
         let variables = variables.collect();
-        Environment { names, variables }
+        let role = reader.role(function);
+        let role = role.map_err(|it| format!("{}: {it}", at.file));
+        let function = Function { variables, role };
+        Environment { names, function }
     };
     Ok(all(FUNCTION).map(environment).collect())
 }

@@ -2,6 +2,7 @@
 
 mod functions;
 mod projects;
+mod roles;
 
 use std::fmt::Write as _;
 

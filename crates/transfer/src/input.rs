@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use items::Kind;
-use templates::{Parameters, Template, Variables};
+use templates::{Function, Parameters, Template};
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem};
@@ -164,10 +164,10 @@ impl Input {
         Ok(())
     }
 
-    /// The variables that the templates give their functions, for each name of a function.
-    pub fn variables(&self, options: &Options) -> Result<BTreeMap<String, Variables>, Error> {
+    /// The functions of the templates, for each of their names.
+    pub fn functions(&self, options: &Options) -> Result<BTreeMap<String, Function>, Error> {
         let (templates, _) = self.find_templates(options)?;
-        templates::variables(&templates, &options.parameters).map_err(|it| in_template(&it))
+        templates::functions(&templates, &options.parameters).map_err(|it| in_template(&it))
     }
 
     /// Reads the files that are templates. Returns the other sources too.

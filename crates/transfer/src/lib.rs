@@ -38,4 +38,4 @@ pub use lines::{Lines, Pause, Piece, Record};
 pub use part::PartWriter;
 pub use schema::Schema;
 pub use template::{Application, Trigger};
-pub use templates::{Parameters, Secrets, Variables};
+pub use templates::{Function, Parameters, Role, Secrets};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use router::ControlSettings;
 
-use crate::functions::variables;
+use crate::functions::seeded;
 use crate::number;
 
 #[derive(Debug, clap::Args)]
@@ -58,7 +58,7 @@ impl Flags {
             rough: self.rough,
             throttle: self.throttle,
             manual_expiry: self.expiry == Some(Expiry::Manual),
-            variables: variables::of_seed(seed, parameters),
+            functions: seeded::of_seed(seed, parameters),
         }
     }
 }

@@ -99,10 +99,15 @@ impl<'a> Plan<'a> {
         !self.is_exhausted()
     }
 
+    /// The instances, as long as the plan is not exhausted.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Instance<'a>> {
+        self.instances.iter().take_while(|_| self.step())
+    }
+
     /// The function with this name at AWS.
     pub(super) fn function(&self, name: &str) -> Option<&Instance<'a>> {
-        let mut instances = self.instances.iter().take_while(|_| self.step());
-        instances.find(|it| it.kind == FUNCTION && it.values["function_name"] == name)
+        self.all()
+            .find(|it| it.kind == FUNCTION && it.values["function_name"] == name)
     }
 
     fn module(&self, path: &[Part<'_>]) -> &'a Value {

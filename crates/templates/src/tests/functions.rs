@@ -4,7 +4,8 @@ use super::*;
 
 fn variables_of(templates: &[Template]) -> Value {
     let given = [("Topic".into(), "given".into())].into();
-    json!(variables(templates, &given).unwrap())
+    let all = crate::functions(templates, &given).unwrap().into_iter();
+    all.map(|(name, it)| (name, json!(it.variables))).collect()
 }
 
 #[test]

@@ -6,11 +6,13 @@
 //! | part | does |
 //! |---|---|
 //! | [`interface`] | serves `POST /_minidynamo/NAME`, and reads the [members] of its requests |
+//! | [`roles`] | gives the key `role:FUNCTION` the rights of that function's role |
 //! | [`state`] | resets tables and triggers, expires items, and holds or awaits background work |
 //! | [`traffic`] | records the requests to DynamoDB's port, and gives them their faults |
 
 pub(super) mod interface;
 mod members;
+mod roles;
 mod state;
 pub(super) mod traffic;
 
@@ -18,11 +20,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use http::StatusCode;
+use parking_lot::Mutex;
 use rpc::hooks::TestHooks;
 
+use self::members::quoted;
 use self::state::State;
 use self::traffic::Traffic;
 use super::Service;
+use crate::core::access::keyring::Grant;
 
 /// What the flags of `local` and `dev` have chosen.
 #[derive(Debug, Clone, Default)]
@@ -35,14 +40,16 @@ pub struct ControlSettings {
     pub throttle: bool,
     /// Only the control `expire` deletes expired items.
     pub manual_expiry: bool,
-    /// The environment variables of the seed's functions, by each name of a function.
-    pub variables: BTreeMap<String, BTreeMap<String, String>>,
+    /// The seed's functions, for each of their names.
+    pub functions: BTreeMap<String, transfer::Function>,
 }
 
 /// See the [module](self).
 pub struct Controls {
     settings: ControlSettings,
     state: State,
+    /// The roles that requests have used, by the function's name in the key.
+    grants: Mutex<BTreeMap<String, Arc<Grant>>>,
     pub(super) traffic: Traffic,
 }
 
@@ -70,6 +77,7 @@ impl Controls {
         Arc::new(Self {
             state: State::new(&settings),
             traffic: Traffic::new(&settings),
+            grants: Mutex::default(),
             settings,
         })
     }
@@ -83,6 +91,19 @@ impl Controls {
     /// Each data node of the process needs these.
     pub fn node_hooks(&self) -> Arc<dyn TestHooks> {
         self.state.node_hooks()
+    }
+
+    /// The message for a name that is none of the seed's functions.
+    fn unknown(&self, function: &str) -> String {
+        let known = self.settings.functions.keys().take(20);
+        let known: Vec<_> = known.map(|it| quoted(it)).collect();
+        let advice = if known.is_empty() {
+            "give its template to --seed".to_owned()
+        } else {
+            format!("it has {}", known.join(", "))
+        };
+        let function = quoted(function);
+        format!("the seed has no function {function}, or several; {advice}")
     }
 
     /// A reset continues after its client has disconnected.

@@ -205,8 +205,10 @@ impl Controls {
                 let function = members.text("function")?;
                 members.finish(name)?;
                 let function = required("function", function)?;
-                let variables = self.settings.variables.get(&function);
-                answer = json!({"variables": variables.ok_or_else(|| self.unknown(&function))?});
+                let unknown =
+                    || Refusal::mistake(format!("`function`: {}", self.unknown(&function)));
+                let found = self.settings.functions.get(&function).ok_or_else(unknown)?;
+                answer = json!({"variables": found.variables});
             }
         }
         Ok(answer.to_string().into_bytes())
@@ -220,20 +222,6 @@ impl Controls {
             "{what} would delete data on disk: start the server with -inMemory, or allow it with --controls"
         );
         Err(Refusal::new(StatusCode::FORBIDDEN, message))
-    }
-
-    fn unknown(&self, function: &str) -> Refusal {
-        let known = self.settings.variables.keys().take(20);
-        let known: Vec<_> = known.map(|it| quoted(it)).collect();
-        let advice = if known.is_empty() {
-            "give its template to --seed".to_owned()
-        } else {
-            format!("it has {}", known.join(", "))
-        };
-        let function = quoted(function);
-        Refusal::mistake(format!(
-            "`function`: the seed has no function {function}, or several; {advice}"
-        ))
     }
 }
 

@@ -1,16 +1,16 @@
-//! The environment variables that the templates of a seed give their functions.
+//! The variables and roles that the templates of a seed give their functions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use transfer::Variables;
+use transfer::Function;
 
 use super::timeouts::seed_input;
 
-/// The variables for each name of a function. It reads only the templates among the files, and
+/// The functions, for each of their names. It reads only the templates among the files, and
 /// leaves all errors and warnings to the import of the seed.
-pub(crate) fn of_seed(paths: &[PathBuf], parameters: &[String]) -> BTreeMap<String, Variables> {
-    let found = seed_input(paths, parameters).map(|(input, options)| input.variables(&options));
+pub(crate) fn of_seed(paths: &[PathBuf], parameters: &[String]) -> BTreeMap<String, Function> {
+    let found = seed_input(paths, parameters).map(|(input, options)| input.functions(&options));
     found.and_then(Result::ok).unwrap_or_default()
 }
 
@@ -30,7 +30,7 @@ Resources:
             path
         });
         let found = of_seed(&paths, &["Stage=test".to_owned()]);
-        assert_eq!(found["Ship"]["STAGE"], "test");
+        assert_eq!(found["Ship"].variables["STAGE"], "test");
         assert!(of_seed(&paths[..1], &[]).is_empty());
     }
 }

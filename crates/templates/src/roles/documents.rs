@@ -1,0 +1,184 @@
+//! Resolves the statements of a policy, but no value that only concerns another service.
+
+use serde_json::{Map, Value};
+
+use super::statements::{RESOURCES, Statements, is_about_dynamodb, may_be_dynamodb};
+use crate::node::{Kind, Node};
+use crate::stack::{Stack, put};
+use crate::{Result, quoted};
+
+impl Stack<'_> {
+    pub(super) fn document(&self, node: &Node) -> Result<Statements> {
+        let mut document = self.resolve(node)?;
+        if let Some(text) = document.as_str() {
+            let parsed = crate::yaml::parse(text, &node.at);
+            document = parsed.map_err(|_| node.error("the policy is no JSON"))?.0;
+        }
+        let statements = document.get("Statement").present();
+        let statements = statements.ok_or_else(|| node.error("the policy has no `Statement`"))?;
+        let version = self.member(&document, "Version")?;
+        self.statements(&statements, version.as_str())
+    }
+
+    pub(super) fn statements(&self, list: &Node, version: Option<&str>) -> Result<Statements> {
+        let mut found = Statements::default();
+        for written in self.elements(list) {
+            let ((), has_secret) = self.guarded(&written, || {
+                if let Some(statement) = self.statement(&written)? {
+                    found.add(&written.at.to_string(), version, statement);
+                }
+                Ok(())
+            })?;
+            found.has_secret |= has_secret;
+        }
+        Ok(found)
+    }
+
+    /// `None` if it is only about other services.
+    fn statement(&self, written: &Node) -> Result<Option<Value>> {
+        let statement = match self.resolve(written) {
+            Err(_) if self.is_foreign_choice(written) => return Ok(None),
+            resolved => resolved?,
+        };
+        if !is_about_dynamodb(&self.texts(&statement.get("Action"))?) {
+            return Ok(None);
+        }
+        let mut members = Map::new();
+        for (name, member) in statement.members()? {
+            let value = if RESOURCES.contains(&name.as_str()) {
+                self.resource_arns(member)?
+            } else {
+                self.texts(member)?
+            };
+            put(&mut members, name, value);
+        }
+        Ok(Some(members.into()))
+    }
+
+    /// Whether this is an `Fn::If` between statements about other services.
+    fn is_foreign_choice(&self, node: &Node) -> bool {
+        let choice = node.get("Fn::If");
+        let is_foreign = |it: &Node| {
+            let is_none = self.resolve(it).is_ok_and(|it| it.is_null());
+            is_none || matches!(self.nested(it, || self.statement(it)), Ok(None))
+        };
+        matches!(choice.one_or_more(), [_, yes, no] if is_foreign(yes) && is_foreign(no))
+    }
+
+    fn resource_arns(&self, node: &Node) -> Result<Value> {
+        let mut arns = Vec::new();
+        for element in self.elements(node) {
+            match self.texts(&element) {
+                Ok(Value::Array(several)) => arns.extend(several),
+                Ok(arn) => arns.push(arn),
+                Err(_) if self.is_foreign(&element) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(arns.into())
+    }
+
+    /// Whether an ARN that can't be resolved shows that it belongs to another service.
+    fn is_foreign(&self, node: &Node) -> bool {
+        let Ok(node) = self.expand(node) else {
+            return self.begins_foreign(node.as_str().unwrap_or_default());
+        };
+        let Some((name, argument)) = node.as_call() else {
+            return self.begins_foreign(node.as_str().unwrap_or_default());
+        };
+        let first = argument.one_or_more().first().and_then(Node::as_str);
+        let first = first.unwrap_or_default();
+        match name {
+            "Ref" | "Fn::GetAtt" => self.is_foreign_resource(first),
+            "Fn::Sub" => self.begins_foreign(first),
+            "Fn::Join" => {
+                let parts = argument.get("1");
+                let parts = parts.one_or_more();
+                let known: Vec<_> = parts.iter().map_while(|it| self.text(it).ok()).collect();
+                match parts.first() {
+                    Some(part) if known.is_empty() => {
+                        self.nested(part, || Ok(self.is_foreign(part))) == Ok(true)
+                    }
+                    _ => self.begins_foreign(&(known.join(first) + first)),
+                }
+            }
+            _ => false,
+        }
+    }
+
+    fn begins_foreign(&self, text: &str) -> bool {
+        if let Some(rest) = text.strip_prefix("${") {
+            return self.is_foreign_resource(rest.split('}').next().unwrap_or_default());
+        }
+        let text = text.replace("${AWS::Partition}", "aws");
+        let parts: Vec<_> = text.splitn(4, ':').collect();
+        matches!(parts[..], ["arn", partition, service, _] if !partition.contains('$') && !may_be_dynamodb(service))
+    }
+
+    /// Stacks, custom resources and stored parameters may give any text.
+    fn is_foreign_resource(&self, reference: &str) -> bool {
+        let id = reference.split('.').next().unwrap_or_default();
+        self.resources.get(id).is_some_and(|it| {
+            let service = it.kind.strip_prefix("AWS::");
+            let service = service.and_then(|it| it.split("::").next());
+            !it.is_table()
+                && !it.is_stack()
+                && !matches!(service, None | Some("CloudFormation" | "SSM"))
+        })
+    }
+
+    /// All of a value. Its scalars stay texts, as IAM takes them.
+    fn texts(&self, node: &Node) -> Result<Value> {
+        self.nested(node, || {
+            let node = self.resolve(node)?;
+            match &*node.kind {
+                Kind::Null => Ok(Value::Null),
+                Kind::List(_) => self.list(&node)?.iter().map(|it| self.texts(it)).collect(),
+                Kind::Map(members) => {
+                    let mut map = Map::new();
+                    for (name, member) in members {
+                        self.spend(member, name.len())?;
+                        put(&mut map, name, self.texts(member)?);
+                    }
+                    Ok(map.into())
+                }
+                _ => Ok(self.final_text(&node)?.into()),
+            }
+        })
+    }
+
+    /// The elements of a list, or a single value, without `AWS::NoValue`. They stay as they are
+    /// written, so each one fails only where it is needed.
+    pub(super) fn elements(&self, node: &Node) -> Vec<Node> {
+        let is_present = |it: &&Node| !self.resolve(it).is_ok_and(|it| it.is_null());
+        let list = self.resolve(node).ok();
+        let list = list.filter(|it| matches!(*it.kind, Kind::List(_)));
+        let elements = list.as_ref().unwrap_or(node).one_or_more().iter();
+        elements.filter(is_present).cloned().collect()
+    }
+
+    /// Also returns whether the work has read a secret. An error then tells no value, because
+    /// whoever reaches the server may see it.
+    fn guarded<T>(&self, at: &Node, work: impl FnOnce() -> Result<T>) -> Result<(T, bool)> {
+        let has_read_secret = &self.project.has_read_secret;
+        has_read_secret.set(false);
+        match (work(), has_read_secret.get()) {
+            (Err(error), true) => Err(at.error(format!(
+                "the value in line {} can't be resolved, and the reason may show a secret",
+                error.at.line
+            ))),
+            (result, has_secret) => Ok((result?, has_secret)),
+        }
+    }
+
+    /// A text, and how a message may show it.
+    pub(super) fn guarded_text(&self, node: &Node) -> Result<(String, String)> {
+        let (text, has_secret) = self.guarded(node, || self.final_text(node))?;
+        let shown = if has_secret {
+            "that a secret value names".to_owned()
+        } else {
+            quoted(&text)
+        };
+        Ok((text, shown))
+    }
+}
