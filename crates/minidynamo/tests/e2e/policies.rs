@@ -17,7 +17,8 @@ async fn the_recipes_work_as_printed() {
         .arg("-B")
         .arg(here.join("tests/e2e/policies/check.py"))
         .arg(BINARY)
-        .env("PYTHONPATH", here.join("../../target/programs/python"));
+        // This boto3 reads the address of STS from the environment.
+        .env("PYTHONPATH", here.join("../../target/runners/python"));
     let output = Output::of_scenario(check).await;
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }
