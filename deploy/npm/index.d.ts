@@ -91,6 +91,8 @@ export interface Connection {
     region: string;
     credentials: { accessKeyId: string; secretAccessKey: string };
   };
+  /** The same, but a client may only do what the template allows the role of this function. */
+  configOf(name: string): Connection["config"];
   /** For child processes: a copy of `process.env` that leads SDKs to this server. */
   readonly env: Record<string, string | undefined>;
   /** Returns to the seed or to a snapshot. Also removes all faults, holds and recorded calls. */

@@ -6,7 +6,7 @@ const { worker } = require("./lib/host.js");
 const { startServer } = require("./lib/server.js");
 
 const PROPERTIES = ["endpoint", "port", "pid", "config", "env", "log", "warnings"];
-const METHODS = "reset snapshot fault faults calls expire hold release settle environment handle".split(" ");
+const METHODS = "reset snapshot fault faults calls expire hold release settle environment handle configOf".split(" ");
 
 /** @param {import("./index.js").Options} options */
 function start(options = {}) {

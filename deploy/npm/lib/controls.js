@@ -66,6 +66,13 @@ function connection(endpoint, onlyDynamoDB, functions) {
   const result = {
     endpoint,
     config: { endpoint, region: REGION, credentials: { accessKeyId: KEY, secretAccessKey: KEY } },
+    configOf(name) {
+      // SDKs put the key into a header, where other characters would end it.
+      if (typeof name !== "string" || !/^[\w.-]+$/.test(name)) {
+        throw new TypeError('minidynamo: configOf needs the name of a function, such as "Kitchen"');
+      }
+      return { endpoint, region: REGION, credentials: { accessKeyId: `role:${name}`, secretAccessKey: KEY } };
+    },
     get env() {
       return redirect({ ...process.env }, endpoint, onlyDynamoDB);
     },

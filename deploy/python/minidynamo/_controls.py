@@ -76,6 +76,15 @@ class Connection:
         """The settings for the SDK: `boto3.resource("dynamodb", **server.config)`."""
         return Config(endpoint_url=self.endpoint, region_name=REGION, aws_access_key_id=KEY, aws_secret_access_key=KEY)
 
+    def config_of(self, function: str) -> Config:
+        """Like `config`, but a client may only do what the template allows the role of this function."""
+        # SDKs put the key into a header, where other characters would end it.
+        if not isinstance(function, str) or not re.fullmatch(r"[\w.-]+", function, re.ASCII):
+            raise ValueError('minidynamo: config_of needs the name of a function, such as "Kitchen"')
+        config = self.config
+        config["aws_access_key_id"] = f"role:{function}"
+        return config
+
     @property
     def env(self) -> dict[str, str]:
         """For child processes: a copy of `os.environ` that leads SDKs to this server."""

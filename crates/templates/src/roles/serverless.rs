@@ -25,7 +25,22 @@ impl Stack<'_> {
     /// The function whose own role has this logical id.
     fn owner_of(&self, id: &str) -> Option<&Resource> {
         let function = self.resources.get(&function_id(id.strip_suffix(SHARED)?));
-        function.filter(|it| it.kind == SERVERLESS_FUNCTION && has_own_role(it))
+        function.filter(|it| it.kind == SERVERLESS_FUNCTION && self.has_own_role(it))
+    }
+
+    /// By the plugin `serverless-iam-roles-per-function`, or by `iam` since version 4.
+    fn has_own_role(&self, function: &Resource) -> bool {
+        let role = self.member(&function.node.get("iam"), "role");
+        let has = |name| !role.as_ref().is_ok_and(|it| it.get(name).is_null());
+        !function.node.get("iamRoleStatements").is_null()
+            || has("statements")
+            || has("managedPolicies")
+            || self.has_role_per_function()
+    }
+
+    fn has_role_per_function(&self) -> bool {
+        let mode = self.own("provider.iam.role.mode");
+        mode.is_ok_and(|it| it.as_str() == Some("perFunction"))
     }
 
     /// The role that takes the place of the shared one.
@@ -40,7 +55,7 @@ impl Stack<'_> {
     pub(super) fn serverless_role_of(&self, function: &Resource) -> Result<Id> {
         let role = match self.expand(&function.node.get("role"))?.present() {
             Some(role) => Some(role),
-            None if has_own_role(function) => {
+            None if self.has_own_role(function) => {
                 return Ok(self.id(&(normalised(&function.key) + SHARED)));
             }
             None => self.provider_role()?,
@@ -93,9 +108,11 @@ impl Stack<'_> {
             function.node.get("iamRoleStatementsInherit"),
             self.own(DEFAULT_INHERIT)?,
         ];
-        if let Some(choice) = choices.into_iter().find_map(Node::present)
-            && self.comparable(&choice)? == "true"
-        {
+        let inherits = match choices.into_iter().find_map(Node::present) {
+            Some(choice) => self.comparable(&choice)? == "true",
+            None => self.has_role_per_function(),
+        };
+        if inherits {
             found.extend(shared()?);
         }
         Ok(found)
@@ -119,10 +136,4 @@ impl Stack<'_> {
         }
         Ok(found)
     }
-}
-
-/// By the plugin `serverless-iam-roles-per-function`, or by `iam` since version 4.
-fn has_own_role(function: &Resource) -> bool {
-    let has = |name| !function.node.get(name).is_null();
-    has("iamRoleStatements") || has("iam")
 }

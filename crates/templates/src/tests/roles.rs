@@ -160,6 +160,24 @@ resources:
 }
 
 #[test]
+fn serverless_can_give_each_function_a_role() {
+    let text = "service: shop
+provider: {iam: {role: {mode: perFunction, statements: [{Effect: Allow, Action: 'dynamodb:Scan', Resource: '*'}]}}}
+functions:
+  list: {}
+  ship:
+    iam: {inheritStatements: false}
+    events: [{stream: 'arn:aws:dynamodb:eu-west-1:1:table/old/stream/2026-01-01T00:00:00.000'}]
+";
+    let templates = [template("serverless.yml", text)];
+    assert_eq!(rights(&templates, "list"), ["Allow Scan *"]);
+    assert_eq!(
+        rights(&templates, "ship"),
+        [format!("{STREAM} old/stream/*")]
+    );
+}
+
+#[test]
 fn a_role_that_cannot_be_resolved_has_a_reason_without_secrets() {
     for (properties, reason) in [
         (

@@ -91,7 +91,7 @@ def test_the_examples_the_recipes_and_the_suite_pass_and_ignore_a_real_account(r
             Path(f"../{folder}/vitest.config.mjs").write_text(VITEST_LIKE_JEST)
         command = [VITEST, "run", "--root", "..", "--config", "all.mjs", "--no-file-parallelism", "--pool=threads"]
     output = run(*command, "--testTimeout=60000")
-    assert re.search(r"Tests:? +24 passed", output), output
+    assert re.search(r"Tests:? +25 passed", output), output
     assert "the handler's output" in output and "Kitchen has failed: Error: no soup" in output
     [shared] = [line for line in output.splitlines() if "share their data" in line]
     assert "concurrent.test.js" in shared

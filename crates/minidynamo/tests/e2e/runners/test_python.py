@@ -49,7 +49,7 @@ def test_bad_input_gets_one_line(tmp_path):
 
 
 def test_the_recipes_pass_also_with_rough_edges(run, account):
-    assert "3 passed" in run(*PYTEST, cwd="../recipes")
+    assert "4 passed" in run(*PYTEST, cwd="../recipes")
     script = f'pytest() {{ "$0" -m pytest "$@"; }}\n{Path("../recipes/rough.sh").read_text()}'
     assert "1 passed" in run("bash", "-c", script, sys.executable, cwd="../recipes")
 
