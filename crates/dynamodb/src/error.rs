@@ -65,6 +65,8 @@ pub enum Exception {
     InternalServer,
     /// There is no access key with this id.
     UnrecognizedClient,
+    /// The temporary key has ended.
+    ExpiredToken,
     /// The signature is wrong or too old.
     InvalidSignature,
     /// The request is not signed.
@@ -192,6 +194,12 @@ impl Error {
         Self::new(Exception::MalformedJson, "The body is not a JSON object")
     }
 
+    /// There is no such access key, or its session token is not valid.
+    pub fn unrecognized_client() -> Self {
+        let message = "The security token included in the request is invalid.";
+        Self::new(Exception::UnrecognizedClient, message)
+    }
+
     /// There is no table with the name that an item operation gave.
     pub fn table_not_found() -> Self {
         Self::new(Exception::ResourceNotFound, "Requested resource not found")
@@ -274,6 +282,7 @@ impl Exception {
             Self::Serialization | Self::MalformedJson => (SERVICE, "SerializationException"),
             Self::UnknownOperation => (SERVICE, "UnknownOperationException"),
             Self::UnrecognizedClient => (SERVICE, "UnrecognizedClientException"),
+            Self::ExpiredToken => (SERVICE, "ExpiredTokenException"),
             Self::InvalidSignature => (SERVICE, "InvalidSignatureException"),
             Self::MissingAuthenticationToken => (SERVICE, "MissingAuthenticationTokenException"),
             Self::IncompleteSignature => (SERVICE, "IncompleteSignatureException"),

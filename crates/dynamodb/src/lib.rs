@@ -17,6 +17,7 @@
 //! | `table`, `expiry`, `tags` | those on tables and their settings, and restores |
 //! | `stream` | those that read streams |
 //! | `backup`, `job` | backups and point-in-time recovery; exports and imports |
+//! | `sts` | those of STS, which give out temporary keys |
 //! | `constant`, `off` | those with fixed responses, such as for features that this server lacks |
 //!
 //! They share these modules:
@@ -69,6 +70,7 @@ mod region;
 pub mod search;
 pub mod signature;
 pub mod stream;
+pub mod sts;
 pub mod table;
 mod table_name;
 pub mod tags;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderValue};
@@ -23,6 +24,8 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const TOLERANCE: u64 = 300;
 /// For how many seconds a presigned URL may be valid.
 const WEEK: u64 = 604_800;
+/// For how many temporary keys a router remembers what it has computed.
+pub const CACHED_TEMPORARY_KEYS: usize = 4096;
 /// The characters that are encoded in canonical requests.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -50,13 +53,53 @@ pub struct Verifier {
     keys: Arc<AccessKeys>,
     /// By credential, which names the access key, the day, the region and the service.
     signing_keys: Cache<String, hmac::Key>,
+    /// The same for temporary keys, which are many, and must not displace the others.
+    temporary_signing_keys: Cache<String, hmac::Key>,
+}
+
+/// Who has signed a request.
+pub enum Signatory<'a, T> {
+    /// One of the access keys.
+    Key(&'a AccessKey),
+    /// A temporary key.
+    Temporary(T),
+}
+
+/// A temporary key whose token is valid.
+pub trait TemporaryKey {
+    /// Its secret.
+    fn secret(&self) -> &str;
+}
+
+impl TemporaryKey for Infallible {
+    fn secret(&self) -> &str {
+        match *self {}
+    }
+}
+
+impl<T: TemporaryKey> TemporaryKey for Arc<T> {
+    fn secret(&self) -> &str {
+        T::secret(self)
+    }
+}
+
+/// What a request says about its signature. The form and the time are right.
+struct Claim<'a> {
+    credential: Cow<'a, str>,
+    signature: Vec<u8>,
+    signed_headers: Cow<'a, str>,
+    date: Cow<'a, str>,
+    is_presigned: bool,
 }
 
 impl Verifier {
     /// A verifier that accepts these keys.
     pub fn new(keys: Arc<AccessKeys>) -> Self {
-        let signing_keys = Cache::new(100);
-        Self { keys, signing_keys }
+        Self {
+            keys,
+            signing_keys: Cache::new(100),
+            temporary_signing_keys: Cache::new(CACHED_TEMPORARY_KEYS),
+        }
     }
 
     /// Returns the access key that signed the request, unless the signature is wrong or outdated.
@@ -77,12 +120,50 @@ impl Verifier {
         request: &SignedRequest<'_>,
         now_seconds: u64,
     ) -> Result<&AccessKey, Error> {
+        let open = |_: &str, _: &str| Err::<Infallible, _>(Error::unrecognized_client());
+        let Signatory::Key(key) = self.verify_with(service, request, now_seconds, open)?;
+        Ok(key)
+    }
+
+    /// The same with temporary keys. `open` gets the id and the session token, unless the id is that
+    /// of an access key.
+    pub fn verify_with<T: TemporaryKey>(
+        &self,
+        service: &str,
+        request: &SignedRequest<'_>,
+        now_seconds: u64,
+        open: impl FnOnce(&str, &str) -> Result<T, Error>,
+    ) -> Result<Signatory<'_, T>, Error> {
         let query = normalize_query(request.query);
-        let header = |name| request.headers.get(name)?.to_str().ok();
-        let parameter = |name: &str| {
-            let (_, value) = query.iter().find(|(found, _)| found == name)?;
-            Some(percent_decode_str(value).decode_utf8_lossy())
-        };
+        let claim = Claim::of(service, request.headers, &query, now_seconds)?;
+        let (id, _) = claim.id_and_scope();
+        if let Some(key) = self.keys.get(id) {
+            claim.check(request, &query, key.secret(), &self.signing_keys)?;
+            return Ok(Signatory::Key(key));
+        }
+        let token = request.headers.get("x-amz-security-token");
+        let token = token.and_then(|it| it.to_str().ok()).map(Cow::from);
+        let token = token.or_else(|| parameter(&query, "X-Amz-Security-Token"));
+        let key = open(id, &token.ok_or_else(Error::unrecognized_client)?)?;
+        claim.check(request, &query, key.secret(), &self.temporary_signing_keys)?;
+        Ok(Signatory::Temporary(key))
+    }
+}
+
+fn parameter<'a>(query: &'a [(String, String)], name: &str) -> Option<Cow<'a, str>> {
+    let (_, value) = query.iter().find(|(found, _)| found == name)?;
+    Some(percent_decode_str(value).decode_utf8_lossy())
+}
+
+impl<'a> Claim<'a> {
+    fn of(
+        service: &str,
+        headers: &'a HeaderMap,
+        query: &'a [(String, String)],
+        now_seconds: u64,
+    ) -> Result<Self, Error> {
+        let header = |name| headers.get(name)?.to_str().ok();
+        let parameter = |name: &str| parameter(query, name);
         let authorization = header("authorization").and_then(|value| value.strip_prefix(ALGORITHM));
         let presigned = parameter("X-Amz-Algorithm").is_some_and(|value| value == ALGORITHM);
         match (authorization, presigned) {
@@ -129,39 +210,57 @@ impl Verifier {
             TOLERANCE
         };
         check_time(&date, lifetime, now_seconds)?;
-        check_signed_headers(&signed_headers, request.headers)?;
-        let (id, scope) = credential.split_once('/').unwrap_or_default();
+        check_signed_headers(&signed_headers, headers)?;
+        let (_, scope) = credential.split_once('/').unwrap_or_default();
         let region = scope.split('/').nth(1).unwrap_or_default();
         let expected = [&date[..8], "/", region, "/", service, "/aws4_request"].concat();
         if scope != expected {
             let message = format!("Credential should be scoped to '{expected}', not '{scope}'.");
             return Err(invalid(message));
         }
-        let key = self.keys.get(id).ok_or_else(|| {
-            let message = "The security token included in the request is invalid.";
-            Error::new(Exception::UnrecognizedClient, message)
-        })?;
+        Ok(Self {
+            credential,
+            signature,
+            signed_headers,
+            date,
+            is_presigned: presigned,
+        })
+    }
 
-        let cached = self.signing_keys.get(&*credential);
+    fn id_and_scope(&self) -> (&str, &str) {
+        self.credential.split_once('/').unwrap_or_default()
+    }
+
+    /// Fails unless this secret has made the signature.
+    fn check(
+        &self,
+        request: &SignedRequest<'_>,
+        query: &[(String, String)],
+        secret: &str,
+        signing_keys: &Cache<String, hmac::Key>,
+    ) -> Result<(), Error> {
+        let (_, scope) = self.id_and_scope();
+        let cached = signing_keys.get(&*self.credential);
         let is_cached = cached.is_some();
-        let signing_key = cached.unwrap_or_else(|| signing_key(key.secret(), scope));
+        let signing_key = cached.unwrap_or_else(|| signing_key(secret, scope));
         let is_signed = |payload: &[u8]| {
             let canonical = hash(&canonical_request(
                 request,
-                &query,
-                &signed_headers,
+                query,
+                &self.signed_headers,
                 payload,
             ));
             let lines = [
                 ALGORITHM.as_bytes(),
-                date.as_bytes(),
+                self.date.as_bytes(),
                 scope.as_bytes(),
                 &canonical,
             ];
-            hmac::verify(&signing_key, &lines.join(&b'\n'), &signature).is_ok()
+            hmac::verify(&signing_key, &lines.join(&b'\n'), &self.signature).is_ok()
         };
         // A presigned URL may be valid for any body.
-        let valid = is_signed(&hash(request.body)) || presigned && is_signed(b"UNSIGNED-PAYLOAD");
+        let valid =
+            is_signed(&hash(request.body)) || self.is_presigned && is_signed(b"UNSIGNED-PAYLOAD");
         if !valid {
             return Err(invalid(
                 "The request signature we calculated does not match the signature you provided. \
@@ -171,10 +270,9 @@ impl Verifier {
         }
         // Not earlier: only clients with a secret may fill the cache.
         if !is_cached {
-            self.signing_keys
-                .insert(credential.into_owned(), signing_key);
+            signing_keys.insert(self.credential.to_string(), signing_key);
         }
-        Ok(key)
+        Ok(())
     }
 }
 

@@ -1,0 +1,152 @@
+//! Decides who may assume a role. A refusal does not show whether the role exists.
+
+use policy::{Context, Decision, Request, Who};
+
+use super::form::Assume;
+use super::session::{Origin, Session, fingerprint};
+use super::web_token::WebIdentity;
+use super::{Code, Fault};
+use crate::access::{AccessKey, AccessKeys, Principal, Role};
+use crate::permission::Circumstances;
+use crate::time;
+
+const TAG_SESSION: &str = "sts:TagSession";
+
+/// The session of an access key, if the role trusts the key.
+///
+/// A trust policy that names the key suffices. One that names only the account leaves the decision to
+/// the key's own policies. A Deny in either wins.
+pub fn assume_role(
+    keys: &AccessKeys,
+    (key, principal): (&AccessKey, &Principal),
+    assume: Assume,
+    circumstances: &Circumstances,
+) -> Result<Session, Fault> {
+    let refusal = |action: &str, reason: &str| {
+        let (user, account, role) = (&principal.arn, &assume.account, &assume.role);
+        format!(
+            "User: {user} is not authorized to perform: {action} on resource: \
+             arn:aws:iam::{account}:role/{role}{reason}"
+        )
+    };
+    let denied = |reason| Fault::new(Code::AccessDenied, refusal("sts:AssumeRole", reason));
+    if principal.is_session {
+        return Err(denied(" because a temporary key can't assume a role"));
+    }
+    let role = find(keys, &assume).ok_or_else(|| denied(""))?;
+    let facts = facts(keys, role, &assume, circumstances);
+    let context = [&principal.context, &facts];
+    let account = keys.scope().account();
+    let root = format!("arn:aws:iam::{account}:root");
+    let resource = format!("arn:aws:iam::{account}:role/{}", role.name);
+    for action in actions("sts:AssumeRole", &assume) {
+        let request = Request {
+            action,
+            resource: &resource,
+            context: &context,
+            all_items: false,
+        };
+        let own = key.policies().map(|it| it.decide(&request));
+        let trusts = |arn| role.trust.trusts(Who::User(arn), action, &context);
+        let own = own.unwrap_or(Decision::Nothing);
+        let statement = match (trusts(&principal.arn), trusts(&root), own) {
+            (Decision::Deny(source), _, _)
+            | (_, Decision::Deny(source), _)
+            | (_, _, Decision::Deny(source)) => Some(source.to_string()),
+            (Decision::Allow(_), _, _) | (_, Decision::Allow(_), Decision::Allow(_)) => continue,
+            _ => None,
+        };
+        return Err(Fault {
+            statement,
+            ..Fault::new(Code::AccessDenied, refusal(action, ""))
+        });
+    }
+    let ends = circumstances.now_millis / 1000 + assume.seconds;
+    Ok(Session {
+        role: assume.role,
+        name: assume.name,
+        tags: assume.tags,
+        origin: Origin::Key(key.id().to_owned()),
+        ends: ends.min(key.expires().unwrap_or(u64::MAX)),
+        fingerprint: fingerprint(role, key.secret()),
+    })
+}
+
+/// The session of a web identity, if the role trusts it.
+pub fn assume_role_with_web_identity(
+    keys: &AccessKeys,
+    mut identity: WebIdentity,
+    mut assume: Assume,
+    circumstances: &Circumstances,
+) -> Result<Session, Fault> {
+    const ACTION: &str = "sts:AssumeRoleWithWebIdentity";
+    let denied = |action: &str, statement| Fault {
+        code: Code::AccessDenied,
+        message: format!("Not authorized to perform {action}"),
+        statement,
+    };
+    assume.tags = std::mem::take(&mut identity.tags);
+    let role = find(keys, &assume).ok_or_else(|| denied(ACTION, None))?;
+    let mut facts = facts(keys, role, &assume, circumstances);
+    for (key, values) in identity.claims() {
+        facts.set_all(&key, values);
+    }
+    for action in actions(ACTION, &assume) {
+        let who = Who::Issuer(identity.provider());
+        match role.trust.trusts(who, action, &[&facts]) {
+            Decision::Allow(_) => {}
+            Decision::Deny(source) => return Err(denied(action, Some(source.to_string()))),
+            Decision::Nothing => return Err(denied(action, None)),
+        }
+    }
+    Ok(Session {
+        role: assume.role,
+        name: assume.name,
+        tags: assume.tags,
+        origin: Origin::Web(identity),
+        ends: circumstances.now_millis / 1000 + assume.seconds,
+        fingerprint: fingerprint(role, ""),
+    })
+}
+
+/// If the file names no account, any account in an ARN stands for ours.
+fn find<'k>(keys: &'k AccessKeys, assume: &Assume) -> Option<&'k Role> {
+    let account = keys.scope().account.as_ref();
+    let is_ours = account.is_none_or(|it| *it == assume.account);
+    keys.role(&assume.role).filter(|_| is_ours)
+}
+
+fn actions(first: &'static str, assume: &Assume) -> impl Iterator<Item = &'static str> + use<> {
+    let has_tags = !assume.tags.is_empty() && !mutant!(TagsWithoutTagSession);
+    std::iter::once(first).chain(has_tags.then_some(TAG_SESSION))
+}
+
+/// The condition keys of the request.
+fn facts(keys: &AccessKeys, role: &Role, assume: &Assume, at: &Circumstances) -> Context {
+    let mut facts = Context::default();
+    let seconds = at.now_millis / 1000;
+    facts.set("aws:CurrentTime", time::format(seconds, ["-", ":"], "Z"));
+    facts.set("aws:EpochTime", seconds.to_string());
+    facts.set("aws:SecureTransport", at.is_secure.to_string());
+    facts.set("aws:RequestedRegion", keys.scope().region());
+    if let Some(source) = at.source {
+        facts.set("aws:SourceIp", source.to_canonical().to_string());
+    }
+    facts.set("sts:RoleSessionName", &assume.name);
+    if let Some(id) = &assume.external_id {
+        facts.set("sts:ExternalId", id);
+    }
+    for (key, value) in role.key.tags() {
+        facts.set(&format!("aws:ResourceTag/{key}"), value);
+    }
+    for (key, value) in &assume.tags {
+        facts.set(&format!("aws:RequestTag/{key}"), value);
+    }
+    if !assume.tags.is_empty() {
+        facts.set_all("aws:TagKeys", assume.tags.keys().cloned().collect());
+    }
+    if !assume.transitive_keys.is_empty() {
+        facts.set_all("sts:TransitiveTagKeys", assume.transitive_keys.clone());
+    }
+    facts
+}
