@@ -23,6 +23,7 @@ pub mod duration;
 pub mod failure;
 mod folder;
 mod functions;
+mod issuers;
 mod moment;
 pub mod number;
 pub mod output;

@@ -49,6 +49,7 @@ mod work;
 pub use ::dynamodb::access::AccessKeys;
 
 pub use self::core::access::audit::AuditLog;
+pub use self::core::access::issuers::Fetcher;
 pub use self::core::access::keyring::Keyring;
 pub use self::core::access::sources::{Sources, WebPage};
 pub use self::core::access::{Access, Demands};

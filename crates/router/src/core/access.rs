@@ -6,6 +6,7 @@
 //! | part | does |
 //! |---|---|
 //! | [`keyring`] | holds the access keys, which can change while the router runs |
+//! | [`issuers`] | holds the public keys of the issuers of web tokens |
 //! | [`last_used`] | records when each key was last used |
 //! | [`limits`] | limits the rate of a key |
 //! | [`visit`] | holds the key of one operation, and what the audit log says about it |
@@ -16,6 +17,7 @@
 pub(crate) mod audit;
 pub(crate) mod clearance;
 pub(crate) mod insecure;
+pub(crate) mod issuers;
 pub(crate) mod keyring;
 pub(crate) mod last_used;
 pub(crate) mod limits;
@@ -25,6 +27,7 @@ pub(crate) mod visit;
 use std::sync::Arc;
 
 use self::audit::AuditLog;
+use self::issuers::Fetcher;
 use self::keyring::Keyring;
 #[cfg(doc)]
 use self::visit::Visit;
@@ -41,6 +44,8 @@ pub struct Access {
     pub demands: Demands,
     /// Gets the operations of administrators and operators, and all refusals.
     pub audit_log: Option<Arc<AuditLog>>,
+    /// `None`: only issuers whose keys are in a file work.
+    pub fetcher: Option<Arc<dyn Fetcher>>,
 }
 
 /// What a router demands of its clients. If there are access keys, DynamoDB's protocol always needs

@@ -27,6 +27,7 @@ mod retries;
 mod search;
 pub(crate) mod server;
 mod stream;
+mod sts;
 mod table;
 mod transaction;
 

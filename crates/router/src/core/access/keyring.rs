@@ -5,13 +5,21 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ::dynamodb::access::{AccessKey, AccessKeys, InvalidAccessKeys, is_same_secret};
-use ::dynamodb::signature::{SignedRequest, Verifier};
+use ::dynamodb::access::{
+    AccessKey, AccessKeys, InvalidAccessKeys, KeyFiles, Principal, Role, is_same_secret,
+};
+use ::dynamodb::signature::{
+    CACHED_TEMPORARY_KEYS, Signatory, SignedRequest, TemporaryKey, Verifier,
+};
+use ::dynamodb::sts::Opened;
+use ::dynamodb::{Error, Exception};
 use arc_swap::ArcSwap;
 use coordination::records::KeysUsedRecord;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use tokio::sync::Notify;
 
+use super::issuers::Issuers;
 use super::limits::{Bucket, Use};
 
 /// The id of the [own key](Keyring::own_key). No file can have it, because of the blank.
@@ -27,24 +35,66 @@ pub struct Keyring {
     pub(super) used: Notify,
 }
 
-struct Keys {
+/// One version of the file of access keys.
+pub(crate) struct Keys {
+    pub(crate) file: Arc<AccessKeys>,
+    pub(crate) issuers: Issuers,
     verifier: Verifier,
     grants: HashMap<String, Arc<Grant>>,
+    /// The limits of each role, which all its sessions share.
+    roles: HashMap<String, Buckets>,
+    /// By session token. A new version begins without any, so it looks their roles, keys and issuers
+    /// up again.
+    temporary: Cache<String, Arc<Temporary>>,
     checksum: u32,
+    /// `None`: the keys were not loaded from files.
+    source: Option<KeyFiles>,
 }
 
-/// A key with the state of its limits.
+type Buckets = Arc<[Option<Bucket>; 2]>;
+
+/// A key with the state of its limits. A temporary key has the key and the limits of its role.
 #[derive(Debug)]
 pub(crate) struct Grant {
     pub(crate) key: AccessKey,
-    buckets: [Option<Bucket>; 2],
+    pub(crate) principal: Principal,
+    buckets: Buckets,
     /// A request only sets this, which is cheaper than reading the clock.
     was_used: AtomicBool,
 }
 
 impl Grant {
+    pub(crate) fn new(key: AccessKey, principal: Principal) -> Self {
+        Self {
+            buckets: buckets(&key),
+            key,
+            principal,
+            was_used: AtomicBool::new(false),
+        }
+    }
+
     pub(crate) fn bucket(&self, of: Use) -> Option<&Bucket> {
         self.buckets[of as usize].as_ref()
+    }
+
+    fn has_ended(&self, now_seconds: u64) -> bool {
+        let has_ended = self.key.expires().is_some_and(|end| now_seconds >= end);
+        has_ended && !mutant!(KeyOutlivesItsEnd)
+    }
+}
+
+fn buckets(key: &AccessKey) -> Buckets {
+    Arc::new(key.limits().map(|limit| limit.map(Bucket::new)))
+}
+
+struct Temporary {
+    opened: Opened,
+    grant: Arc<Grant>,
+}
+
+impl TemporaryKey for Temporary {
+    fn secret(&self) -> &str {
+        &self.opened.secret
     }
 }
 
@@ -57,64 +107,134 @@ pub(crate) enum Holder {
 }
 
 impl Keys {
-    /// Keys that are unchanged from `old` keep their debts.
-    fn new(keys: Arc<AccessKeys>, checksum: u32, old: Option<&Self>) -> Self {
+    /// Keys and roles that are unchanged from `old` keep their debts.
+    fn new(file: Arc<AccessKeys>, checksum: u32, old: Option<&Self>) -> Self {
         let grant = |key: &AccessKey| {
             let kept = old.and_then(|old| old.grants.get(key.id()));
-            let kept = kept.filter(|grant| grant.key == *key).cloned();
-            let new = || {
-                let buckets = key.limits().map(|limit| limit.map(Bucket::new));
-                Arc::new(Grant {
-                    key: key.clone(),
-                    buckets,
-                    was_used: AtomicBool::new(false),
-                })
-            };
-            (key.id().to_owned(), kept.unwrap_or_else(new))
+            let kept = kept.filter(|it| it.key == *key && it.principal.scope == *file.scope());
+            let new = || Arc::new(Grant::new(key.clone(), Principal::user(key, file.scope())));
+            (key.id().to_owned(), kept.cloned().unwrap_or_else(new))
         };
+        let limits = |role: &Role| {
+            let kept = old.filter(|old| {
+                let before = old.file.role(&role.name);
+                before.is_some_and(|it| it.key.limits() == role.key.limits())
+            });
+            let kept = kept.and_then(|old| old.roles.get(&role.name)).cloned();
+            (
+                role.name.clone(),
+                kept.unwrap_or_else(|| buckets(&role.key)),
+            )
+        };
+        let grants = file.iter().map(grant).collect();
+        let roles = file.roles().map(limits).collect();
         Self {
-            grants: keys.iter().map(grant).collect(),
-            verifier: Verifier::new(keys),
+            issuers: Issuers::new(file.issuers(), old.map(|old| &old.issuers)),
+            verifier: Verifier::new(Arc::clone(&file)),
+            grants,
+            roles,
+            temporary: Cache::new(CACHED_TEMPORARY_KEYS),
             checksum,
+            source: None,
+            file,
         }
+    }
+
+    fn load(files: KeyFiles, old: Option<&Self>) -> Result<Self, InvalidAccessKeys> {
+        let mut keys = Self::new(Arc::new(AccessKeys::load(&files)?), files.checksum(), old);
+        keys.source = Some(files);
+        Ok(keys)
+    }
+
+    /// The grant of a session. `None` if there is no such role.
+    pub(crate) fn grant_of_role(&self, role: &str, principal: Principal) -> Option<Arc<Grant>> {
+        Some(Arc::new(Grant {
+            key: self.file.role(role)?.key.clone(),
+            principal,
+            buckets: Arc::clone(self.roles.get(role)?),
+            was_used: AtomicBool::new(false),
+        }))
+    }
+
+    /// The temporary key with this id and session token.
+    fn open(&self, id: &str, token: &str, now_seconds: u64) -> Result<Arc<Temporary>, Error> {
+        if let Some(known) = self.temporary.get(token) {
+            known.opened.check(id, now_seconds)?;
+            return Ok(known);
+        }
+        let opened = Opened::of(token, &self.file)?;
+        opened.check(id, now_seconds)?;
+        let grant = self.grant_of_role(&opened.role, opened.principal.clone());
+        let grant = grant.ok_or_else(Error::unrecognized_client)?;
+        let new = Arc::new(Temporary { opened, grant });
+        self.temporary.insert(token.to_owned(), Arc::clone(&new));
+        Ok(new)
+    }
+}
+
+fn without_policies(text: String) -> KeyFiles {
+    KeyFiles {
+        text,
+        ..KeyFiles::default()
     }
 }
 
 impl Keyring {
-    /// The keys in the text of a file.
+    /// The keys in the text of a file that names no other files.
     pub fn parse(text: &str) -> Result<Self, InvalidAccessKeys> {
-        let keys = Arc::new(AccessKeys::parse(text)?);
-        Ok(Self::of(keys, crc32fast::hash(text.as_bytes())))
+        Self::load(&without_policies(text.to_owned()))
+    }
+
+    /// The keys in a file, with their policies.
+    pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
+        Keys::load(files.clone(), None).map(Self::holding)
     }
 
     pub(crate) fn of(keys: Arc<AccessKeys>, checksum: u32) -> Self {
+        Self::holding(Keys::new(keys, checksum, None))
+    }
+
+    fn holding(keys: Keys) -> Self {
         Self {
-            keys: ArcSwap::from_pointee(Keys::new(keys, checksum, None)),
+            keys: ArcSwap::from_pointee(keys),
             own_secret: format!("{:032x}", rand::random::<u128>()),
             last_used: Mutex::default(),
             used: Notify::new(),
         }
     }
 
-    /// Uses the keys in the text of a file from now on, and returns whether that has changed. If the
-    /// file could not be read or has a mistake, returns why, and the old keys stay in use.
+    /// Like [`reload_files`](Self::reload_files), for a file that names no other files.
     pub fn reload(&self, read: Result<String, String>) -> Result<bool, String> {
-        let old = self.keys.load();
+        self.reload_files(read.map(without_policies))
+    }
+
+    /// Uses the keys in these files from now on, and returns whether that has changed. If a file
+    /// could not be read or has a mistake, returns why, and the old keys stay in use.
+    pub fn reload_files(&self, read: Result<KeyFiles, String>) -> Result<bool, String> {
+        let old = self.current();
         if read.is_err() && mutant!(MissingKeysOpen) {
             let none = AccessKeys::parse("key = []").map_err(|error| error.to_string())?;
             self.keys
                 .store(Arc::new(Keys::new(Arc::new(none), 0, None)));
         }
-        let text = read?;
-        let keys = AccessKeys::parse(&text).map_err(|error| error.to_string())?;
-        let checksum = crc32fast::hash(text.as_bytes());
-        let is_kept = |key: &AccessKey| old.grants.get(key.id()).is_some_and(|it| it.key == *key);
-        let is_same = checksum == old.checksum && keys.iter().all(is_kept);
-        if !is_same && !mutant!(KeysNotReloaded) {
-            let keys = Keys::new(Arc::new(keys), checksum, Some(&old));
+        let files = read?;
+        if old.source.as_ref() == Some(&files) {
+            return Ok(false);
+        }
+        let keys = Keys::load(files, Some(&old)).map_err(|error| error.to_string())?;
+        if !mutant!(KeysNotReloaded) {
             self.keys.store(Arc::new(keys));
         }
-        Ok(!is_same)
+        Ok(true)
+    }
+
+    /// What is probably a mistake in the keys that are in use.
+    pub fn warnings(&self) -> Vec<String> {
+        self.keys.load().file.warnings()
+    }
+
+    pub(crate) fn current(&self) -> Arc<Keys> {
+        self.keys.load_full()
     }
 
     /// The id and the secret of a key for gRPC that only this process knows. It may do everything.
@@ -131,29 +251,40 @@ impl Keyring {
         self.keys.load().grants.contains_key(id)
     }
 
-    /// `None` if there is no such key, or it has another secret.
-    pub(crate) fn holder(&self, id: &str, secret: &str) -> Option<Holder> {
+    /// `None` if there is no such key, it has another secret, or it has ended.
+    pub(crate) fn holder(&self, id: &str, secret: &str, now_seconds: u64) -> Option<Holder> {
         let keys = self.keys.load();
         let is_own = id == OWN_ID && is_same_secret(secret, &self.own_secret);
         if is_own || mutant!(MissingKeysOpen) && keys.grants.is_empty() {
             return Some(Holder::Own);
         }
         let grant = keys.grants.get(id)?;
-        let is_valid = is_same_secret(secret, grant.key.secret());
+        let is_valid = is_same_secret(secret, grant.key.secret()) && !grant.has_ended(now_seconds);
         is_valid.then(|| Holder::Key(self.hand_out(grant)))
     }
 
-    /// The key that has signed a request.
+    /// The access key or temporary key that has signed a request.
     pub(crate) fn signer(
         &self,
         service: &str,
         request: &SignedRequest<'_>,
         now_seconds: u64,
-    ) -> Result<Arc<Grant>, ::dynamodb::Error> {
+    ) -> Result<Arc<Grant>, Error> {
         let keys = self.keys.load();
-        let key = keys.verifier.verify_for(service, request, now_seconds)?;
-        // The verifier has the same keys.
-        Ok(self.hand_out(&keys.grants[key.id()]))
+        let open = |id: &str, token: &str| keys.open(id, token, now_seconds);
+        let grant = match keys
+            .verifier
+            .verify_with(service, request, now_seconds, open)?
+        {
+            // The verifier has the same keys.
+            Signatory::Key(key) => &keys.grants[key.id()],
+            Signatory::Temporary(key) => return Ok(Arc::clone(&key.grant)),
+        };
+        if grant.has_ended(now_seconds) {
+            let message = "The access key has expired. Ask the operator for a new one";
+            return Err(Error::new(Exception::UnrecognizedClient, message));
+        }
+        Ok(self.hand_out(grant))
     }
 
     fn hand_out(&self, grant: &Arc<Grant>) -> Arc<Grant> {
@@ -181,5 +312,47 @@ impl Keyring {
 impl fmt::Debug for Keyring {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Keyring")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ::dynamodb::signature::Signer;
+
+    use super::*;
+
+    #[test]
+    fn a_key_ends_on_every_port() {
+        const END: u64 = 1_814_313_600;
+        let text =
+            "[[key]]\nid = 'a'\nrights = 'read'\nexpires = 2027-06-30T00:00:00Z\nsecret = 's'\n";
+        let keyring = Keyring::parse(text).unwrap();
+        let mut headers = http::HeaderMap::new();
+        headers.insert("host", "localhost".parse().unwrap());
+        let signer = Signer {
+            id: "a",
+            secret: "s",
+            token: Some("an ordinary key ignores its token"),
+            region: "local",
+        };
+        signer.sign_post("/", &mut headers, b"", END).unwrap();
+        let request = SignedRequest {
+            method: "POST",
+            path: "/",
+            query: "",
+            headers: &headers,
+            body: b"",
+        };
+        for (now, works) in [(END - 1, true), (END, false)] {
+            assert_eq!(keyring.holder("a", "s", now).is_some(), works);
+            assert_eq!(keyring.signer("dynamodb", &request, now).is_ok(), works);
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn a_key_that_outlives_its_end_is_noticed() {
+        let mutant = mutants::Mutant::KeyOutlivesItsEnd;
+        assert!(mutants::is_noticed(mutant, a_key_ends_on_every_port));
     }
 }

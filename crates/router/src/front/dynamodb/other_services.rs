@@ -9,6 +9,9 @@ const ADVICE: &str = "This is Mini-DynamoDB, which got a call for another servic
     its own variable, such as AWS_ENDPOINT_URL_S3. In test set-ups, use the option onlyDynamoDB or \
     minidynamo_only_dynamodb";
 
+/// The content type of an HTML form.
+pub(super) const FORM: &str = "application/x-www-form-urlencoded";
+
 /// An error in the format that the other service's SDK can read.
 pub(super) struct Answer {
     pub(super) status: StatusCode,
@@ -16,25 +19,27 @@ pub(super) struct Answer {
     pub(super) body: Vec<u8>,
 }
 
+/// The service that the request's signature names.
+pub(super) fn signed_for(headers: &HeaderMap) -> Option<&str> {
+    let authorization = headers.get("authorization")?.to_str().ok()?;
+    let (scope, _) = authorization.split_once("/aws4_request")?;
+    scope.rsplit('/').next()
+}
+
 /// The answer, if the request's target or else its signature names another service.
 pub(super) fn answer(method: &Method, headers: &HeaderMap) -> Option<Answer> {
     let text = |name: &str| headers.get(name)?.to_str().ok();
-    let signed_for = || {
-        let (scope, _) = text("authorization")?.split_once("/aws4_request")?;
-        scope.rsplit('/').next()
-    };
     let is_other = match text("x-amz-target") {
         Some(target) => !target.starts_with("DynamoDB") && target.contains('.'),
-        None => signed_for().is_some_and(|service| service != "dynamodb"),
+        None => signed_for(headers).is_some_and(|service| service != "dynamodb"),
     };
     if !is_other {
         return None;
     }
-    let is_form = text("content-type")
-        .is_some_and(|kind| kind.starts_with("application/x-www-form-urlencoded"));
+    let is_form = text("content-type").is_some_and(|kind| kind.starts_with(FORM));
     let xml =
         format!("<Error><Code>UnknownOperationException</Code><Message>{ADVICE}</Message></Error>");
-    let (content_type, body) = if signed_for() == Some("s3") {
+    let (content_type, body) = if signed_for(headers) == Some("s3") {
         ("application/xml", xml.into_bytes())
     } else if is_form {
         let xml = format!("<ErrorResponse>{xml}</ErrorResponse>");

@@ -7,6 +7,7 @@
 //! | `OPTIONS /` | the headers that let a web page call this server |
 //! | paths below `/2015-03-31/` and `/2017-03-31/` | [Lambda's calls](super::lambda) for triggers |
 //! | paths below `/_minidynamo/` | the [controls](super::controls) for tests, or status 404 |
+//! | `POST /` with a form | [STS's calls](super::sts) for temporary keys |
 //! | a call for [another service](super::other_services) | an error that says how it got here |
 //!
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::dynamodb::json::Json;
+use ::dynamodb::sts::{Action, Code, Fault};
 use ::dynamodb::{Error, Exception};
 use api::Reason;
 use bytes::{Bytes, BytesMut};
@@ -47,7 +49,7 @@ use super::controls::{self, interface};
 use super::grpc_port::GRPC_PORT_HEADER;
 use super::idle::Watched;
 use super::lambda::{self, Refusal};
-use super::other_services;
+use super::{other_services, sts};
 use crate::core::access::USE_TLS;
 use crate::core::access::sources::Sources;
 use crate::core::metrics::Kind;
@@ -175,13 +177,13 @@ async fn respond(
     let mut response = match *request.method() {
         Method::OPTIONS => preflight(is_lambda),
         _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
+        Method::POST if sts::is_addressed(request.uri(), request.headers()) => {
+            Box::pin(call_sts(service, peer, request)).await
+        }
         _ if !is_probe
             && let Some(answer) = other_services::answer(request.method(), request.headers()) =>
         {
-            let mut response = plain(answer.status, answer.body);
-            let kind = HeaderValue::from_static(answer.content_type);
-            response.headers_mut().insert(CONTENT_TYPE, kind);
-            with_request_id(response)
+            for_other_service(answer)
         }
         Method::POST => post(service, peer, request).await,
         // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
@@ -258,6 +260,18 @@ fn refused(status: StatusCode, error: &Error) -> HttpResponse {
     json(status, crc32fast::hash(&body), body.into())
 }
 
+fn for_other_service(answer: other_services::Answer) -> HttpResponse {
+    let mut response = plain(answer.status, answer.body);
+    let kind = HeaderValue::from_static(answer.content_type);
+    response.headers_mut().insert(CONTENT_TYPE, kind);
+    with_request_id(response)
+}
+
+fn unknown_protocol() -> HttpResponse {
+    let body = "<UnknownOperationException/>\n";
+    with_request_id(plain(StatusCode::NOT_FOUND, body))
+}
+
 /// Counts a request that did not reach the database, which counts all others.
 fn count_refusal(service: &Service, reason: Reason) {
     let requests = &service.database.requests;
@@ -304,10 +318,7 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         return closing(refused(StatusCode::FORBIDDEN, &error));
     }
     if !has_json(&parts.headers) {
-        return with_request_id(plain(
-            StatusCode::NOT_FOUND,
-            "<UnknownOperationException/>\n",
-        ));
+        return unknown_protocol();
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
     let mut ending = Ending::default();
@@ -403,6 +414,52 @@ async fn call_lambda(
         headers.insert("x-amzn-errortype", HeaderValue::from_static(name));
     }
     with_request_id(response)
+}
+
+/// Executes one of STS's calls.
+async fn call_sts(
+    service: &Service,
+    peer: &Arc<Connection>,
+    request: Request<Body>,
+) -> HttpResponse {
+    let (parts, body) = request.into_parts();
+    let id = String::from_utf8_lossy(&request_id()).into_owned();
+    let xml = |result: Result<String, Fault>| {
+        let mut response = match result {
+            Ok(body) => plain(StatusCode::OK, body),
+            Err(fault) => {
+                let status = StatusCode::from_u16(fault.code.status());
+                plain(status.unwrap_or(StatusCode::BAD_REQUEST), fault.body(&id))
+            }
+        };
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/xml"));
+        if let Ok(id) = HeaderValue::from_str(&id) {
+            headers.insert("x-amzn-requestid", id);
+        }
+        response
+    };
+    if !service.database.admits(peer) {
+        service.turn_away(peer, &parts);
+        return closing(xml(Err(Fault::new(Code::AccessDenied, USE_TLS))));
+    }
+    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+    let most = ::dynamodb::sts::MAX_BODY_BYTES;
+    let body = match read_up_to(most, body, &held).await {
+        Ok(body) => body,
+        Err(Unread::TooLong) => {
+            count_refusal(service, Reason::InvalidRequest);
+            let message = format!("The form is longer than {most} bytes");
+            return closing(xml(Err(Fault::new(Code::Validation, message))));
+        }
+        Err(Unread::NoMemory) => return xml(Err(overloaded(service, NO_MEMORY).into())),
+        Err(_) => return xml(Err(overloaded(service, INCOMPLETE).into())),
+    };
+    let Some(action) = Action::of(&body) else {
+        let answer = other_services::answer(&parts.method, &parts.headers);
+        return answer.map_or_else(unknown_protocol, for_other_service);
+    };
+    xml(service.sts(peer, (&parts, &body[..]), action, &id).await)
 }
 
 /// Executes a control for tests.

@@ -1,0 +1,118 @@
+//! STS's calls, which give out temporary keys. The crate `dynamodb` decides them.
+
+use std::sync::Arc;
+
+use ::dynamodb::permission::{Circumstances, Denial};
+use ::dynamodb::sts::{self, Action, Code, Fault, Form, Session, WebToken};
+use environment::Connection;
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::request::Parts;
+use http::{HeaderMap, Uri};
+
+use super::controls::interface;
+use super::{Service, lambda, other_services};
+use crate::core::access::audit::Outcome;
+use crate::core::access::keyring::{Grant, Keys};
+use crate::core::access::visit::{Operation, Visit};
+
+const NO_KEYS: &str = "This server has no access keys, and so no roles. Use any access key in \
+                       place of the role, or start the server with --access-keys FILE";
+
+/// Whether a request may be for STS: a form that is signed for STS, or not at all.
+pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
+    let is_form =
+        |kind: &http::HeaderValue| kind.as_bytes().starts_with(other_services::FORM.as_bytes());
+    headers.get(CONTENT_TYPE).is_some_and(is_form)
+        && !headers.contains_key("x-amz-target")
+        && (!headers.contains_key(AUTHORIZATION)
+            || other_services::signed_for(headers) == Some("sts"))
+        && !interface::is_addressed(uri, headers)
+        && !lambda::is_addressed(uri, headers)
+}
+
+impl Service {
+    /// Executes a call, and returns the body of the response.
+    pub(super) async fn sts(
+        &self,
+        peer: &Connection,
+        (head, body): (&Parts, &[u8]),
+        action: Action,
+        request_id: &str,
+    ) -> Result<String, Fault> {
+        let (keys, caller, session) = match action {
+            Action::GetCallerIdentity => {
+                let grant = self.signer(peer, head, body)?;
+                Form::parse(body)?.end()?;
+                let principal = grant.as_ref().map(|it| &it.principal);
+                return Ok(sts::caller_identity(principal, request_id));
+            }
+            Action::AssumeRole => {
+                let keys = self.keys()?;
+                let grant = self.signer(peer, head, body)?.ok_or_else(no_keys)?;
+                let assume = Form::parse(body)?.assume_role()?;
+                let (who, at) = ((&grant.key, &grant.principal), self.sts_circumstances(peer));
+                let session = sts::assume_role(&keys.file, who, assume, &at);
+                (keys, Some(grant), session)
+            }
+            Action::AssumeRoleWithWebIdentity => {
+                let keys = self.keys()?;
+                let (assume, token) = Form::parse(body)?.assume_role_with_web_identity()?;
+                let identity = self.identify(&keys, &token).await.inspect_err(|_| {
+                    self.database.turn_away(peer.peer(), action.name(), None);
+                })?;
+                let at = self.sts_circumstances(peer);
+                let session = sts::assume_role_with_web_identity(&keys.file, identity, assume, &at);
+                (keys, None, session)
+            }
+        };
+        let visit = |grant| {
+            let operation = Operation::Sts(action.name());
+            Visit::new(&self.database.options, grant, peer.peer(), operation)
+        };
+        let session: Session = session.inspect_err(|fault| {
+            visit(caller.clone()).refuse_with(&Denial {
+                message: fault.message.clone(),
+                statement: fault.statement.clone(),
+            });
+        })?;
+        let credentials = session.seal(&keys.file, rand::random())?;
+        let principal = session.principal(&keys.file);
+        let response = sts::assumed(&session, &principal, &credentials, request_id);
+        // The audit log gets a line for the key that has asked, and one for the new session.
+        let new: Option<Arc<Grant>> = keys.grant_of_role(session.role(), principal);
+        for grant in caller.into_iter().chain(new) {
+            let visit = visit(Some(grant));
+            visit.note_privileged();
+            visit.end(Outcome::Ok);
+        }
+        Ok(response)
+    }
+
+    async fn identify(&self, keys: &Keys, token: &str) -> Result<sts::WebIdentity, Fault> {
+        let token = WebToken::parse(token)?;
+        let issuer = token.issuer(&keys.file)?;
+        let fetcher = self.database.options.access.fetcher.as_deref();
+        let public = keys
+            .issuers
+            .keys(&issuer.url, fetcher, |it| token.is_signed_by(it));
+        let public = public.await?;
+        token.verify(issuer, &public, self.database.now_millis() / 1000)
+    }
+
+    fn keys(&self) -> Result<Arc<Keys>, Fault> {
+        let keyring = self.database.options.access.keyring.as_ref();
+        keyring.map(|it| it.current()).ok_or_else(no_keys)
+    }
+
+    fn sts_circumstances(&self, peer: &Connection) -> Circumstances {
+        Circumstances {
+            source: peer.peer().map(|it| it.ip()),
+            is_secure: peer.is_encrypted(),
+            now_millis: self.database.now_millis(),
+        }
+    }
+}
+
+fn no_keys() -> Fault {
+    Fault::new(Code::AccessDenied, NO_KEYS)
+}
