@@ -1,8 +1,9 @@
 //! Access keys and roles: which clients may do what with which tables.
 //!
-//! One file lists the keys, the roles and the issuers of web tokens. It names further files with
-//! policies. The caller reads them all into [`KeyFiles`], so this module does no I/O.
+//! One file lists the keys, the roles and the issuers of web tokens. It names further files, such
+//! as policies. The caller reads them all into [`KeyFiles`], so this module does no I/O.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::num::NonZeroU32;
@@ -15,11 +16,14 @@ use crate::{Error, Exception};
 
 mod fields;
 mod file;
+#[cfg(test)]
+mod file_tests;
 mod order;
 mod principal;
 #[cfg(test)]
 mod tests;
 
+use file::Missing;
 pub use principal::Principal;
 
 /// The text of the file of access keys, and of the files that it names.
@@ -130,6 +134,28 @@ impl Right {
 pub struct InvalidAccessKeys(String);
 
 impl KeyFiles {
+    /// Collects the files that `text` names. `open` gets each path as the file spells it.
+    pub fn read(
+        text: String,
+        mut open: impl FnMut(&str) -> Result<String, String>,
+    ) -> Result<Self, String> {
+        let mut files = BTreeMap::new();
+        // The second round finds the paths in an included file.
+        for _ in 0..2 {
+            let known = files.len();
+            for path in file::read(&text, &files, Missing::IsEmpty)?.named_files {
+                if let Entry::Vacant(entry) = files.entry(path) {
+                    let text = open(entry.key())?;
+                    entry.insert(text);
+                }
+            }
+            if files.len() == known {
+                break;
+            }
+        }
+        Ok(Self { text, files })
+    }
+
     /// Tells these files apart from those of other routers.
     pub fn checksum(&self) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
@@ -155,15 +181,15 @@ impl AccessKeys {
     /// Parses a file with one `[[key]]` for each access key, without the files that it names. Their
     /// policies are empty, so a server must use [`load`](Self::load).
     pub fn parse(text: &str) -> Result<Self, InvalidAccessKeys> {
-        file::read(text, None).map_err(InvalidAccessKeys)
+        file::read(text, &BTreeMap::new(), Missing::IsEmpty).map_err(InvalidAccessKeys)
     }
 
     /// Parses a file of access keys together with the files that it names.
     pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
-        file::read(&files.text, Some(&files.files)).map_err(InvalidAccessKeys)
+        file::read(&files.text, &files.files, Missing::IsError).map_err(InvalidAccessKeys)
     }
 
-    /// The paths of policies and of issuers' keys, as the file spells them.
+    /// The paths of policies, of issuers' keys and of an included file, as the file spells them.
     pub fn named_files(&self) -> BTreeSet<&str> {
         self.named_files.iter().map(String::as_str).collect()
     }
@@ -257,6 +283,11 @@ impl AccessKey {
     /// When it stops working, in seconds since the Unix epoch. `None`: never.
     pub fn expires(&self) -> Option<u64> {
         self.expires
+    }
+
+    /// Whether it has stopped working at this time.
+    pub fn has_expired(&self, now_seconds: u64) -> bool {
+        self.expires.is_some_and(|end| end <= now_seconds)
     }
 
     /// The patterns of its tables. `None`: all tables.

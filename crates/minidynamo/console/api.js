@@ -66,7 +66,7 @@ let key = {};
 
 /** Each includes those before it. */
 const RIGHTS = ["read", "write", "admin", "operator"];
-/** @type {{id: string, right: string} | undefined} */
+/** @type {{id: string, right: string, policies?: boolean} | undefined} */
 let holder;
 
 /**
@@ -78,7 +78,8 @@ export async function signIn(id, secret) {
   const bytes = new TextEncoder().encode(`${id}:${secret}`);
   key = { authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
   try {
-    holder = { id, right: (await call("whoami")).right };
+    const { right, policies } = await call("whoami");
+    holder = { id, right, policies };
   } catch (error) {
     signOut();
     throw error;
@@ -89,7 +90,7 @@ export function signOut() {
   [key, holder] = [{}, undefined];
 }
 
-/** The id and the right of the key in use. */
+/** The id of the key in use, the highest right that it may have, and whether it has policies. */
 export function keyHolder() {
   return holder;
 }

@@ -48,7 +48,7 @@ function notFound(page) {
 function showKey() {
   const holder = keyHolder();
   find("#sign-out").hidden = find("#holder").hidden = !holder;
-  show(find("#holder"), holder && [h("span", { title: `Signed in with the key ${holder.id}` }, holder.id), badge(holder.right, "first")]);
+  show(find("#holder"), holder && [h("span", { title: `Signed in with the key ${holder.id}` }, holder.id), badge(holder.policies ? "policies" : holder.right, "first")]);
   find('#sections [href="#/"]').hidden = !may("operator");
 }
 

@@ -112,7 +112,7 @@ pub enum Command {
     /// Create or renew the certificates of a cluster
     #[command(subcommand)]
     Certs(commands::certs::Command),
-    /// Create, list and revoke access keys
+    /// Create, list, check and revoke access keys
     Key(commands::key::Args),
     /// Create a table and wait until it is available
     CreateTable(commands::create_table::Args),

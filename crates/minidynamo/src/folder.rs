@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
-use router::AccessKeys;
+use dynamodb::access::{AccessKeys, KeyFiles};
 use tls::Files;
 
 use crate::failure::Failure;
@@ -55,8 +55,34 @@ pub(crate) fn certificates(folder: &Path) -> Result<Files, Failure> {
     })
 }
 
+/// The access keys without their policies. A client may have only this one file.
 pub(crate) fn keys(path: &Path) -> Result<AccessKeys, Failure> {
     AccessKeys::parse(&read(path)?).map_err(|error| invalid(path, error))
+}
+
+/// The access keys with their policies.
+pub(crate) fn keys_with_policies(path: &Path) -> Result<AccessKeys, Failure> {
+    let files = key_files(path, read(path)?)
+        .and_then(|files| AccessKeys::load(&files).map_err(|error| error.to_string()));
+    files.map_err(|why| invalid(path, why))
+}
+
+/// Adds the files that it names to the `text` of the access keys at `path`.
+pub(crate) fn key_files(path: &Path, text: String) -> Result<KeyFiles, String> {
+    KeyFiles::read(text, |name| read_named(&parent(path).join(name)))
+}
+
+/// The text of a policy, or of another file that the access keys name.
+pub(crate) fn read_named(path: &Path) -> Result<String, String> {
+    let text = zookeeper::small_file::read(path);
+    text.map_err(|error| format!("can't read {}: {error}", path.display()))
+}
+
+/// The folder of a file. It does not follow a link, because Kubernetes links each file of a folder
+/// to a place that changes.
+pub(crate) fn parent(path: &Path) -> &Path {
+    let parent = path.parent().filter(|it| *it != Path::new(""));
+    parent.unwrap_or(Path::new("."))
 }
 
 /// The failure for a mistake in a file or folder.

@@ -29,14 +29,30 @@ pub(crate) fn parse(text: &str, now: u64) -> Result<u64, String> {
     })
 }
 
+/// Parses a date with its zone, or a duration after `now`. The moment must lie in the future.
+pub(crate) fn parse_future(text: &str, now: u64) -> Result<u64, &'static str> {
+    let text = text.trim().to_ascii_uppercase();
+    match date(&text).or_else(|| now.checked_add(millis_of(&text)?)) {
+        Some(millis) if millis > now => Ok(millis),
+        Some(_) => Err("this time has passed"),
+        None => Err(
+            "expected a time with its zone, like '2027-06-30 00:00 UTC', or a duration like 30d",
+        ),
+    }
+}
+
 fn before(now: u64, age: &str) -> Option<u64> {
+    now.checked_sub(millis_of(age)?)
+}
+
+fn millis_of(age: &str) -> Option<u64> {
     let age = age.to_ascii_lowercase();
     let age: Duration = match age.strip_suffix('d') {
         Some(days) => duration::parse(&format!("{days}h")).ok()?.checked_mul(24)?,
         None if age.ends_with(char::is_alphabetic) => duration::parse(&age).ok()?,
         None => return None,
     };
-    now.checked_sub(age.as_millis().try_into().ok()?)
+    age.as_millis().try_into().ok()
 }
 
 fn date(text: &str) -> Option<u64> {
@@ -82,6 +98,15 @@ mod tests {
             ("1.5d ago", MARCH - 36 * 3_600_000),
         ] {
             assert_eq!(parse(text, MARCH), Ok(millis), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_future_time_is_a_date_or_a_duration() {
+        assert_eq!(parse_future("2d", MARCH), Ok(MARCH + 48 * 3_600_000));
+        assert_eq!(parse_future("2026-03-01T00:01Z", MARCH), Ok(MARCH + 60_000));
+        for text in ["2026-03-01T00:00Z", "2027-03-01 00:00", "10m ago", "30"] {
+            assert!(parse_future(text, MARCH).is_err(), "{text}");
         }
     }
 

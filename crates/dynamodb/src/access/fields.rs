@@ -102,6 +102,13 @@ pub(super) fn trust<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String
     checked(deserializer, |it: &String| is_path(it), rule)
 }
 
+pub(super) fn include<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<String>, D::Error> {
+    let rule = "`include` must be the path of one file, such as \"roles.toml\"";
+    checked(deserializer, |it: &String| is_path(it), rule).map(Some)
+}
+
 /// A policy itself is no path.
 fn is_path(text: &str) -> bool {
     is_line(text) && !text.starts_with('{')

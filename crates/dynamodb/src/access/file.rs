@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use policy::{Kind, Policies, Policy, Scope};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
 use super::{AccessKey, AccessKeys, Issuer, IssuerKeys, Right, Role, fields, order};
@@ -24,6 +25,18 @@ struct File {
     account: Option<String>,
     #[serde(default, deserialize_with = "fields::region")]
     region: Option<String>,
+    #[serde(default, deserialize_with = "fields::include")]
+    include: Option<String>,
+}
+
+/// Further roles and issuers. They have no secrets, so a tool such as Helm can write their file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Included {
+    #[serde(default)]
+    role: Vec<RoleEntry>,
+    #[serde(default)]
+    issuer: Vec<IssuerEntry>,
 }
 
 #[derive(Deserialize)]
@@ -73,19 +86,22 @@ struct IssuerEntry {
     audiences: Vec<String>,
 }
 
-/// Without `files`, all policies and the keys of issuers are empty.
+/// What a named file counts as if the caller has not opened it.
+#[derive(Clone, Copy)]
+pub(super) enum Missing {
+    IsEmpty,
+    IsError,
+}
+
 pub(super) fn read(
     text: &str,
-    files: Option<&BTreeMap<String, String>>,
+    files: &BTreeMap<String, String>,
+    missing: Missing,
 ) -> Result<AccessKeys, String> {
-    let file = parse(text)?;
-    if !file.role.is_empty() && file.token_secret.is_empty() {
-        let why =
-            "roles need a `token_secret`: put one with a long random text into the first line";
-        return Err(why.to_owned());
-    }
+    let mut file: File = parse(text)?;
     let mut loader = Loader {
         files,
+        missing,
         scope: Scope {
             account: file.account,
             region: file.region,
@@ -93,6 +109,17 @@ pub(super) fn read(
         named: BTreeSet::new(),
         parsed: BTreeMap::new(),
     };
+    if let Some(path) = &file.include {
+        let text = loader.text(path)?.unwrap_or_default();
+        let included: Included = parse(text).map_err(|why| format!("{path}, {why}"))?;
+        file.role.extend(included.role);
+        file.issuer.extend(included.issuer);
+    }
+    if !file.role.is_empty() && file.token_secret.is_empty() {
+        let why =
+            "roles need a `token_secret`: put one with a long random text into the first line";
+        return Err(why.to_owned());
+    }
     let (mut keys, mut positions) = (Vec::new(), HashMap::new());
     for entry in file.key {
         let key = loader.key(entry)?;
@@ -131,7 +158,7 @@ fn twice(what: &str, name: &str) -> String {
     format!("two {what} `{name}`: remove or rename one of them")
 }
 
-fn parse(text: &str) -> Result<File, String> {
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let at = |offset: usize, why: &str| {
         let line = text.get(..offset).unwrap_or_default().matches('\n').count() + 1;
         format!("line {line}: {why}")
@@ -147,7 +174,8 @@ fn parse(text: &str) -> Result<File, String> {
 
 /// Joins the entries with the files that they name.
 struct Loader<'a> {
-    files: Option<&'a BTreeMap<String, String>>,
+    files: &'a BTreeMap<String, String>,
+    missing: Missing,
     scope: Scope,
     named: BTreeSet<String>,
     /// By path, and by whether it is a trust policy. Many keys can share a policy.
@@ -275,13 +303,12 @@ impl<'a> Loader<'a> {
         Policies::new(all, &self.scope).map_err(|error| format!("{who}: {error}"))
     }
 
-    /// `None` if the caller opens no files.
+    /// `None` if the caller has not opened the file, and need not.
     fn text(&mut self, path: &str) -> Result<Option<&'a str>, String> {
         self.named.insert(path.to_owned());
-        let Some(files) = self.files else {
-            return Ok(None);
-        };
-        let text = files.get(path).map(|text| Some(text.as_str()));
-        text.ok_or_else(|| format!("the file {path} is missing: create it"))
+        match (self.files.get(path), self.missing) {
+            (None, Missing::IsError) => Err(format!("the file {path} is missing: create it")),
+            (text, _) => Ok(text.map(String::as_str)),
+        }
     }
 }

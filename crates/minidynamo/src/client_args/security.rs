@@ -12,6 +12,7 @@ use crate::config::defaults::ROUTER_LISTEN;
 use crate::config::file::File;
 use crate::failure::Failure;
 use crate::folder::{self, CONFIG, INSTALLED, KEYS};
+use crate::moment;
 
 /// Never a flag, because other users can list the arguments of a process.
 const KEY_VARIABLE: &str = "MINIDYNAMO_KEY";
@@ -87,9 +88,20 @@ fn operator_key(path: &Path) -> Result<Key, Failure> {
     let advice = format!("set {KEY_VARIABLE}=ID:SECRET");
     let keys = folder::keys(path)
         .map_err(|it| Failure::usage(format!("{}; use sudo, or {advice}", it.message)))?;
-    let key = keys.iter().find(|key| key.rights() == Right::Operator);
+    let now = moment::now() / 1000;
+    let operators = || {
+        keys.iter()
+            .filter(|it| it.rights() == Some(Right::Operator))
+    };
+    // A policy may deny what the command needs.
+    let valid = operators().filter(|key| !key.has_expired(now));
+    let key = valid.min_by_key(|key| key.policies().is_some());
     let key = key.ok_or_else(|| {
-        folder::invalid(path, format!("no key has the right `operator`: {advice}"))
+        let why = match operators().next() {
+            Some(_) => "each key with the right `operator` has expired",
+            None => "no key has the right `operator`",
+        };
+        folder::invalid(path, format!("{why}: {advice}"))
     })?;
     Ok(Key::new(key.id(), key.secret()))
 }

@@ -184,7 +184,7 @@ impl Settings {
         let Some(path) = &self.access_keys else {
             return Ok(None);
         };
-        Ok(Some(folder::keys(path)?))
+        Ok(Some(folder::keys_with_policies(path)?))
     }
 }
 

@@ -57,11 +57,15 @@ async fn identify(State(router): State<InProcess>, mut request: Request, next: N
     Ok(next.run(request).await)
 }
 
-/// The right of the caller's key, so that the page offers only what will work.
+/// The right of the caller's key, so that the page offers only what can work.
 async fn whoami(State(router): State<InProcess>, request: Request) -> Answer {
     let connection = request.extensions().get::<Arc<Connection>>().cloned();
-    let right = router.right(&connection.unwrap_or_default(), request.headers());
-    let answer = serde_json::json!({"right": right.map_err(Refusal)?.name()});
+    let (connection, headers) = (connection.unwrap_or_default(), request.headers());
+    let right = router.right(&connection, headers).map_err(Refusal)?;
+    let mut answer = serde_json::json!({"right": right.name()});
+    if router.has_policies(&connection, headers) {
+        answer["policies"] = true.into();
+    }
     Ok(document(answer.to_string()))
 }
 

@@ -1,5 +1,5 @@
 use api::v1::{ListTablesResponse, TableState, TableSummary};
-use dynamodb::access::AccessKeys;
+use dynamodb::access::{AccessKey, AccessKeys, Right};
 
 use super::table::{self, Column, cell};
 use super::units;
@@ -31,31 +31,53 @@ pub fn tables(list: &ListTablesResponse) -> String {
     super::outdated(&list.outdated) + &table::render(&shown)
 }
 
-/// One line per access key.
+/// One line per access key and role. The last three columns appear only if one of them has a value.
 pub(crate) fn keys(keys: &AccessKeys) -> String {
-    let mut shown = table::new(&[
+    let roles = keys.roles().map(|role| &role.key);
+    let all: Vec<_> = keys.iter().chain(roles).collect();
+    let has_details = all
+        .iter()
+        .flat_map(|key| details(key))
+        .any(|it| !it.is_empty());
+    let mut columns = vec![
         Column::Text("KEY"),
         Column::Text("RIGHTS"),
         Column::Text("TABLES"),
         Column::Number("READ UNITS"),
         Column::Number("WRITE UNITS"),
-    ]);
-    for key in keys.iter() {
+    ];
+    if has_details {
+        columns.extend(["POLICIES", "TAGS", "EXPIRES"].map(Column::Text));
+    }
+    let mut shown = table::new(&columns);
+    for key in all {
         let [read, write] = key
             .limits()
             .map(|limit| limit.map_or_else(|| cell("-"), cell));
-        let tables = key
-            .tables()
-            .map_or_else(|| cell("*"), |it| cell(it.join(",")));
-        shown.add_row([
-            cell(key.id()),
-            cell(key.rights().name()),
-            tables,
-            read,
-            write,
-        ]);
+        let tables = match (key.rights(), key.tables()) {
+            (None, _) => cell("-"),
+            (_, None) => cell("*"),
+            (_, Some(tables)) => cell(tables.join(",")),
+        };
+        let rights = cell(key.rights().map_or("-", Right::name));
+        let mut row = vec![cell(key.id()), rights, tables, read, write];
+        if has_details {
+            row.extend(details(key).map(|it| if it.is_empty() { cell("-") } else { cell(it) }));
+        }
+        shown.add_row(row);
     }
     table::render(&shown)
+}
+
+/// A key's policies, tags and end.
+fn details(key: &AccessKey) -> [String; 3] {
+    let tags = key.tags().iter().map(|(name, it)| format!("{name}={it}"));
+    let end = key.expires().map(|seconds| units::time(seconds * 1000));
+    [
+        key.policy_files().join(","),
+        tags.collect::<Vec<_>>().join(","),
+        end.unwrap_or_default(),
+    ]
 }
 
 pub(super) fn state(state: TableState) -> &'static str {

@@ -1,4 +1,4 @@
-//! The certificates, access keys and audit log of a process.
+//! The certificates, access keys, policies and audit log of a process.
 //!
 //! The process reads the files again every 10 s, and on SIGHUP. If they are invalid, it keeps the old
 //! ones and warns. At the start, the same is an error. So a missing file never opens a port.
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ::dynamodb::access::KeyFiles;
 use environment::{Incoming, Network, Protection, Socket, Tcp};
 use futures::future::BoxFuture;
 use router::{Access, AuditLog, Demands, Keyring};
@@ -24,6 +25,7 @@ use crate::moment;
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// Files count only if they stay the same for this long. A part of a list of keys can be valid.
 const SETTLE_TIME: Duration = Duration::from_millis(200);
+const MAX_KEY_WARNINGS: usize = 10;
 
 const INSECURE: &str = "--insecure-listen lets in clients without TLS or a key: restart without it \
                         when there are none";
@@ -43,10 +45,10 @@ pub(super) struct Security {
     reload: Notify,
 }
 
-/// One reading of the certificates and of the keys.
+/// One reading of the certificates and of the keys with their policies.
 type Reading = (
     Option<Result<Files, String>>,
-    Option<Result<String, String>>,
+    Option<Result<KeyFiles, String>>,
 );
 
 impl Security {
@@ -72,7 +74,8 @@ impl Security {
         let certs = settings.certs.as_deref();
         let of_datanode = Self::of_datanode(certs, dynamodb.insecure_listen == Some(true))?;
         let load = |path: PathBuf| {
-            let keyring = Keyring::parse(&folder::read(&path)?);
+            let files = folder::key_files(&path, folder::read(&path)?);
+            let keyring = files.and_then(|it| Keyring::load(&it).map_err(|it| it.to_string()));
             let keyring = keyring.map_err(|error| folder::invalid(&path, error))?;
             Ok::<_, Failure>((path, Arc::new(keyring)))
         };
@@ -140,6 +143,9 @@ impl Security {
                 Some(_) => Demands::KeysAndTls,
             },
             audit_log: self.audit_log.clone(),
+            fetcher: Some(crate::issuers::fetcher(
+                self.certificates().map(|(folder, _)| folder),
+            )),
         };
     }
 
@@ -173,6 +179,9 @@ impl Security {
                 .into_iter()
                 .flat_map(|(_, it)| it.warnings(now())),
         );
+        if let Some((_, keyring)) = &self.keys {
+            warnings.extend(first_few(keyring.warnings()));
+        }
         warnings.extend(self.audit_log.as_ref().and_then(|log| log.trouble()));
         warnings
     }
@@ -216,12 +225,12 @@ impl Security {
         let files = self
             .certificates()
             .map(|(path, _)| folder::certificates(path));
-        let keys = self.keys.as_ref().map(|(path, _)| folder::read(path));
         let message = |failure: Failure| failure.message;
-        (
-            files.map(|it| it.map_err(message)),
-            keys.map(|it| it.map_err(message)),
-        )
+        let keys = self.keys.as_ref().map(|(path, _)| {
+            let text = folder::read(path).map_err(message)?;
+            folder::key_files(path, text)
+        });
+        (files.map(|it| it.map_err(message)), keys)
     }
 
     fn apply(&self, (files, keys): Reading) {
@@ -242,8 +251,8 @@ impl Security {
             };
             report("certificates", path, files.and_then(renew));
         }
-        if let (Some((path, keyring)), Some(text)) = (&self.keys, keys) {
-            report("access keys", path, keyring.reload(text));
+        if let (Some((path, keyring)), Some(files)) = (&self.keys, keys) {
+            report("access keys", path, keyring.reload_files(files));
         }
         *lock(&self.of_files) = warnings;
     }
@@ -266,6 +275,18 @@ impl Security {
             log.close(timeout);
         }
     }
+}
+
+/// Many policies can have warnings, which would hide all others.
+fn first_few(mut warnings: Vec<String>) -> Vec<String> {
+    if warnings.len() > MAX_KEY_WARNINGS {
+        let more = warnings.split_off(MAX_KEY_WARNINGS - 1).len();
+        warnings.push(format!(
+            "the access keys have {more} more warnings: `minidynamo key check` prints those of all \
+             policies"
+        ));
+    }
+    warnings
 }
 
 fn now() -> u64 {

@@ -53,13 +53,29 @@ impl InProcess {
         Ok(Channel::new(self.services.clone().map_request(add_sender)))
     }
 
-    /// The highest right of the client that has sent these headers. Fails like [`channel`](Self::channel).
+    /// The highest right that the client with these headers may have. Policies can allow all that
+    /// does not need `operator`. Fails like [`channel`](Self::channel).
     pub fn right(&self, connection: &Arc<Connection>, headers: &HeaderMap) -> Result<Right, Error> {
+        let Some(Holder::Key(grant)) = self.holder(connection, headers)? else {
+            return Ok(Right::Operator);
+        };
+        let by_policies = grant.key.policies().map(|_| Right::Admin);
+        Ok(grant.key.rights().max(by_policies).unwrap_or(Right::Read))
+    }
+
+    /// Whether policies decide what the client with these headers may do.
+    pub fn has_policies(&self, connection: &Arc<Connection>, headers: &HeaderMap) -> bool {
+        let holder = self.holder(connection, headers);
+        matches!(holder, Ok(Some(Holder::Key(grant))) if grant.key.policies().is_some())
+    }
+
+    fn holder(
+        &self,
+        connection: &Arc<Connection>,
+        headers: &HeaderMap,
+    ) -> Result<Option<Holder>, Error> {
         let request = add_sender(connection, headers)(Request::default());
-        Ok(match Sender::new(&request).identify(&self.database, "")? {
-            Some(Holder::Key(grant)) => grant.key.rights(),
-            Some(Holder::Own) | None => Right::Operator,
-        })
+        Sender::new(&request).identify(&self.database, "")
     }
 }
 
