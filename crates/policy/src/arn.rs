@@ -1,0 +1,177 @@
+//! Patterns of ARNs: `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
+//!
+//! Each field is matched alone. The last one can contain colons, as a stream's label does.
+
+use crate::action::Service;
+use crate::context::Facts;
+use crate::json::shown;
+use crate::key::Key;
+use crate::pattern::{Pattern, Syntax};
+use crate::scope::Scope;
+
+/// The fields of an ARN after `arn:`.
+#[derive(Clone, Copy)]
+pub(crate) struct Arn<'a> {
+    pub(crate) partition: &'a str,
+    pub(crate) service: &'a str,
+    pub(crate) region: &'a str,
+    pub(crate) account: &'a str,
+    pub(crate) resource: &'a str,
+}
+
+impl<'a> Arn<'a> {
+    pub(crate) fn split(text: &'a str) -> Option<Self> {
+        let mut fields = text.strip_prefix("arn:")?.splitn(5, ':');
+        Some(Self {
+            partition: fields.next()?,
+            service: fields.next()?,
+            region: fields.next()?,
+            account: fields.next()?,
+            resource: fields.next()?,
+        })
+    }
+}
+
+/// A field that says where a resource is.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Place {
+    pub(crate) text: String,
+    pub(crate) pattern: Pattern,
+    /// Whether it singles out some places. An empty field, `*` and a variable don't.
+    pub(crate) is_named: bool,
+}
+
+impl Place {
+    fn parse(text: &str, syntax: Syntax) -> Result<Self, String> {
+        let pattern = Pattern::parse(text, syntax)?;
+        let has_variables = pattern.keys().next().is_some();
+        Ok(Self {
+            text: text.to_owned(),
+            is_named: !text.is_empty() && !pattern.is_only_wildcards() && !has_variables,
+            pattern,
+        })
+    }
+
+    fn matches(&self, ours: &str, is_exact: bool, facts: Facts<'_>) -> bool {
+        (!is_exact && self.is_named && !ours.is_empty()) || self.pattern.matches(ours, facts)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Fields {
+    pub(crate) partition: Place,
+    service: Pattern,
+    pub(crate) region: Place,
+    pub(crate) account: Place,
+    resource: Pattern,
+}
+
+impl Fields {
+    /// Whether all fields but the last match. Without a scope, they are compared exactly.
+    fn lead_to(&self, arn: Arn<'_>, scope: Option<&Scope>, facts: Facts<'_>) -> bool {
+        let has_region = scope.is_none_or(|it| it.region.is_some());
+        let has_account = scope.is_none_or(|it| it.account.is_some());
+        self.service.matches(arn.service, facts)
+            && self.partition.matches(arn.partition, has_region, facts)
+            && self.region.matches(arn.region, has_region, facts)
+            && self.account.matches(arn.account, has_account, facts)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum ArnPattern {
+    /// `*`, or in a condition a text that is no ARN until its variables are filled in.
+    Whole(Pattern),
+    Fields(Box<Fields>),
+}
+
+impl ArnPattern {
+    pub(crate) fn of_resource(text: &str, variables: bool) -> Result<Self, String> {
+        if text != "*" && !text.starts_with("arn:") {
+            return Err(format!(
+                "the resource `{}` is not an ARN; write it like \
+                 `arn:aws:dynamodb:*:*:table/NAME`, or `*`",
+                shown(text)
+            ));
+        }
+        Self::parse(text, variables)
+    }
+
+    pub(crate) fn parse(text: &str, variables: bool) -> Result<Self, String> {
+        let syntax = Syntax {
+            wildcards: true,
+            variables,
+        };
+        let Some(rest) = text.strip_prefix("arn:") else {
+            return Pattern::parse(text, syntax).map(Self::Whole);
+        };
+        // A colon inside a variable ends no field.
+        let (mut previous, mut in_variable) = (' ', false);
+        let mut fields = rest.splitn(5, |char| {
+            in_variable |= variables && previous == '$' && char == '{';
+            in_variable &= char != '}';
+            previous = char;
+            char == ':' && !in_variable
+        });
+        // IAM completes a short ARN with wildcards.
+        let mut next = || fields.next().unwrap_or("*");
+        Ok(Self::Fields(Box::new(Fields {
+            partition: Place::parse(next(), syntax)?,
+            service: Pattern::parse(next(), syntax)?,
+            region: Place::parse(next(), syntax)?,
+            account: Place::parse(next(), syntax)?,
+            resource: Pattern::parse(next(), syntax)?,
+        })))
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        let (last, fields) = match self {
+            Self::Whole(pattern) => (pattern, None),
+            Self::Fields(it) => {
+                let places = [&it.partition, &it.region, &it.account];
+                let [partition, region, account] = places.map(|it| &it.pattern);
+                (
+                    &it.resource,
+                    Some([partition, &it.service, region, account]),
+                )
+            }
+        };
+        let patterns = fields.into_iter().flatten().chain([last]);
+        patterns.flat_map(Pattern::keys)
+    }
+
+    /// Whether this can match a resource of that service's actions.
+    pub(crate) fn concerns(&self, service: Service) -> bool {
+        let Self::Fields(fields) = self else {
+            return true;
+        };
+        let (name, prefix) = match service {
+            Service::Dynamodb => ("dynamodb", ""),
+            Service::Lambda => ("lambda", "event-source-mapping:"),
+            Service::Sts => ("iam", "role/"),
+        };
+        (fields.service.matches(name, Facts::NONE) || fields.service.keys().next().is_some())
+            && fields.resource.may_begin_with(prefix)
+    }
+
+    pub(crate) fn matches(&self, text: &str, scope: Option<&Scope>, facts: Facts<'_>) -> bool {
+        self.last_field(text, scope, facts)
+            .is_some_and(|(pattern, rest)| pattern.matches(rest, facts))
+    }
+
+    /// The pattern of the last field and the text that it must match, if the other fields match.
+    pub(crate) fn last_field<'t>(
+        &self,
+        text: &'t str,
+        scope: Option<&Scope>,
+        facts: Facts<'_>,
+    ) -> Option<(&Pattern, &'t str)> {
+        match self {
+            Self::Whole(pattern) => Some((pattern, text)),
+            Self::Fields(fields) => {
+                let arn = Arn::split(text).filter(|it| fields.lead_to(*it, scope, facts))?;
+                Some((&fields.resource, arn.resource))
+            }
+        }
+    }
+}

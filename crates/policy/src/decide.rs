@@ -1,0 +1,168 @@
+//! Decides a request by all policies of its caller.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::action::in_lower_case;
+use crate::context::{Context, Facts, Open};
+use crate::document::{Invalid, Policy};
+use crate::principal::{Principal, Who};
+use crate::scope::Scope;
+use crate::statement::Statement;
+
+/// What a caller wants to do.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Request<'a> {
+    /// Such as `dynamodb:GetItem`.
+    pub action: &'a str,
+    /// An ARN, or `*` for an action without a resource.
+    pub resource: &'a str,
+    /// The first context that has a key counts.
+    pub context: &'a [&'a Context],
+    /// The request shows or copies all items, so an Allow with a condition on items does not count.
+    pub all_items: bool,
+}
+
+/// What the policies say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision<'a> {
+    /// This is the first Allow that applies, and no Deny does.
+    Allow(Source<'a>),
+    /// This is the first Deny that applies.
+    Deny(Source<'a>),
+    /// No statement applies.
+    Nothing,
+}
+
+/// Names a statement: `shop.json, statement 2 (Sid)`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Source<'a>(&'a str);
+
+impl fmt::Display for Source<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+/// The policies of one key or role, or the trust policy of one role.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Policies {
+    all: Vec<Arc<Policy>>,
+    scope: Scope,
+}
+
+impl Policies {
+    /// Refuses policies that name several accounts or regions, unless `scope` says which is ours.
+    pub fn new(all: Vec<Arc<Policy>>, scope: &Scope) -> Result<Self, Invalid> {
+        let scope = scope.clone();
+        let policies = Self { all, scope };
+        let statements: Vec<_> = policies.statements().collect();
+        policies.scope.check(&statements)?;
+        Ok(policies)
+    }
+
+    /// The documents, in their order.
+    pub fn documents(&self) -> &[Arc<Policy>] {
+        &self.all
+    }
+
+    /// Decides a request whose context is complete.
+    pub fn decide(&self, request: &Request<'_>) -> Decision<'_> {
+        in_lower_case(request.action, |action| {
+            self.verdict(|it| self.applies(it, action, request, Open::None))
+        })
+    }
+
+    /// Whether an Allow can apply, whatever the values of the keys that the context lacks.
+    pub fn may_allow(&self, request: &Request<'_>) -> bool {
+        in_lower_case(request.action, |action| {
+            let mut allows = self.statements().filter(|it| !it.is_deny);
+            allows.any(|it| self.applies(it, action, request, Open::Absent))
+        })
+    }
+
+    /// A Deny of one of these actions that can apply to some items of this table or of an index.
+    ///
+    /// The keys of `dynamodb:` can have any value. Other keys have those in `context`.
+    pub fn may_deny(
+        &self,
+        actions: &[&str],
+        table_arn: &str,
+        context: &[&Context],
+    ) -> Option<Source<'_>> {
+        let facts = Facts {
+            contexts: context,
+            open: Open::OfDynamodb,
+        };
+        let indexes = format!("{table_arn}/index/");
+        let can_apply = |statement: &&Statement| {
+            let is_named = |it: &&str| in_lower_case(it, |it| statement.actions.contain(it));
+            let resources = &statement.resources;
+            statement.is_deny
+                && actions.iter().any(is_named)
+                && (resources.contain(table_arn, &self.scope, facts)
+                    || resources.contain_a_name_after(&indexes, &self.scope, facts))
+                && statement.conditions_hold(facts)
+        };
+        (self.statements().find(can_apply)).map(|it| Source(&it.label))
+    }
+
+    /// What a trust policy says. An Allow may name only the user's account: see
+    /// [`Self::trusts_by_name`].
+    pub fn trusts(&self, who: Who<'_>, action: &str, context: &[&Context]) -> Decision<'_> {
+        self.trust(who, action, context, true)
+    }
+
+    /// Whether a trust policy allows this caller itself. If it allows only the caller's account,
+    /// the caller's own policies must allow the action too.
+    pub fn trusts_by_name(&self, who: Who<'_>, action: &str, context: &[&Context]) -> bool {
+        matches!(self.trust(who, action, context, false), Decision::Allow(_))
+    }
+
+    fn trust(
+        &self,
+        who: Who<'_>,
+        action: &str,
+        contexts: &[&Context],
+        accounts_count: bool,
+    ) -> Decision<'_> {
+        let open = Open::None;
+        in_lower_case(action, |action| {
+            self.verdict(|statement| {
+                let includes = |it: &Principal| {
+                    (accounts_count || statement.is_deny || !matches!(it, Principal::Account(_)))
+                        && it.includes(who, &self.scope, statement.is_deny)
+                };
+                statement.actions.contain(action)
+                    && statement.principals.iter().any(includes)
+                    && statement.conditions_hold(Facts { contexts, open })
+            })
+        })
+    }
+
+    fn statements(&self) -> impl Iterator<Item = &Statement> {
+        self.all.iter().flat_map(|it| &it.statements)
+    }
+
+    fn applies(&self, it: &Statement, action: &str, request: &Request<'_>, open: Open) -> bool {
+        let contexts = request.context;
+        let facts = Facts { contexts, open };
+        let is_too_narrow = request.all_items && !it.is_deny && it.is_on_items();
+        (!is_too_narrow || mutant!(PolicyItemRuleAllowsAll))
+            && it.actions.contain(action)
+            && it.resources.contain(request.resource, &self.scope, facts)
+            && it.conditions_hold(facts)
+    }
+
+    fn verdict(&self, applies: impl Fn(&Statement) -> bool) -> Decision<'_> {
+        let first = |is_deny| {
+            let mut statements = self.statements();
+            let found = statements.find(|it| it.is_deny == is_deny && applies(it));
+            found.map(|it| Source(&it.label))
+        };
+        match first(true) {
+            Some(source) if !mutant!(PolicyDenyIgnored) => Decision::Deny(source),
+            _ => first(false).map_or(Decision::Nothing, Decision::Allow),
+        }
+    }
+}

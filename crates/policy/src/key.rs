@@ -1,0 +1,100 @@
+//! The condition keys that the server can supply.
+//!
+//! A key that the server never supplies would look absent, and an absent key makes many operators
+//! true. So a policy may use only the keys on these lists.
+
+use crate::json::shown;
+
+pub(crate) const LEADING_KEYS: &str = "dynamodb:LeadingKeys";
+pub(crate) const FULL_TABLE_SCAN: &str = "dynamodb:FullTableScan";
+
+/// These limit which items or attributes a caller reaches.
+const ON_ITEMS: &[&str] = &[
+    LEADING_KEYS,
+    "dynamodb:Attributes",
+    "dynamodb:Select",
+    "dynamodb:ReturnValues",
+    "dynamodb:SecondPartitionKeyValues",
+    "dynamodb:ThirdPartitionKeyValues",
+    "dynamodb:FourthPartitionKeyValues",
+    FULL_TABLE_SCAN,
+];
+
+const OTHERS: &[&str] = &[
+    "dynamodb:ReturnConsumedCapacity",
+    "dynamodb:EnclosingOperation",
+    "aws:CurrentTime",
+    "aws:PrincipalAccount",
+    "aws:PrincipalArn",
+    "aws:RequestedRegion",
+    "aws:SecureTransport",
+    "aws:SourceIp",
+    "aws:TagKeys",
+    "aws:userid",
+    "aws:username",
+    "sts:ExternalId",
+    "sts:RoleSessionName",
+];
+
+const TAGS: &[&str] = &["aws:PrincipalTag/", "aws:RequestTag/", "aws:ResourceTag/"];
+const CLAIMS: &[&str] = &["sub", "aud", "amr"];
+
+/// The names of the lists, in their usual spelling.
+pub(crate) fn listed() -> impl Iterator<Item = &'static str> {
+    ON_ITEMS.iter().chain(OTHERS).copied()
+}
+
+/// Whether two texts differ only in case.
+pub(crate) fn same(one: &str, other: &str) -> bool {
+    if one.is_ascii() && other.is_ascii() {
+        return one.eq_ignore_ascii_case(other);
+    }
+    folded(one).eq(folded(other))
+}
+
+pub(crate) fn folded(text: &str) -> impl Iterator<Item = char> {
+    text.chars().flat_map(char::to_lowercase)
+}
+
+fn has_prefix(name: &str, prefix: &str) -> bool {
+    let start = name.get(..prefix.len());
+    start.is_some_and(|it| it.eq_ignore_ascii_case(prefix))
+}
+
+/// A key of a condition or a variable.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Key {
+    pub(crate) name: String,
+    pub(crate) is_known: bool,
+    pub(crate) is_of_dynamodb: bool,
+}
+
+impl Key {
+    pub(crate) fn parse(name: &str) -> Result<Self, String> {
+        let usual = if same(name, "dynamodb:FirstPartitionKeyValues") {
+            Some(LEADING_KEYS)
+        } else {
+            listed().find(|it| same(it, name))
+        };
+        let is_of_dynamodb = has_prefix(name, "dynamodb:");
+        if is_of_dynamodb && usual.is_none() {
+            return Err(format!(
+                "the condition key `{}` is unknown; correct or remove it",
+                shown(name)
+            ));
+        }
+        let is_tag = |it: &&str| has_prefix(name, it) && name.len() > it.len();
+        let is_claim = name.rsplit_once(':').is_some_and(|(issuer, claim)| {
+            !same(issuer, "aws") && CLAIMS.iter().any(|it| same(it, claim))
+        });
+        Ok(Self {
+            name: usual.unwrap_or(name).to_owned(),
+            is_known: usual.is_some() || TAGS.iter().any(is_tag) || is_claim,
+            is_of_dynamodb,
+        })
+    }
+
+    pub(crate) fn is_on_items(&self) -> bool {
+        ON_ITEMS.contains(&self.name.as_str())
+    }
+}
