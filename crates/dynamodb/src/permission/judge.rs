@@ -143,8 +143,9 @@ impl<'a> Judge<'a> {
 
     fn on_items(&self, policies: &'a Policies, case: &Case<'_>, facts: &Facts) -> Verdict<'a> {
         let judge = |reach: Reach, keys: [&[KeyAttribute]; 4]| {
-            // Without its keys, a request could be about any item.
-            let is_unknown = matches!(reach, Reach::Unknown);
+            // Without its keys, a request could be about any item. So could one for a hidden table,
+            // which only rights allow: its keys are not those of its owner.
+            let is_unknown = matches!(reach, Reach::Unknown) || case.need.rights_only;
             let mut context = facts.context(reach, keys.into_iter().flatten());
             let mut values = facts.return_values().iter();
             let mut value = values.next();
