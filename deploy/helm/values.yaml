@@ -12,6 +12,18 @@ imagePullSecrets: []
 # The Secret with the folder `cluster` of `minidynamo certs create`. Default: NAME-certs.
 certsSecret: ""
 
+# Policies, roles and issuers, as in docs/policies.md. Roles and issuers count only if the Secret's keys.toml has
+# `include = "roles.toml"` and a `token_secret`.
+access:
+  # Policies, trust policies and public keys of issuers, like `shop.json: {Version: "2012-10-17", Statement: […]}`.
+  # Each is YAML, or a text of JSON. Keys in keys.toml can name these files too.
+  files: {}
+  # By name, like `shop: {policies: [shop.json], trust: shop-trust.json}`.
+  # A role also takes rights, tables, tags, read_units and write_units.
+  roles: {}
+  # Like `{url: "https://kubernetes.default.svc.cluster.local", keys: kubernetes.json, audiences: [minidynamo]}`.
+  issuers: []
+
 # zones: no two servers share a node, and all zones get equally many. Nodes need the label topology.kubernetes.io/zone.
 # nodes: no two servers share a node.
 # none:  for a trial on one node.

@@ -15,6 +15,11 @@ db-{{ $name | replace "." "-" | trunc 30 }}-{{ sha256sum .Release.Name | trunc 8
 {{ .Values.certsSecret | default (print (include "minidynamo.name" .) "-certs") }}
 {{- end }}
 
+{{/* Not empty if the values have policies, roles or issuers. */}}
+{{- define "minidynamo.hasAccess" -}}
+{{- with .Values.access }}{{ if or .files .roles .issuers }}true{{ end }}{{ end -}}
+{{- end }}
+
 {{/* The templates below take (list $ COMPONENT). */}}
 
 {{/* The domain in which the component's pods have their names. */}}

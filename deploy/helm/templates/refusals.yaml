@@ -1,9 +1,27 @@
-{{- /* Refuses what the schema can't see, because it depends on the cluster. */ -}}
+{{- /* Refuses what the schema can't see, because it depends on the cluster or on other values. */ -}}
 {{- $name := include "minidynamo.name" . }}
 {{- $servers := int .Values.server.replicas }}
 
 {{- if and (eq .Values.spread "zones") (gt $servers 3) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
 {{- fail "pods learn their zone only from Kubernetes 1.35 on, and more than 3 servers need it: upgrade Kubernetes, or set spread=nodes" }}
+{{- end }}
+
+{{- with .Values.access }}
+{{- $named := list }}
+{{- range .roles }}
+{{- $named = append (concat $named (.policies | default list)) .trust }}
+{{- end }}
+{{- range .issuers }}
+{{- $keys := get . "keys" }}
+{{- if and $keys (not (hasPrefix "https://" $keys)) }}
+{{- $named = append $named $keys }}
+{{- end }}
+{{- end }}
+{{- range $named }}
+{{- if not (get ($.Values.access.files | default dict) .) }}
+{{- fail (printf "a role or issuer names %s, and servers would not start without it: add it to access.files" .) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-server") }}

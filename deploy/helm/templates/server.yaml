@@ -97,8 +97,16 @@ spec:
             {{- end }}
       volumes:
         - name: certs
+          {{- if include "minidynamo.hasAccess" . }}
+          # One folder, because the paths in keys.toml are relative. It lists no items, so a new policy restarts no pod.
+          projected:
+            sources:
+              - secret: {name: {{ include "minidynamo.certsSecret" . | quote }}}
+              - configMap: {name: {{ $name }}-access}
+          {{- else }}
           secret:
             secretName: {{ include "minidynamo.certsSecret" . | quote }}
+          {{- end }}
             defaultMode: 288 # 0440: the files belong to root and to fsGroup.
         {{- with .Values.backups.claim }}
         - name: backups

@@ -2,6 +2,21 @@
 image: {repository: "registry.example:5000/db/minidynamo", tag: "1.10"}
 imagePullSecrets: [{name: "1"}]
 certsSecret: "true"
+access:
+  files:
+    1.json:
+      Version: 2012-10-17
+      Statement: {Effect: Allow, Action: "dynamodb:GetItem", Resource: "arn:aws:dynamodb:*:*:table/${aws:PrincipalTag/a.b}"}
+    trust.json: |
+      {"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole",
+        "Principal": {"AWS": "arn:aws:iam::000000000000:user/gateway"}}}
+    jwks.json: {keys: []}
+  roles:
+    "7": {policies: [1.json], tags: {a.b: "ü \"1\" \\ <&> #"}, read_units: 10000000, trust: trust.json}
+    plain: {rights: write, tables: ["shop-*"], trust: trust.json}
+  issuers:
+    - {url: "https://kubernetes.default.svc", keys: jwks.json, audiences: ["1"]}
+    - {url: "https://login.example", audiences: [minidynamo]}
 ipv6: true
 podSecurityContext: {runAsUser: 1000680000}
 server:

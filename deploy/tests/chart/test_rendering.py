@@ -37,6 +37,13 @@ def test_the_versions_are_cargos():
         ("spread=racks", "spread"),
         ("clusterDomain=a b", "clusterDomain"),
         ("certsSecret=My_Certs", "certsSecret"),
+        ("access.files.roles\\.toml.a=b", "roles.toml"),
+        ("access.files.a\\.json=allow", "a.json"),
+        ("access.roles.a.rights=read", "trust"),
+        ("access.roles.a.trust=t.json", "policies"),
+        ("access.roles.a.trust=t.json,access.roles.a.rights=operator", "rights"),
+        ("access.issuers[0].url=https://a.example", "audiences"),
+        ("access.issuers[0].url=http://a.example,access.issuers[0].audiences[0]=a", "url"),
         ("image.repository=minidynamo:1", "repository"),
         ("podSecurityContext.runAsUser=0", "runAsUser"),
         ("podSecurityContext.fsGroup=null", "fsGroup"),
@@ -81,6 +88,41 @@ def test_growing_changes_nothing_but_the_number():
     expected = render()
     expected["StatefulSet", "minidynamo-server"]["spec"]["replicas"] = 6
     assert render("--set=server.replicas=6") == expected
+
+
+def test_policies_roles_and_issuers_become_files_beside_the_keys():
+    objects = render(EVERYTHING)
+    files = objects["ConfigMap", "minidynamo-access"]["data"]
+    assert json.loads(files["1.json"])["Version"] == "2012-10-17"
+    assert json.loads(files["trust.json"])["Statement"]["Action"] == "sts:AssumeRole"
+    entries = tomllib.loads(files["roles.toml"])
+    tags = {"a.b": 'ü "1" \\ <&> #'}
+    assert entries == {
+        "role": [
+            {"name": "7", "policies": ["1.json"], "tags": tags, "read_units": 10_000_000, "trust": "trust.json"},
+            {"name": "plain", "rights": "write", "tables": ["shop-*"], "trust": "trust.json"},
+        ],
+        "issuer": [
+            {"url": "https://kubernetes.default.svc", "keys": "jwks.json", "audiences": ["1"]},
+            {"url": "https://login.example", "audiences": ["minidynamo"]},
+        ],
+    }
+    assert [list(it)[-1] for it in entries["role"] + entries["issuer"]] == ["trust"] * 2 + ["audiences"] * 2
+    sources = [{"secret": {"name": "true"}}, {"configMap": {"name": "minidynamo-access"}}]
+    assert {"name": "certs", "projected": {"sources": sources, "defaultMode": 0o440}} in server(objects)["spec"]["volumes"]
+    assert "minidynamo-access" not in json.dumps(objects["CronJob", "minidynamo-backup"])
+
+
+def test_a_further_policy_restarts_no_pod():
+    more = render(EVERYTHING, "--set=access.files.more\\.json.Version=2012-10-17")
+    assert "more.json" in more["ConfigMap", "minidynamo-access"]["data"]
+    assert server(more) == server(render(EVERYTHING))
+
+
+@pytest.mark.parametrize("setting", ["roles.plain.trust", "roles.plain.policies[0]", "issuers[0].keys"])
+def test_a_named_file_must_be_in_the_values(setting):
+    with pytest.raises(Refused, match=r"names none\.json"):
+        render(EVERYTHING, f"--set=access.{setting}=none.json")
 
 
 def test_an_own_ensemble_replaces_the_charts():
