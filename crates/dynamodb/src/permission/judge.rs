@@ -11,7 +11,7 @@ use super::facts::{Facts, Reach};
 use super::{Need, Resource, Subject};
 use crate::access::{AccessKey, Principal};
 use crate::tags::{self, Tags};
-use crate::{Error, Exception, time};
+use crate::time;
 
 /// The actions that read items. A Deny of one of them also keeps a caller from copies of all items.
 const READS: [&str; 6] = [
@@ -41,12 +41,6 @@ pub struct Denial {
     pub message: String,
     /// The Deny that decided. It is for the operator, not for the caller.
     pub statement: Option<String>,
-}
-
-impl From<Denial> for Error {
-    fn from(denial: Denial) -> Self {
-        Self::new(Exception::AccessDenied, denial.message)
-    }
 }
 
 /// What has allowed a need.
