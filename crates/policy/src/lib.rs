@@ -26,6 +26,8 @@ mod principal;
 mod scalar;
 mod scope;
 mod statement;
+#[cfg(test)]
+mod tests;
 
 pub use context::Context;
 pub use decide::{Decision, Policies, Request, Source};

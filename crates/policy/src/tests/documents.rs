@@ -1,0 +1,208 @@
+use super::*;
+use crate::MAX_POLICY_BYTES;
+
+fn refusal(text: &str) -> String {
+    let error = Policy::parse("shop.json", text, Kind::Identity)
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.len() < 1000 && !error.contains(char::is_control),
+        "{error:?}"
+    );
+    error
+}
+
+fn condition(operator: &str, key: &str, value: &Value) -> Value {
+    json!({"Condition": {operator: {key: value}}})
+}
+
+#[test]
+fn a_statement_that_we_cannot_evaluate_is_refused_with_its_place() {
+    let of = |operator, value: Value| condition(operator, "aws:username", &value);
+    for (elements, reason) in [
+        (json!({"Effect": "allow"}), "`Effect` must be"),
+        (json!({"Conditions": {}}), "element `Conditions`"),
+        (json!({"Principal": "*"}), "element `Principal`"),
+        (json!({"\n\u{1b}".repeat(9000): 1}), "element `\\n\\u{1b}"),
+        (json!({"Action": "GetItem"}), "not an action"),
+        (json!({"Action": "dynamodb: GetItem"}), "not an action"),
+        (json!({"NotAction": []}), "`NotAction` must be"),
+        (json!({"Resource": [1]}), "`Resource` must be"),
+        (json!({"Resource": "orders"}), "not an ARN"),
+        (json!({"Condition": []}), "must be a JSON object"),
+        (of("StringEqual", json!("a")), "operator `StringEqual`"),
+        (of("NullIfExists", json!(true)), "operator"),
+        (of("ForAll:StringLike", json!("a")), "operator"),
+        (of("StringLike", json!(null)), "must have a string"),
+        (of("StringLike", json!([["a"]])), "must have a string"),
+        (of("StringLike", json!("${aws:userid")), "has no end"),
+        (of("StringLike", json!("${aws:userid, a}")), "has no quotes"),
+        (
+            of("StringLike", json!(format!("*{}*", "?".repeat(257)))),
+            "shorten",
+        ),
+        (of("NumericEquals", json!("1x")), "must be a number"),
+        (of("DateEquals", json!("2030-02-30")), "must be a time"),
+        (of("Bool", json!("yes")), "must be true or false"),
+        (of("BinaryEquals", json!("!")), "must be Base64"),
+        (of("IpAddress", json!("10.0.0.0/33")), "must be an address"),
+        (
+            condition("Null", "dynamodb:LeadingKey", &json!(true)),
+            "key `dynamodb:LeadingKey`",
+        ),
+    ] {
+        let mut bad = statement("Allow", &elements);
+        bad["Sid"] = json!("Bad");
+        let error = refusal(&document(&json!([statement("Allow", &json!({})), bad])));
+        assert!(
+            error.starts_with("shop.json, statement 2 (Bad): "),
+            "{error}"
+        );
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn a_damaged_document_of_any_size_or_depth_is_refused() {
+    let with = |members: &str| format!(r#"{{"Statement": {{"Effect": "Deny", {members}}}}}"#);
+    let all = |more: &str| with(&format!(r#""Action": "*", "Resource": "*", {more}"#));
+    let deep = "[".repeat(100_000) + &"]".repeat(100_000);
+    for (text, reason) in [
+        (String::new(), "not JSON"),
+        ("{} {}".into(), "not JSON"),
+        ("[".repeat(200_000), "not JSON"),
+        (" ".repeat(MAX_POLICY_BYTES + 1), "larger than 256 KiB"),
+        (deep.clone(), "must be a JSON object"),
+        (format!(r#"{{"Statement": {deep}}}"#), "statement 1: "),
+        (
+            all(&format!(r#""Condition": {{"Null": {{"a": {deep}}}}}"#)),
+            "must have a string",
+        ),
+        ("{}".into(), "no `Statement`"),
+        (r#"{"Version": "1", "Statement": []}"#.into(), "version `1`"),
+        (
+            r#"{"Statement": [], "Statement": []}"#.into(),
+            "`Statement` twice",
+        ),
+        (all(r#""\u0045ffect": "Allow""#), "`Effect` twice"),
+        (
+            all(r#""Condition": {"Null": {}, "Null": {}}"#),
+            "`Null` twice",
+        ),
+        (
+            all(r#""Condition": {"Null": {"aws:userid": true, "aws:userid": true}}"#),
+            "twice",
+        ),
+        (all(r#""NotAction": "*""#), "remove one"),
+        (with(r#""Action": "*""#), "no `Resource`"),
+        (with(r#""Resource": "*""#), "no `Action`"),
+    ] {
+        let error = refusal(&text);
+        assert!(
+            error.starts_with("shop.json") && error.contains(reason),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_byte_order_mark_is_skipped() {
+    let statement = statement("Allow", &json!({}));
+    let text = format!("\u{feff}\r\n{}\r\n", document(&statement));
+    assert_eq!(
+        Policy::parse("shop.json", &text, Kind::Identity),
+        Ok(parse(&statement))
+    );
+}
+
+#[test]
+pub(super) fn an_unknown_key_never_allows() {
+    for elements in [
+        condition("StringNotEquals", "aws:SourceVpc", &json!("a")),
+        condition(
+            "ForAllValues:StringEquals",
+            "dynamo:LeadingKeys",
+            &json!("a"),
+        ),
+        condition("Null", "lambda:FunctionArn", &json!(true)),
+        condition(
+            "StringNotEquals",
+            "aws:username",
+            &json!("${aws:SourceVpc}"),
+        ),
+        json!({"NotResource": "arn:aws:dynamodb:*:*:table/${TableName}"}),
+    ] {
+        let allow = statement("Allow", &elements);
+        assert!(!allows(&policies(&allow), GET, TABLE, &Context::default()));
+        let warnings = parse(&allow).warnings().concat();
+        assert!(
+            warnings.starts_with("shop.json, statement 1: "),
+            "{warnings}"
+        );
+        assert!(warnings.contains("allows nothing"), "{warnings}");
+        let error = refusal(&document(&statement("Deny", &elements)));
+        assert!(error.contains("can't enforce this Deny"), "{error}");
+    }
+}
+
+#[test]
+fn statements_for_other_services_are_ignored() {
+    for mut elements in [
+        json!({"Action": ["s3:*", "lambda:InvokeFunction"], "Resource": "bucket"}),
+        json!({"Action": "*", "Resource": "arn:aws:s3:::bucket"}),
+        json!({"Action": "lambda:*", "Resource": "arn:aws:lambda:*:*:function:f"}),
+        json!({"NotAction": ["dynamodb:*", "lambda:*", "sts:*"]}),
+    ] {
+        elements["Condition"] = json!({"Novel": {"aws:SourceVpc": "a"}});
+        let policy = parse(&statement("Deny", &elements));
+        assert!(
+            policy.statements.is_empty() && policy.warnings().is_empty(),
+            "{elements}"
+        );
+    }
+}
+
+#[test]
+fn leading_keys_without_null_warn_where_a_read_needs_no_key() {
+    let own = json!({"dynamodb:LeadingKeys": "a"});
+    let all = json!({"ForAllValues:StringEquals": own});
+    let guarded = |operator: &str, key: &str| json!({"ForAllValues:StringEquals": own, operator: {key: false}});
+    for (action, condition, expected) in [
+        (
+            "dynamodb:*",
+            all.clone(),
+            "Scan and SearchVectors and PartiQLSelect",
+        ),
+        (
+            "dynamodb:Scan",
+            json!({"StringEqualsIfExists": own}),
+            "Scan",
+        ),
+        ("dynamodb:Query", all, ""),
+        ("dynamodb:*", json!({"StringEquals": own}), ""),
+        ("dynamodb:*", guarded("Null", "dynamodb:LeadingKeys"), ""),
+        (
+            "dynamodb:PartiQL*",
+            guarded("Bool", "dynamodb:FullTableScan"),
+            "",
+        ),
+    ] {
+        let elements = json!({"Action": action, "Condition": condition});
+        let warnings = parse(&statement("Allow", &elements)).warnings().concat();
+        let named = warnings.trim_start_matches("shop.json, statement 1: ");
+        assert_eq!(named.split(" can read all items").next(), Some(expected));
+    }
+}
+
+#[test]
+fn without_the_version_a_variable_is_text_and_gives_a_warning() {
+    let elements = condition("StringEquals", "aws:userid", &json!("${aws:username}"));
+    let text = json!({"Statement": statement("Allow", &elements)}).to_string();
+    let policy = Policy::parse("shop.json", &text, Kind::Identity).unwrap();
+    assert!(policy.warnings().concat().contains("plain text"));
+    let policies = Policies::new(vec![Arc::new(policy)], &Scope::default()).unwrap();
+    for (id, expected) in [("a", false), ("${aws:username}", true)] {
+        let context = context(&[("aws:username", &["a"]), ("aws:userid", &[id])]);
+        assert_eq!(allows(&policies, GET, TABLE, &context), expected);
+    }
+}
