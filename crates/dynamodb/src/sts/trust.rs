@@ -37,7 +37,6 @@ pub fn assume_role(
     let facts = facts(keys, role, &assume, circumstances);
     let context = [&principal.context, &facts];
     let account = keys.scope().account();
-    let root = format!("arn:aws:iam::{account}:root");
     let resource = format!("arn:aws:iam::{account}:role/{}", role.name);
     for action in actions("sts:AssumeRole", &assume) {
         let request = Request {
@@ -47,13 +46,12 @@ pub fn assume_role(
             all_items: false,
         };
         let own = key.policies().map(|it| it.decide(&request));
-        let trusts = |arn| role.trust.trusts(Who::User(arn), action, &context);
         let own = own.unwrap_or(Decision::Nothing);
-        let statement = match (trusts(&principal.arn), trusts(&root), own) {
-            (Decision::Deny(source), _, _)
-            | (_, Decision::Deny(source), _)
-            | (_, _, Decision::Deny(source)) => Some(source.to_string()),
-            (Decision::Allow(_), _, _) | (_, Decision::Allow(_), Decision::Allow(_)) => continue,
+        let who = Who::User(&principal.arn);
+        let statement = match (role.trust.trusts(who, action, &context), own) {
+            (Decision::Deny(source), _) | (_, Decision::Deny(source)) => Some(source.to_string()),
+            (Decision::Allow(_), Decision::Allow(_)) => continue,
+            _ if role.trust.trusts_by_name(who, action, &context) => continue,
             _ => None,
         };
         return Err(Fault {

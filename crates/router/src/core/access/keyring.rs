@@ -78,8 +78,7 @@ impl Grant {
     }
 
     fn has_ended(&self, now_seconds: u64) -> bool {
-        let has_ended = self.key.expires().is_some_and(|end| now_seconds >= end);
-        has_ended && !mutant!(KeyOutlivesItsEnd)
+        self.key.has_expired(now_seconds) && !mutant!(KeyOutlivesItsEnd)
     }
 }
 
