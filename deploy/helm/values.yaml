@@ -21,7 +21,8 @@ access:
   # By name, like `shop: {policies: [shop.json], trust: shop-trust.json}`.
   # A role also takes rights, tables, tags, read_units and write_units.
   roles: {}
-  # Like `{url: "https://kubernetes.default.svc.cluster.local", keys: kubernetes.json, audiences: [minidynamo]}`.
+  # Like `{url: "https://kubernetes.default.svc.cluster.local", audiences: [minidynamo]}`.
+  # `keys` may name a file or an address. Servers get a token of Kubernetes only if they need it to fetch its keys.
   issuers: []
 
 # zones: no two servers share a node, and all zones get equally many. Nodes need the label topology.kubernetes.io/zone.
@@ -71,7 +72,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# The servers' account has no rights in Kubernetes. An annotation can give it a role for S3.
+# The servers' account gets no rights in Kubernetes from the chart. An annotation can give it a role for S3.
 serviceAccount:
   annotations: {}
 

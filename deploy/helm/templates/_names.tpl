@@ -20,6 +20,13 @@ db-{{ $name | replace "." "-" | trunc 30 }}-{{ sha256sum .Release.Name | trunc 8
 {{- with .Values.access }}{{ if or .files .roles .issuers }}true{{ end }}{{ end -}}
 {{- end }}
 
+{{/* Not empty if servers fetch an issuer's keys from their own API server, which demands their token. */}}
+{{- define "minidynamo.needsToken" -}}
+{{- range (.Values.access | default dict).issuers }}
+{{- if get . "keys" | default .url | regexMatch "^https://kubernetes\\.default\\.svc(\\.cluster\\.local)?([:/]|$)" }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The templates below take (list $ COMPONENT). */}}
 
 {{/* The domain in which the component's pods have their names. */}}

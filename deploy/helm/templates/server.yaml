@@ -89,6 +89,9 @@ spec:
             - {name: data, mountPath: /var/lib/minidynamo}
             # Without subPath, so that new certificates and keys reach a running server.
             - {name: certs, mountPath: /etc/minidynamo, readOnly: true}
+            {{- if include "minidynamo.needsToken" . }}
+            - {name: minidynamo-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            {{- end }}
             {{- if .Values.backups.claim }}
             - {name: backups, mountPath: /var/backups/minidynamo}
             {{- end }}
@@ -108,6 +111,14 @@ spec:
             secretName: {{ include "minidynamo.certsSecret" . | quote }}
           {{- end }}
             defaultMode: 288 # 0440: the files belong to root and to fsGroup.
+        {{- if include "minidynamo.needsToken" . }}
+        - name: minidynamo-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+            defaultMode: 288 # 0440
+        {{- end }}
         {{- with .Values.backups.claim }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ quote . }}}

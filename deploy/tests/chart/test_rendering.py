@@ -103,14 +103,29 @@ def test_policies_roles_and_issuers_become_files_beside_the_keys():
             {"name": "plain", "rights": "write", "tables": ["shop-*"], "trust": "trust.json"},
         ],
         "issuer": [
-            {"url": "https://kubernetes.default.svc", "keys": "jwks.json", "audiences": ["1"]},
-            {"url": "https://login.example", "audiences": ["minidynamo"]},
+            {"url": "https://login.example", "keys": "jwks.json", "audiences": ["1"]},
+            {"url": "https://kubernetes.default.svc", "audiences": ["minidynamo"]},
         ],
     }
     assert [list(it)[-1] for it in entries["role"] + entries["issuer"]] == ["trust"] * 2 + ["audiences"] * 2
     sources = [{"secret": {"name": "true"}}, {"configMap": {"name": "minidynamo-access"}}]
-    assert {"name": "certs", "projected": {"sources": sources, "defaultMode": 0o440}} in server(objects)["spec"]["volumes"]
+    volume = {"name": "certs", "projected": {"sources": sources, "defaultMode": 0o440}}
+    assert volume in server(objects)["spec"]["volumes"]
     assert "minidynamo-access" not in json.dumps(objects["CronJob", "minidynamo-backup"])
+
+
+@pytest.mark.parametrize(
+    ("issuer", "expected"),
+    [
+        ({"url": "https://kubernetes.default.svc.cluster.local"}, True),
+        ({"url": "https://a.example", "keys": "https://kubernetes.default.svc/openid/v1/jwks"}, True),
+        ({"url": "https://kubernetes.default.svc", "keys": "jwks.json"}, False),
+        ({"url": "https://kubernetes.default.svc.example"}, False),
+    ],
+)
+def test_servers_get_a_token_only_to_fetch_the_keys_of_kubernetes(issuer, expected):
+    access = {"files": {"jwks.json": {"keys": []}}, "issuers": [{**issuer, "audiences": ["a"]}]}
+    assert ("serviceAccountToken" in json.dumps(server(render(values={"access": access})))) == expected
 
 
 def test_a_further_policy_restarts_no_pod():
