@@ -24,6 +24,7 @@ mod partiql;
 mod policies;
 mod rights;
 mod security;
+mod sts;
 mod support;
 mod tables;
 mod transactions;
