@@ -55,7 +55,6 @@ pub struct Assume {
     pub(super) name: String,
     pub(super) seconds: u64,
     pub(super) tags: BTreeMap<String, String>,
-    pub(super) transitive_keys: Vec<String>,
     pub(super) external_id: Option<String>,
 }
 
@@ -87,13 +86,12 @@ impl Form {
             tags.push((key, value));
         }
         assume.tags = checked_tags(tags)?;
-        let keys = &mut assume.transitive_keys;
-        while let Some(key) = self.take(&format!("TransitiveTagKeys.member.{}", keys.len() + 1)) {
-            let mut names = assume.tags.keys();
-            if keys.len() == MAX_TAGS || !names.any(|it| it.eq_ignore_ascii_case(&key)) {
+        // They have no effect, because a session can't assume another role.
+        for number in 1..=MAX_TAGS {
+            let key = self.take(&format!("TransitiveTagKeys.member.{number}"));
+            if key.is_some_and(|key| !assume.tags.keys().any(|it| it.eq_ignore_ascii_case(&key))) {
                 return Err(invalid("TransitiveTagKeys must name keys of Tags"));
             }
-            keys.push(key);
         }
         assume.external_id = self.take("ExternalId");
         if let Some(id) = &assume.external_id {
@@ -159,7 +157,6 @@ impl Form {
             name,
             seconds,
             tags: BTreeMap::new(),
-            transitive_keys: Vec::new(),
             external_id: None,
         })
     }

@@ -143,8 +143,5 @@ fn facts(keys: &AccessKeys, role: &Role, assume: &Assume, at: &Circumstances) ->
     if !assume.tags.is_empty() {
         facts.set_all("aws:TagKeys", assume.tags.keys().cloned().collect());
     }
-    if !assume.transitive_keys.is_empty() {
-        facts.set_all("sts:TransitiveTagKeys", assume.transitive_keys.clone());
-    }
     facts
 }

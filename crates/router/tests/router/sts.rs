@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use dynamodb::access::KeyFiles;
 use dynamodb::signature::Signer;
@@ -11,6 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::rights::{signed_request, start_with};
+use crate::support::now_millis;
 
 const FORM: &str = "application/x-www-form-urlencoded";
 const ASSUME: &str =
@@ -64,7 +64,7 @@ async fn send(router: &RouterService, assumed: &str, operation: &str) -> String 
     ] {
         headers.insert(name, value.parse().unwrap());
     }
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let now = now_millis() / 1000;
     signer
         .sign_post("/", &mut headers, body.as_bytes(), now)
         .unwrap();
