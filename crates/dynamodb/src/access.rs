@@ -76,7 +76,7 @@ pub struct Role {
     pub trust_text: String,
 }
 
-/// An issuer of `OpenID Connect` tokens, such as a Kubernetes cluster.
+/// An issuer of OpenID Connect tokens, such as a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issuer {
     /// The claim `iss` of its tokens.
