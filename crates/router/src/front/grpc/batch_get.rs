@@ -5,8 +5,10 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use ::dynamodb::permission::Need;
 use api::v1::{
-    BatchGetRequest, BatchGetResponse, BatchGetResult, GetRequest, GetResponse, batch_get_result,
+    BatchGetRequest, BatchGetResponse, BatchGetResult, GetRequest, GetResponse, KeyOf,
+    batch_get_result,
 };
 use api::{Error, Reason, convert};
 use futures::stream::{self, StreamExt as _};
@@ -25,6 +27,8 @@ pub(crate) async fn batch_get(
     call: Call<'_>,
 ) -> Result<BatchGetResponse, Error> {
     convert::batch_len("keys", request.keys.len())?;
+    let needs = || Ok(request.keys.iter().filter_map(need).collect());
+    database.judge(call, needs).await?;
     let used = AtomicUsize::new(0);
     let mut gets = Vec::with_capacity(request.keys.len());
     for of in request.keys {
@@ -45,6 +49,12 @@ pub(crate) async fn batch_get(
     Ok(BatchGetResponse {
         results: results.collect().await,
     })
+}
+
+/// `None` for an invalid get, which fails on its own.
+fn need(of: &KeyOf) -> Option<Need> {
+    let key = convert::key(of.key.clone()).ok()?;
+    Some(Need::of_plain_get(of.table.parse().ok()?, &key, false))
 }
 
 async fn get_if_room(

@@ -1,10 +1,12 @@
 //! `KeyValue.BatchPut`: executes puts concurrently, with a result for each. Not atomic.
 
+use ::dynamodb::permission::Need;
 use api::v1::{BatchPutRequest, BatchPutResponse, BatchPutResult, PutRequest, batch_put_result};
 use api::{Error, convert};
 use futures::future::join_all;
 use model::limits::MAX_BATCH_BYTES;
 
+use super::plain;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 
@@ -16,6 +18,8 @@ pub(crate) async fn batch_put(
 ) -> Result<BatchPutResponse, Error> {
     convert::batch_len("items", request.items.len())?;
     check_bytes(&request.items)?;
+    let needs = || Ok(request.items.iter().filter_map(need).collect());
+    database.judge(call, needs).await?;
     let puts = request
         .items
         .into_iter()
@@ -32,6 +36,13 @@ pub(crate) async fn batch_put(
     Ok(BatchPutResponse {
         results: results.collect(),
     })
+}
+
+/// `None` for an invalid put, which fails on its own.
+fn need(put: &PutRequest) -> Option<Need> {
+    let (key, condition) = (put.key.clone(), put.condition.as_ref());
+    let write = plain::put(key, &put.value, put.expires, condition).ok()?;
+    Some(Need::of_plain_write(put.table.parse().ok()?, &write, false))
 }
 
 fn check_bytes(items: &[PutRequest]) -> Result<(), Error> {
