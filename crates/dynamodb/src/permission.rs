@@ -154,6 +154,11 @@ impl Need {
         Self::own(OperationName::Scan, Some(table)).about(Subject::Source)
     }
 
+    /// Lambda's `ListEventSourceMappings`
+    pub fn of_list_triggers() -> Self {
+        Self::new("lambda:ListEventSourceMappings", None, Right::Admin).on(Resource::Any)
+    }
+
     /// A call of Lambda about a trigger, such as `CreateEventSourceMapping`. Whoever creates or
     /// changes a trigger must also be allowed to read its stream.
     pub fn of_trigger(

@@ -147,6 +147,10 @@ impl Calls<'_> {
                 catalog.create_trigger(settings, self.call.deadline).await?
             }
             Request::List(list) => {
+                let need = || Ok(vec![Need::of_list_triggers()]);
+                self.database.judge(self.call, need).await.map_err(denied)?;
+                let permitted = self.database.permit(self.call, None, Right::Admin);
+                permitted.map_err(denied)?;
                 let mut all = catalog.triggers().await?;
                 all.retain(|it| self.may_list(it));
                 let answer = || list.answer(all.iter().map(|it| catalog.mapping(it)).collect());
