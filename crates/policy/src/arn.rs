@@ -9,6 +9,9 @@ use crate::key::Key;
 use crate::pattern::{Pattern, Syntax};
 use crate::scope::Scope;
 
+/// Places are matched with each other when policies load, so their length has a bound.
+const MAX_PLACE_BYTES: usize = 256;
+
 /// The fields of an ARN after `arn:`.
 #[derive(Clone, Copy)]
 pub(crate) struct Arn<'a> {
@@ -43,6 +46,12 @@ pub(crate) struct Place {
 
 impl Place {
     fn parse(text: &str, syntax: Syntax) -> Result<Self, String> {
+        if text.len() > MAX_PLACE_BYTES {
+            return Err(format!(
+                "`{}` is too long for a region or an account; correct the ARN",
+                shown(text)
+            ));
+        }
         let pattern = Pattern::parse(text, syntax)?;
         let has_variables = pattern.keys().next().is_some();
         Ok(Self {
@@ -125,6 +134,10 @@ impl ArnPattern {
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.parts().flat_map(Pattern::keys)
+    }
+
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &Pattern> {
         let (last, fields) = match self {
             Self::Whole(pattern) => (pattern, None),
             Self::Fields(it) => {
@@ -136,8 +149,7 @@ impl ArnPattern {
                 )
             }
         };
-        let patterns = fields.into_iter().flatten().chain([last]);
-        patterns.flat_map(Pattern::keys)
+        fields.into_iter().flatten().chain([last])
     }
 
     /// Whether this can match a resource of that service's actions.

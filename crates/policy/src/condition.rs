@@ -1,6 +1,7 @@
 //! One operator with one key of a `Condition`.
 
 use std::cmp::Ordering::{self, Equal, Greater, Less};
+use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,7 +14,7 @@ use crate::pattern::{Pattern, Syntax};
 use crate::scalar::{self, Network, Number};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Test {
+enum Comparison {
     Equals,
     EqualsIgnoreCase,
     Like,
@@ -27,7 +28,7 @@ enum Test {
     Null,
 }
 
-impl Test {
+impl Comparison {
     /// Also returns whether the operator is negated.
     fn parse(name: &str) -> Option<(Self, bool)> {
         let order = |name| -> Option<(&'static [Ordering], bool)> {
@@ -47,7 +48,7 @@ impl Test {
         if let Some(rest) = name.strip_prefix("Date") {
             return order(rest).map(|it| (Self::Date(it.0), it.1));
         }
-        let test = match name {
+        let comparison = match name {
             "StringEquals" | "StringNotEquals" => Self::Equals,
             "StringEqualsIgnoreCase" | "StringNotEqualsIgnoreCase" => Self::EqualsIgnoreCase,
             "StringLike" | "StringNotLike" => Self::Like,
@@ -58,7 +59,17 @@ impl Test {
             "Null" => Self::Null,
             _ => return None,
         };
-        Some((test, name.contains("Not")))
+        Some((comparison, name.contains("Not")))
+    }
+
+    /// Whether a value of the request has the type that this compares.
+    fn understands(self, given: &str) -> bool {
+        match self {
+            Self::Number(_) => Number::parse(given).is_some(),
+            Self::Date(_) => scalar::time(given).is_some(),
+            Self::Address => given.parse::<IpAddr>().is_ok(),
+            _ => true,
+        }
     }
 }
 
@@ -72,7 +83,7 @@ enum Quantifier {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Operator {
-    test: Test,
+    comparison: Comparison,
     quantifier: Quantifier,
     is_negated: bool,
     if_exists: bool,
@@ -88,11 +99,11 @@ impl Operator {
             Some(_) => return Err(unknown()),
         };
         let base = rest.strip_suffix("IfExists");
-        let (test, is_negated) = Test::parse(base.unwrap_or(rest))
-            .filter(|it| it.0 != Test::Null || base.is_none())
+        let (comparison, is_negated) = Comparison::parse(base.unwrap_or(rest))
+            .filter(|it| it.0 != Comparison::Null || base.is_none())
             .ok_or_else(unknown)?;
         Ok(Self {
-            test,
+            comparison,
             quantifier,
             is_negated,
             if_exists: base.is_some(),
@@ -116,8 +127,8 @@ enum Value {
 }
 
 impl Value {
-    fn parse(text: &str, test: Test, variables: bool) -> Result<Self, String> {
-        let wildcards = test == Test::Like;
+    fn parse(text: &str, comparison: Comparison, variables: bool) -> Result<Self, String> {
+        let wildcards = comparison == Comparison::Like;
         let pattern = || {
             let syntax = Syntax {
                 wildcards,
@@ -125,25 +136,25 @@ impl Value {
             };
             Pattern::parse(text, syntax)
         };
-        let (value, expected) = match test {
-            Test::Equals | Test::Like => return pattern().map(Self::Text),
-            Test::EqualsIgnoreCase => return pattern().map(Self::TextIgnoringCase),
-            Test::Arn => return ArnPattern::parse(text, variables).map(Self::Arn),
-            Test::Number(orders) => (
+        let (value, expected) = match comparison {
+            Comparison::Equals | Comparison::Like => return pattern().map(Self::Text),
+            Comparison::EqualsIgnoreCase => return pattern().map(Self::TextIgnoringCase),
+            Comparison::Arn => return ArnPattern::parse(text, variables).map(Self::Arn),
+            Comparison::Number(orders) => (
                 Number::parse(text).map(|_| Self::Number(text.to_owned(), orders)),
                 "a number",
             ),
-            Test::Date(orders) => (
+            Comparison::Date(orders) => (
                 scalar::time(text).map(|it| Self::Date(it, orders)),
                 "a time such as 2030-01-31T12:00:00Z",
             ),
-            Test::Bool => (scalar::boolean(text).map(Self::Bool), "true or false"),
-            Test::Null => (scalar::boolean(text).map(Self::IsAbsent), "true or false"),
-            Test::Binary => (
+            Comparison::Bool => (scalar::boolean(text).map(Self::Bool), "true or false"),
+            Comparison::Null => (scalar::boolean(text).map(Self::IsAbsent), "true or false"),
+            Comparison::Binary => (
                 (STANDARD.decode(text).ok()).map(|_| Self::Binary(text.to_owned())),
                 "Base64",
             ),
-            Test::Address => (
+            Comparison::Address => (
                 Network::parse(text).map(Self::Network),
                 "an address or a range such as 10.0.0.0/8",
             ),
@@ -192,7 +203,7 @@ impl Condition {
             variables: Vec::new(),
         };
         for text in texts {
-            let value = Value::parse(text, operator.test, has_variables)?;
+            let value = Value::parse(text, operator.comparison, has_variables)?;
             match &value {
                 Value::Text(it) | Value::TextIgnoringCase(it) => {
                     condition.variables.extend(it.keys().cloned());
@@ -239,7 +250,13 @@ impl Condition {
             return true;
         }
         let passes = |given: &String| {
-            self.values.iter().any(|it| it.matches(given, facts)) != self.operator.is_negated
+            let is_listed = self.values.iter().any(|it| it.matches(given, facts));
+            if self.operator.is_negated {
+                // A value of another type is unequal to all, but that is no reason to allow.
+                !is_listed && (in_deny || self.operator.comparison.understands(given))
+            } else {
+                is_listed
+            }
         };
         let given = facts.values(&self.key);
         match self.operator.quantifier {
@@ -247,7 +264,9 @@ impl Condition {
             Quantifier::All if !mutant!(PolicyOneValueSuffices) => given.iter().all(passes),
             // Several values never satisfy a plain operator in an Allow. In a Deny one of them
             // suffices, or a caller could dodge it by adding a second key to a batch.
-            Quantifier::Single if given.len() > 1 && self.operator.test != Test::Null => {
+            Quantifier::Single
+                if given.len() > 1 && self.operator.comparison != Comparison::Null =>
+            {
                 in_deny && given.iter().any(passes)
             }
             _ => given.iter().any(passes),

@@ -151,6 +151,7 @@ impl Policies {
         (!is_too_narrow || mutant!(PolicyItemRuleAllowsAll))
             && it.actions.contain(action)
             && it.resources.contain(request.resource, &self.scope, facts)
+            && (it.is_deny || !it.resources.lack_an_exception(facts))
             && it.conditions_hold(facts)
     }
 

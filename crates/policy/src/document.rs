@@ -5,8 +5,8 @@ use serde_json::value::RawValue;
 use crate::json::{self, Object, shown};
 use crate::statement::Statement;
 
-/// The largest document, with its white space.
-pub const MAX_POLICY_BYTES: usize = 256 * 1024;
+/// The largest document, with its white space. AWS's largest managed policy has about half of it.
+pub const MAX_POLICY_BYTES: usize = 512 * 1024;
 
 /// The version of the language that has variables.
 const VERSION: &str = "2012-10-17";

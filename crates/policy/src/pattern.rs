@@ -161,6 +161,14 @@ impl Pattern {
         })
     }
 
+    /// Whether each variable has a value or a default, or may get one.
+    pub(crate) fn is_filled(&self, facts: Facts<'_>) -> bool {
+        self.pieces().all(|piece| match piece {
+            Piece::Variable(key, _) => facts.is_open(key) || piece.text(facts).is_some(),
+            _ => true,
+        })
+    }
+
     pub(crate) fn is_only_wildcards(&self) -> bool {
         !self.others.is_empty() && self.pieces().all(|it| *it == Piece::AnyChar)
     }
@@ -199,7 +207,9 @@ impl Pattern {
     /// Whether a match can begin with `prefix`, judged by the text before any wildcard or variable.
     pub(crate) fn may_begin_with(&self, prefix: &str) -> bool {
         match self.first.0.first() {
-            Some(Piece::Text(text)) => text.starts_with(prefix) || prefix.starts_with(text),
+            Some(Piece::Text(text)) => {
+                text.starts_with(prefix) || prefix.starts_with(text.as_str())
+            }
             _ => true,
         }
     }

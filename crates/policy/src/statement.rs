@@ -54,6 +54,12 @@ impl Resources {
         is_listed != self.is_negated
     }
 
+    /// Whether these are all resources but some, and a variable fails to say which.
+    pub(crate) fn lack_an_exception(&self, facts: Facts<'_>) -> bool {
+        let mut parts = self.patterns.iter().flat_map(ArnPattern::parts);
+        self.is_negated && !parts.all(|it| it.is_filled(facts))
+    }
+
     /// Whether they can contain a resource that is `prefix` and a name.
     pub(crate) fn contain_a_name_after(
         &self,

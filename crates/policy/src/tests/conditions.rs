@@ -26,20 +26,20 @@ const OPERATORS: &[Case] = &[
     ("StringEquals", "StringNotEquals", "a*", &["a*"], &["A*", "ab", "a*b", ""]),
     ("StringEqualsIgnoreCase", "StringNotEqualsIgnoreCase", "Äb", &["äB"], &["ä", "äbc"]),
     ("StringLike", "StringNotLike", "a?*:c", &["aä:c", "ab/:c:c"], &["a:c", "Ab:c", "ab:cd"]),
-    ("NumericEquals", "NumericNotEquals", "1.50", &["1.5", "015e-1", ".15E1"], &["15", "-1.5", "x", ""]),
+    ("NumericEquals", "NumericNotEquals", "1.50", &["1.5", "015e-1", ".15E1"], &["15", "-1.5"]),
     ("NumericEquals", "", "0", &["-0.0", "0e9"], &["0.001", "."]),
     ("NumericLessThan", "", "-2", &["-2.1", "-10"], &["-2", "-1.9", "0", "3"]),
     ("NumericLessThanEquals", "", "100", &["100", "99.99", "-1000"], &["100.01", "1e3"]),
     ("NumericGreaterThan", "", "9007199254740992", &["9007199254740993"], &["9007199254740992"]),
     ("NumericGreaterThanEquals", "", "0.05", &["0.05", "0.1"], &["0.005", "NaN", "inf"]),
-    ("DateEquals", "DateNotEquals", "1970-01-02", &["86400", "1970-01-02T01:00:00+01:00"], &["86401", "x"]),
+    ("DateEquals", "DateNotEquals", "1970-01-02", &["86400", "1970-01-02T01:00:00+01:00"], &["86401"]),
     ("DateLessThan", "", "2030-01-01T00:00Z", &["2029-12-31T23:59:59.9Z"], &["2030-01-01T00:00:00Z"]),
     ("DateLessThanEquals", "", "60", &["1970-01-01T00:01:00Z"], &["1970-01-01T00:01:01Z"]),
     ("DateGreaterThan", "", "1970-01-01T00:01:00", &["61"], &["60"]),
     ("DateGreaterThanEquals", "", "1970-01-01T01:01:00+0100", &["60"], &["59"]),
     ("Bool", "", "False", &["false"], &["true", "0"]),
     ("BinaryEquals", "", "QUJD", &["QUJD"], &["qujd"]),
-    ("IpAddress", "NotIpAddress", "10.1.2.3/16", &["10.1.255.0", "::ffff:10.1.0.1"], &["10.2.0.0", "::1", "x"]),
+    ("IpAddress", "NotIpAddress", "10.1.2.3/16", &["10.1.255.0", "::ffff:10.1.0.1"], &["10.2.0.0", "::1"]),
     ("IpAddress", "", "10.1.2.3", &["10.1.2.3"], &["10.1.2.2"]),
     ("IpAddress", "", "::/0", &["2001:db8::1"], &["10.0.0.1"]),
     ("IpAddress", "", "2001:DB8::/32", &["2001:db8:1::"], &["2001:db9::"]),
@@ -87,6 +87,31 @@ pub(super) fn sets_and_absent_keys_follow_the_prefix() {
         let context = context(&[(KEY, set)]);
         assert_eq!(holds("Null", &json!(true), &context), set.is_empty());
         assert_eq!(holds("Null", &json!("false"), &context), !set.is_empty());
+    }
+}
+
+#[test]
+fn a_value_of_another_type_never_allows() {
+    let context = context(&[(KEY, &["x"])]);
+    for (operator, wanted) in [
+        ("NumericNotEquals", "1"),
+        ("DateNotEquals", "1"),
+        ("NotIpAddress", "::1"),
+    ] {
+        assert!(!holds(operator, &json!(wanted), &context));
+        assert!(!holds(
+            &operator.replace("Not", ""),
+            &json!(wanted),
+            &context
+        ));
+        let deny = policies(&statement(
+            "Deny",
+            &json!({"Condition": {operator: {KEY: wanted}}}),
+        ));
+        assert_ne!(
+            deny.decide(&request(GET, TABLE, &[&context])),
+            Decision::Nothing
+        );
     }
 }
 

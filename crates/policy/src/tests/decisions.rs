@@ -64,7 +64,7 @@ fn resources_match_field_by_field() {
         (arn("table/*/stream/2030-01-01T00:00:00.000"), &stream, true),
         (arn("00.000"), &stream, false),
         (arn("table/${aws:username}"), TABLE, true),
-        (arn("table/${aws:userid}*"), TABLE, false),
+        (arn("table/${aws:userid, 'mail'}*"), TABLE, false),
         (arn("*"), "*", false),
         ("arn:aws:dynamodb:*".into(), TABLE, true),
         ("arn:aws:dynamodb:::table/orders".into(), TABLE, false),
@@ -90,6 +90,23 @@ fn resources_match_field_by_field() {
             );
             assert_eq!(found, expected, "{element} {pattern} {resource}");
         }
+    }
+}
+
+#[test]
+fn a_resource_whose_variable_has_no_value_never_allows() {
+    for (element, denies) in [("Resource", false), ("NotResource", true)] {
+        let elements = json!({element: arn("table/${aws:userid}*")});
+        let allow = policies(&statement("Allow", &elements));
+        assert!(
+            !allows(&allow, GET, TABLE, &Context::default()),
+            "{element}"
+        );
+        let deny = policies(&statement("Deny", &elements));
+        assert_eq!(
+            deny.decide(&request(GET, TABLE, &[])) != Decision::Nothing,
+            denies
+        );
     }
 }
 

@@ -29,6 +29,10 @@ fn a_statement_that_we_cannot_evaluate_is_refused_with_its_place() {
         (json!({"NotAction": []}), "`NotAction` must be"),
         (json!({"Resource": [1]}), "`Resource` must be"),
         (json!({"Resource": "orders"}), "not an ARN"),
+        (
+            json!({"Resource": format!("arn:aws:dynamodb:{}", "a".repeat(257))}),
+            "too long",
+        ),
         (json!({"Condition": []}), "must be a JSON object"),
         (of("StringEqual", json!("a")), "operator `StringEqual`"),
         (of("NullIfExists", json!(true)), "operator"),
@@ -71,7 +75,7 @@ fn a_damaged_document_of_any_size_or_depth_is_refused() {
         (String::new(), "not JSON"),
         ("{} {}".into(), "not JSON"),
         ("[".repeat(200_000), "not JSON"),
-        (" ".repeat(MAX_POLICY_BYTES + 1), "larger than 256 KiB"),
+        (" ".repeat(MAX_POLICY_BYTES + 1), "larger than 512 KiB"),
         (deep.clone(), "must be a JSON object"),
         (format!(r#"{{"Statement": {deep}}}"#), "statement 1: "),
         (
