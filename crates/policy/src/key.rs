@@ -87,12 +87,17 @@ impl Key {
             ));
         }
         let is_tag = |it: &&str| has_prefix(name, it) && name.len() > it.len();
-        let is_claim = name.rsplit_once(':').is_some_and(|(issuer, claim)| {
-            !same(issuer, "aws") && CLAIMS.iter().any(|it| same(it, claim))
+        let is_tag = TAGS.iter().any(is_tag);
+        let claim = name.rsplit_once(':').filter(|(issuer, claim)| {
+            !is_tag && !same(issuer, "aws") && CLAIMS.iter().any(|it| same(it, claim))
         });
         Ok(Self {
-            name: usual.unwrap_or(name).to_owned(),
-            is_known: usual.is_some() || TAGS.iter().any(is_tag) || is_claim,
+            name: match claim {
+                // A slash at the end of an issuer's name does not count, as in a `Principal`.
+                Some((issuer, claim)) => format!("{}:{claim}", issuer.trim_end_matches('/')),
+                None => usual.unwrap_or(name).to_owned(),
+            },
+            is_known: usual.is_some() || is_tag || claim.is_some(),
             is_of_dynamodb,
         })
     }

@@ -82,7 +82,7 @@ impl Principal {
             Some(url) if !url.is_empty() && !url.starts_with("https://") => {
                 Ok(Some(Self::Issuer {
                     account: account.map(str::to_owned),
-                    url: url.to_owned(),
+                    url: url.trim_end_matches('/').to_owned(),
                 }))
             }
             _ => Err(format!(
@@ -102,7 +102,7 @@ impl Principal {
             (Self::Account(account), Who::User(arn)) => account == scope.account() && is_ours(arn),
             (Self::User(named), Who::User(arn)) => named == arn && is_ours(arn),
             (Self::Issuer { account, url }, Who::Issuer(issuer)) => {
-                url.trim_end_matches('/') == issuer.trim_end_matches('/')
+                url == issuer.trim_end_matches('/')
                     && account.as_ref().is_none_or(|it| it == scope.account())
             }
             _ => false,

@@ -370,6 +370,26 @@ fn a_web_token_needs_its_issuers_signature_the_audience_and_the_time() {
 }
 
 #[test]
+fn a_slash_after_an_issuers_name_hides_no_subject() {
+    let signing = Signing::new();
+    let names = ["issuer.example", "issuer.example/"];
+    for (listed, trusted) in names.into_iter().flat_map(|a| names.map(|b| (a, b))) {
+        let trust = json!({
+            "Effect": "Allow",
+            "Action": "sts:AssumeRoleWithWebIdentity",
+            "Principal": {"Federated": trusted},
+            "Condition": {"ForAllValues:StringEquals": {format!("{trusted}:sub"): "pod"}},
+        });
+        let keys = load(&FILE.replace("issuer.example", listed), &trust, NO_STS);
+        for subject in ["pod", "other"] {
+            let claims = json!({"iss": format!("https://{listed}"), "sub": subject});
+            let session = assume_by(&signing.token("ES256", &claims), &keys, &signing.public());
+            assert_eq!(session.is_ok(), subject == "pod", "{listed} {trusted}");
+        }
+    }
+}
+
+#[test]
 fn a_web_session_has_its_claims_and_ends_with_its_issuer() {
     let (mut trust, signing) = (trust(), Signing::new());
     trust[1]["Action"] = json!(["sts:AssumeRoleWithWebIdentity", "sts:TagSession"]);

@@ -284,10 +284,11 @@ impl<'a> WebToken<'a> {
 }
 
 impl WebIdentity {
-    /// The issuer's name in policies.
+    /// The issuer's name in policies. They ignore a slash at its end.
     pub(super) fn provider(&self) -> &str {
         let parts = self.issuer.split_once("://");
-        parts.map_or(&self.issuer, |(_, rest)| rest)
+        let name = parts.map_or(self.issuer.as_str(), |(_, rest)| rest);
+        name.trim_end_matches('/')
     }
 
     /// Its condition keys.
