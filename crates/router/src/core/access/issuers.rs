@@ -13,7 +13,7 @@ use ::dynamodb::access::Issuer;
 use ::dynamodb::sts::{self, Code, Fault, KeySet, Location};
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::{Instant, timeout};
 
 /// After this time, the next token fetches the keys again. So a withdrawn key stops working.
@@ -43,7 +43,7 @@ struct Known {
     /// The newest keys, and when they arrived. A failed fetch keeps them.
     keys: Mutex<Option<(Arc<KeySet>, Instant)>>,
     /// When the last fetch has ended. A fetch holds this lock.
-    fetched: tokio::sync::Mutex<Option<Instant>>,
+    fetched: Arc<tokio::sync::Mutex<Option<Instant>>>,
     waiting: Semaphore,
 }
 
@@ -56,7 +56,7 @@ impl Issuers {
             let new = || Known {
                 issuer: issuer.clone(),
                 keys: Mutex::default(),
-                fetched: tokio::sync::Mutex::default(),
+                fetched: Arc::default(),
                 waiting: Semaphore::new(MAX_WAITING),
             };
             let known = kept.cloned().unwrap_or_else(|| Arc::new(new()));
@@ -69,7 +69,7 @@ impl Issuers {
     pub(crate) async fn keys(
         &self,
         url: &str,
-        fetcher: Option<&dyn Fetcher>,
+        fetcher: Option<Arc<dyn Fetcher>>,
         fits: impl Fn(&KeySet) -> bool,
     ) -> Result<Arc<KeySet>, Fault> {
         let missing = || {
@@ -86,26 +86,37 @@ impl Issuers {
                 return Ok(keys);
             }
             // One token waits for fresh keys. The others go on with these.
-            if let Ok(mut last) = known.fetched.try_lock() {
-                known.refresh(&mut last, fetcher).await;
+            if let Ok(last) = Arc::clone(&known.fetched).try_lock_owned() {
+                Arc::clone(known).refresh(last, fetcher).await;
             }
         } else if let Ok(_waiting) = known.waiting.try_acquire() {
-            let mut last = known.fetched.lock().await;
-            known.refresh(&mut last, fetcher).await;
+            let last = Arc::clone(&known.fetched).lock_owned().await;
+            Arc::clone(known).refresh(last, fetcher).await;
         }
         newest().map(|(keys, _)| keys).ok_or_else(missing)
     }
 }
 
 impl Known {
-    async fn refresh(&self, last: &mut Option<Instant>, fetcher: Option<&dyn Fetcher>) {
+    /// The fetch outlives its request. Otherwise a client that hangs up could use up each turn, and
+    /// keep the router from ever getting new keys.
+    async fn refresh(
+        self: Arc<Self>,
+        mut last: OwnedMutexGuard<Option<Instant>>,
+        fetcher: Option<Arc<dyn Fetcher>>,
+    ) {
         if last.is_some_and(|it| it.elapsed() < FETCH_PAUSE) {
             return;
         }
-        // Also a fetch whose request is dropped counts.
-        *last = Some(Instant::now());
+        let update = async move {
+            self.update(fetcher.as_deref()).await;
+            *last = Some(Instant::now());
+        };
+        let _ = tokio::spawn(update).await;
+    }
+
+    async fn update(&self, fetcher: Option<&dyn Fetcher>) {
         let result = timeout(FETCH_TIMEOUT, self.fetch(fetcher)).await;
-        *last = Some(Instant::now());
         match result.unwrap_or_else(|_| Err(format!("no answer in {FETCH_TIMEOUT:?}"))) {
             Ok(keys) => *self.keys.lock() = Some((Arc::new(keys), Instant::now())),
             Err(reason) => {
@@ -134,6 +145,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
     use ::dynamodb::access::IssuerKeys;
+    use futures::FutureExt as _;
     use tokio::time::advance;
 
     use super::*;
@@ -150,6 +162,7 @@ mod tests {
     #[async_trait]
     impl Fetcher for Mock {
         async fn get(&self, url: &str, _: usize) -> Result<Vec<u8>, String> {
+            tokio::task::yield_now().await;
             if url.starts_with(SLOW) {
                 std::future::pending::<()>().await;
             }
@@ -176,7 +189,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn keys_are_fetched_at_a_limited_rate_and_kept_through_an_outage() {
-        let (mock, mut known) = (Mock::default(), issuers(None));
+        let (mock, mut known) = (Arc::new(Mock::default()), issuers(None));
         for (wait, fits, is_down, fetches) in [
             (Duration::ZERO, true, false, 1),
             (Duration::ZERO, false, false, 1),
@@ -189,17 +202,27 @@ mod tests {
         ] {
             advance(wait).await;
             mock.is_down.store(is_down, Ordering::Relaxed);
-            known.keys(UP, Some(&mock), |_| fits).await.unwrap();
+            let fetcher: Arc<dyn Fetcher> = Arc::<Mock>::clone(&mock);
+            known.keys(UP, Some(fetcher), |_| fits).await.unwrap();
             assert_eq!(mock.fetches.load(Ordering::Relaxed), fetches);
             known = issuers(Some(&known));
         }
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_client_that_hangs_up_does_not_stop_a_fetch() {
+        let known = issuers(None);
+        let ask = || known.keys(UP, Some(Arc::new(Mock::default())), |_| true);
+        assert!(ask().now_or_never().is_none());
+        ask().await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_slow_issuer_holds_up_only_its_own_tokens() {
-        let (mock, known, begun) = (Mock::default(), issuers(None), Instant::now());
+        let (known, begun) = (issuers(None), Instant::now());
         let ask = async |url: &str| {
-            let keys = known.keys(url, Some(&mock), |_| true).await;
+            let fetcher: Arc<dyn Fetcher> = Arc::new(Mock::default());
+            let keys = known.keys(url, Some(fetcher), |_| true).await;
             (keys.err().map(|it| it.code), begun.elapsed().as_secs())
         };
         let failed = (Some(Code::IdpCommunication), FETCH_TIMEOUT.as_secs());

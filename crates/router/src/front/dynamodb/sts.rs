@@ -91,7 +91,7 @@ impl Service {
     async fn identify(&self, keys: &Keys, token: &str) -> Result<sts::WebIdentity, Fault> {
         let token = WebToken::parse(token)?;
         let issuer = token.issuer(&keys.file)?;
-        let fetcher = self.database.options.access.fetcher.as_deref();
+        let fetcher = self.database.options.access.fetcher.clone();
         let public = keys
             .issuers
             .keys(&issuer.url, fetcher, |it| token.is_signed_by(it));
