@@ -23,6 +23,7 @@ mod principal;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use fields::is_safe_url;
 use file::Missing;
 pub use principal::Principal;
 

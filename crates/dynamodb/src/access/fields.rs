@@ -189,7 +189,7 @@ pub(super) fn is_url(text: &str) -> bool {
 
 /// Whoever can change an issuer's keys on their way can forge tokens. So only this machine may
 /// send them without TLS.
-fn is_safe_url(text: &str) -> bool {
+pub(crate) fn is_safe_url(text: &str) -> bool {
     let Ok(url) = text.parse::<http::Uri>() else {
         return false;
     };

@@ -422,6 +422,16 @@ fn discovery_needs_the_same_issuer_and_tls() {
 }
 
 #[test]
+fn a_local_issuer_may_name_only_local_keys_without_tls() {
+    let keys = keys(&FILE.replace("https://issuer.example", "http://localhost"));
+    for (url, works) in [("http://localhost/k", true), ("http://keys.example", false)] {
+        let document = json!({"issuer": "http://localhost", "jwks_uri": url}).to_string();
+        let found = discovered(&keys.issuers()[0], document.as_bytes());
+        assert_eq!(found.is_ok(), works, "{url}");
+    }
+}
+
+#[test]
 fn a_message_stays_text() {
     let body = Fault::new(Code::Validation, "<a>&\0").body("1");
     assert!(body.contains("<Message>&lt;a&gt;&amp;\u{fffd}</Message>"));

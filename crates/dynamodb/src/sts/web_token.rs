@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use super::form::checked_tags;
 use super::{Code, Fault};
-use crate::access::{AccessKeys, Issuer, IssuerKeys};
+use crate::access::{AccessKeys, Issuer, IssuerKeys, is_safe_url};
 
 /// The names under which a pod reaches the API server of its own Kubernetes cluster.
 pub const KUBERNETES_HOSTS: [&str; 2] = [
@@ -69,8 +69,7 @@ pub fn discovered(issuer: &Issuer, document: &[u8]) -> Result<String, String> {
         return Err("its discovery document does not name it as `issuer`".to_owned());
     }
     let is_safe = |url: &&str| {
-        url.starts_with("https://")
-            || url.starts_with("http://") && issuer.url.starts_with("http://")
+        is_safe_url(url) && (url.starts_with("https://") || issuer.url.starts_with("http://"))
     };
     let url = document["jwks_uri"].as_str().filter(is_safe);
     url.map(str::to_owned)
