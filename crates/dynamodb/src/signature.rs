@@ -26,6 +26,8 @@ const TOLERANCE: u64 = 300;
 const WEEK: u64 = 604_800;
 /// For how many temporary keys a router remembers what it has computed.
 pub const CACHED_TEMPORARY_KEYS: usize = 4096;
+/// The client chooses the region in a credential. Long ones in the cache would use up the memory.
+const MAX_CACHED_CREDENTIAL_BYTES: usize = 512;
 /// The characters that are encoded in canonical requests.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -269,7 +271,7 @@ impl<'a> Claim<'a> {
             ));
         }
         // Not earlier: only clients with a secret may fill the cache.
-        if !is_cached {
+        if !is_cached && self.credential.len() <= MAX_CACHED_CREDENTIAL_BYTES {
             signing_keys.insert(self.credential.to_string(), signing_key);
         }
         Ok(())

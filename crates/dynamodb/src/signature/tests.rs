@@ -77,6 +77,25 @@ fn verifier(secret: &str) -> Verifier {
     Verifier::new(Arc::new(AccessKeys::parse(&keys).unwrap()))
 }
 
+#[test]
+fn a_long_credential_works_but_is_not_cached() {
+    for (length, cached) in [(20, 1), (MAX_CACHED_CREDENTIAL_BYTES, 0)] {
+        let region = "a".repeat(length);
+        let signer = Signer {
+            id: "AKIDEXAMPLE",
+            secret: SECRET,
+            token: None,
+            region: &region,
+        };
+        let mut request = Request::new("POST", "/", &[("host", "localhost")], "");
+        let headers = &mut request.headers;
+        signer.sign_post("/", headers, b"", SIGNED_AT).unwrap();
+        let verifier = verifier(SECRET);
+        verifier.verify(&request.parts(), SIGNED_AT).unwrap();
+        assert_eq!(verifier.signing_keys.len(), cached);
+    }
+}
+
 /// Signed by botocore.
 fn put_item() -> Request {
     Request::signed(
