@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::action::in_lower_case;
 use crate::context::{Context, Facts, Open};
 use crate::document::{Invalid, Policy};
+use crate::key;
 use crate::principal::{Principal, Who};
 use crate::scope::Scope;
 use crate::statement::Statement;
@@ -64,6 +65,12 @@ impl Policies {
     /// The documents, in their order.
     pub fn documents(&self) -> &[Arc<Policy>] {
         &self.all
+    }
+
+    /// Whether a condition or a variable has this key.
+    pub fn use_key(&self, name: &str) -> bool {
+        let mut keys = self.statements().flat_map(Statement::keys);
+        keys.any(|it| key::same(&it.name, name))
     }
 
     /// Decides a request whose context is complete.

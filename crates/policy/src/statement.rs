@@ -240,7 +240,7 @@ impl Statement {
         actions
     }
 
-    fn keys(&self) -> impl Iterator<Item = &Key> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         let of_conditions = self.conditions.iter().flat_map(Condition::keys);
         of_conditions.chain(&self.resources.variables)
     }

@@ -20,8 +20,10 @@ pub struct Principal {
     pub context: Context,
     /// Whether it has assumed a role.
     pub is_session: bool,
-    /// A hash of the ARN, the tags and the claims.
+    /// A hash of the user's or the role's ARN, the tags and the claims.
     identity: digest::Digest,
+    /// Whether a session of another name is another caller for [`Self::own`].
+    pub(crate) name_counts: bool,
 }
 
 impl Principal {
@@ -46,11 +48,12 @@ impl Principal {
         scope: &Scope,
     ) -> Self {
         let account = scope.account();
-        let arn = format!("arn:aws:sts::{account}:assumed-role/{role}/{name}");
-        let mut session = Self::new(arn, format!("{role}:{name}"), tags, claims, scope);
-        session.is_session = true;
-        // As at AWS, this is the role's ARN and not the session's.
         let role_arn = format!("arn:aws:iam::{account}:role/{role}");
+        let mut session = Self::new(role_arn, format!("{role}:{name}"), tags, claims, scope);
+        session.is_session = true;
+        let arn = format!("arn:aws:sts::{account}:assumed-role/{role}/{name}");
+        // As at AWS, this key has the role's ARN and not the session's.
+        let role_arn = std::mem::replace(&mut session.arn, arn);
         session.context.set("aws:PrincipalArn", role_arn);
         session.context.set("aws:PrincipalType", "AssumedRole");
         session
@@ -83,6 +86,7 @@ impl Principal {
             context,
             is_session: false,
             identity: digest::digest(&digest::SHA256, parts.as_bytes()),
+            name_counts: true,
         }
     }
 
@@ -91,6 +95,11 @@ impl Principal {
     pub fn own(&self, id: &[u8]) -> u128 {
         let mut hash = digest::Context::new(&digest::SHA256);
         hash.update(self.identity.as_ref());
+        if self.name_counts {
+            hash.update(self.user_id.as_bytes());
+        }
+        // No name has this byte.
+        hash.update(&[0]);
         hash.update(id);
         let hash = hash.finish();
         let bytes = hash.as_ref().iter().take(size_of::<u128>());

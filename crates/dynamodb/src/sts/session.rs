@@ -114,7 +114,12 @@ impl Session {
             Origin::Key(_) => BTreeMap::new(),
             Origin::Web(identity) => identity.claims(),
         };
-        Principal::session(&self.role, &self.name, &tags, &claims, keys.scope())
+        let mut session = Principal::session(&self.role, &self.name, &tags, &claims, keys.scope());
+        // SDKs make up a new name when they renew a key, and a repeated write must still be known.
+        // So the name counts only if rights can depend on it.
+        let policies = role.and_then(|it| it.key.policies());
+        session.name_counts = policies.is_some_and(|it| it.use_key("aws:userid"));
+        session
     }
 
     /// The role's name.

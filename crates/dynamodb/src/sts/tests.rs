@@ -119,6 +119,28 @@ fn a_token_opens_to_its_session() {
 }
 
 #[test]
+fn a_renewed_key_keeps_its_writes_unless_rights_depend_on_its_name() {
+    for (variable, is_same) in [("aws:PrincipalTag/tenant", true), ("AWS:UserId", false)] {
+        let resource = format!("arn:aws:dynamodb:*:*:table/${{{variable}}}");
+        let own = json!({"Effect": "Allow", "Action": "dynamodb:*", "Resource": resource});
+        let file = |(name, statement): (&str, Value)| {
+            let policy = json!({"Version": "2012-10-17", "Statement": statement});
+            (name.to_owned(), policy.to_string())
+        };
+        let files = BTreeMap::from([("trust.json", trust()), ("own.json", own)].map(file));
+        let text = FILE.replace("rights = 'read'", "policies = ['own.json']");
+        let keys = AccessKeys::load(&KeyFiles { text, files }).unwrap();
+        let identity = |name: &str, more: &str| {
+            let mut session = assume(&keys, more).unwrap();
+            name.clone_into(&mut session.name);
+            session.principal(&keys).own(b"token")
+        };
+        assert_eq!(identity("one", TAG) == identity("two", TAG), is_same);
+        assert_ne!(identity("one", TAG), identity("one", ""));
+    }
+}
+
+#[test]
 fn a_changed_cut_or_foreign_token_is_refused() {
     let keys = keys(FILE);
     let mut key = temporary(&keys, "");
