@@ -57,7 +57,7 @@ impl Service {
             Action::AssumeRoleWithWebIdentity => {
                 let keys = self.keys()?;
                 let (assume, token) = Form::parse(body)?.assume_role_with_web_identity()?;
-                let identity = self.identify(&keys, &token).await.inspect_err(|_| {
+                let identity = self.sts_caller(&keys, &token).await.inspect_err(|_| {
                     self.database.turn_away(peer.peer(), action.name(), None);
                 })?;
                 let at = self.sts_circumstances(peer);
@@ -88,7 +88,7 @@ impl Service {
         Ok(response)
     }
 
-    async fn identify(&self, keys: &Keys, token: &str) -> Result<sts::WebIdentity, Fault> {
+    async fn sts_caller(&self, keys: &Keys, token: &str) -> Result<sts::WebIdentity, Fault> {
         let token = WebToken::parse(token)?;
         let issuer = token.issuer(&keys.file)?;
         let fetcher = self.database.options.access.fetcher.clone();
