@@ -7,6 +7,7 @@ A script stands in for `kubectl`, and a server on loopback for an issuer of Open
 
 import base64
 import contextlib
+import functools
 import http.server
 import json
 import os
@@ -73,6 +74,7 @@ def variables_of(key_id):
     return {"AWS_ACCESS_KEY_ID": key_id, "AWS_SECRET_ACCESS_KEY": key["secret"]}
 
 
+@functools.cache
 def client(key_id):
     return boto3.Session(*variables_of(key_id).values()).resource("dynamodb").meta.client
 
@@ -235,20 +237,20 @@ def pods_without_secrets(server, endpoint, signer):
     trust.write_text(trust.read_text().replace(KUBERNETES.removeprefix("https://"), issuer.url.removeprefix("http://")))
     KEYS.write_text(re.sub(r"(?m)^keys = .*\n", "", KEYS.read_text()).replace(KUBERNETES, issuer.url))
     server.send_signal(signal.SIGHUP)
-    until("the temporary key ends", lambda: error_of(db.get_item, TableName="catalog", Key={"id": "1"}))
-    _, error = pod(stranger.token(iss=issuer.url), endpoint)
-    assert error is None, error
+    until("the new issuer's token works", lambda: pod(stranger.token(iss=issuer.url), endpoint)[1] is None)
+    refused("UnrecognizedClientException", db.get_item, TableName="catalog", Key={"id": "1"})
 
 
 def main():
     for name in [name for name in os.environ if name.startswith(("AWS_", "MINIDYNAMO_"))]:
         del os.environ[name]
     os.environ.update(AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull, no_proxy="*")
-    os.environ.update(AWS_EC2_METADATA_DISABLED="true", MINIDYNAMO_PARENT_PID=str(os.getpid()))
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     signer = Signer("kubernetes")
     set_up(signer)
     command = [BINARY, "dev", "--nodes=1", "--port=0", "--data-dir=data", f"--certs={FOLDER}", "--audit-log=audit.log"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+    variables = {**os.environ, "MINIDYNAMO_PARENT_PID": str(os.getpid())}
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=variables) as server:
         try:
             ready = server.stdout.readline()
             endpoint = f"https://localhost:{ready.rpartition(':')[2].strip()}"
