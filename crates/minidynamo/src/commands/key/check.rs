@@ -24,7 +24,7 @@ pub(super) struct Args {
     action: String,
     /// A table, or TABLE/index/NAME
     table: String,
-    /// The value of the partition key
+    /// The value of the partition key. In Base64 for a binary key, and for that of a plain value
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     key: Option<String>,
     /// A tag that the caller passes when it assumes the role. May be repeated
