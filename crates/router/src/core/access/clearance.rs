@@ -4,7 +4,7 @@
 
 use ::dynamodb::access::Right;
 use api::{Error, Reason};
-use model::TableId;
+use model::{Features, Index, TableId};
 
 /// For which table of a name a verdict holds. Another one may have other tags and keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,8 +26,18 @@ impl Judged {
     }
 }
 
+/// A verdict on an index rests on its keys. So it ends if another index gets the name.
+pub(crate) fn check_indexes(name: &str, judged: &Features, found: &Features) -> Result<(), Error> {
+    let differs = |old: &Index| found.indexes().any(|it| it.name == old.name && it != old);
+    if judged.indexes().any(differs) {
+        return Err(replaced(name));
+    }
+    Ok(())
+}
+
 fn replaced(name: &str) -> Error {
-    let message = format!("table {name} was created again during the request: try again");
+    let message =
+        format!("table {name} or its index was created again during the request: try again");
     Error::new(Reason::Overloaded, message).with("table", name)
 }
 
@@ -76,6 +86,26 @@ impl Clearance {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_verdict_ends_with_the_keys_of_its_index() {
+        let schema = items::KeySchema::plain();
+        let with = |sort: &[_]| Features {
+            local: vec![Index {
+                name: "by-day".to_owned(),
+                partition: vec![schema.partition.clone()],
+                sort: sort.to_vec(),
+                projected: model::Projected::All,
+                vector: None,
+            }],
+            ..Features::default()
+        };
+        let (old, new) = (with(&[]), with(std::slice::from_ref(&schema.partition)));
+        check_indexes("orders", &old, &old).unwrap();
+        check_indexes("orders", &Features::default(), &new).unwrap();
+        let error = check_indexes("orders", &old, &new).unwrap_err();
+        assert_eq!(error.reason, Reason::Overloaded);
+    }
 
     fn cleared() -> Clearance {
         let mut clearance = Clearance::default();

@@ -60,12 +60,6 @@ impl Database {
                 Err(denial) => Err(denial),
                 Ok(()) => {
                     let record = self.record_for(call, need, &mut records).await?;
-                    // The directory did not know it yet, and so not its owner.
-                    if record.as_ref().is_some_and(|it| it.value.is_hidden())
-                        && !mutant!(HiddenTableByPolicy)
-                    {
-                        (need.right, need.rights_only) = (Right::Operator, true);
-                    }
                     let verdict = judge.decide(need, record.as_ref().map(|it| &it.value));
                     verdict.map(|how| allowed.push((how, record, hidden)))
                 }
@@ -110,14 +104,15 @@ impl Database {
     /// Returns the hidden table.
     fn through_owner(&self, need: &mut Need) -> Option<Arc<TableEntry>> {
         let name = need.table.as_ref()?.as_str();
-        if !may_be_hidden(name) || mutant!(HiddenTableByPolicy) {
+        if !may_be_hidden(name) {
             return None;
         }
         let snapshot = self.directory.snapshot();
         let hidden = snapshot.by_name(name).filter(|it| it.value.is_hidden())?;
         let owners = owners(&snapshot);
         let (right, owner) = needed(&hidden.value, need.right, &owners);
-        (need.right, need.table, need.rights_only) = (right, Some(owner.clone()), true);
+        (need.right, need.table) = (right, Some(owner.clone()));
+        need.rights_only |= !mutant!(HiddenTableByPolicy);
         Some(Arc::clone(hidden))
     }
 

@@ -35,10 +35,7 @@ impl Service {
         let plan = match read.read(&table.value) {
             // This router may not have heard of the index yet, or that it is complete.
             Err(_) if request.get("IndexName").is_some() => {
-                table = self
-                    .find(call, &read.table, Right::Read)
-                    .await?
-                    .unwrap_or(table);
+                table = self.latest(call, table).await?;
                 read.read(&table.value)?
             }
             plan => plan?,

@@ -54,8 +54,7 @@ impl Service {
         let selection = match execute.select(&table.value) {
             // This router may not have heard of the index yet, or that it is complete.
             Err(_) if statement.names_index() => {
-                let latest = self.find(call, &statement.table, Right::Read).await?;
-                table = latest.unwrap_or(table);
+                table = self.latest(call, table).await?;
                 execute.select(&table.value)?
             }
             selection => selection?,

@@ -21,10 +21,8 @@ impl Service {
         let mut table = self.table(call, &read.table, Right::Read).await?;
         let mut plan = read.plan(&table.value);
         // This router may not have heard of the index yet, or that it is complete.
-        if plan.is_err()
-            && let Some(latest) = self.find(call, &read.table, Right::Read).await?
-        {
-            table = latest;
+        if plan.is_err() {
+            table = self.latest(call, table).await?;
             plan = read.plan(&table.value);
         }
         let (entries, search) = plan?;

@@ -13,6 +13,7 @@ use model::{Consistency, Features, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
+use crate::core::access::clearance::check_indexes;
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 use crate::core::directory::{TableEntry, unavailable};
@@ -198,6 +199,22 @@ impl Service {
             }
         })?;
         Ok(description)
+    }
+
+    /// The latest record of a table, for a request that does not fit the indexes of this one.
+    pub(super) async fn latest(
+        &self,
+        call: Call<'_>,
+        known: OpenTable,
+    ) -> Result<OpenTable, Failure> {
+        let name = &known.value.name;
+        let Some(latest) = self.find(call, name, Right::Read).await? else {
+            return Ok(known);
+        };
+        if call.caller.has_policies() {
+            check_indexes(name.as_str(), &known.value.features, &latest.value.features)?;
+        }
+        Ok(latest)
     }
 
     /// Opens a table in any state, with its latest record. `None` if there is no such table.
