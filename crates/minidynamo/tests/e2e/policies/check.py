@@ -150,6 +150,7 @@ def set_up(signer):
     for heading in ("A reader and a writer", "Tenants in one table", "Pods without secrets"):
         shell(blocks(heading, "sh")[0])
     secret, role = blocks("Tenants in one table", "toml")
+    secret = secret.replace("YOUR SECRET", os.urandom(32).hex())
     KEYS.write_text("\n".join([secret, KEYS.read_text(), role, *blocks("Pods without secrets", "toml")]))
 
 
