@@ -3,6 +3,8 @@
 use serde_json::value::RawValue;
 
 use crate::json::{self, Object, shown};
+use crate::principal::Principal;
+use crate::scope::Scope;
 use crate::statement::Statement;
 
 /// The largest document, with its white space. AWS's largest managed policy has about half of it.
@@ -80,6 +82,21 @@ impl Policy {
     /// What probably does not work as its author meant. Each names the file and the statement.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// A warning for each statement that names a principal of another account.
+    pub fn foreign_principals(&self, scope: &Scope) -> Vec<String> {
+        let own = scope.account();
+        let warning = |statement: &Statement| {
+            let mut accounts = statement.principals.iter().filter_map(Principal::account);
+            let other = shown(accounts.find(|it| *it != own)?);
+            Some(format!(
+                "{}: a principal of the account `{other}` matches nobody; write `{own}`, or set \
+                 `account` in the file of keys",
+                statement.label
+            ))
+        };
+        self.statements.iter().filter_map(warning).collect()
     }
 }
 

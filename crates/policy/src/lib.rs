@@ -21,6 +21,7 @@ mod decide;
 mod document;
 mod json;
 mod key;
+mod misspelt;
 mod pattern;
 mod principal;
 mod scalar;

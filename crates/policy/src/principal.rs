@@ -93,6 +93,16 @@ impl Principal {
         }
     }
 
+    /// The account that it names.
+    pub(crate) fn account(&self) -> Option<&str> {
+        match self {
+            Self::Anyone => None,
+            Self::Account(account) => Some(account),
+            Self::User(arn) => Arn::split(arn).map(|it| it.account),
+            Self::Issuer { account, .. } => account.as_deref(),
+        }
+    }
+
     pub(crate) fn includes(&self, who: Who<'_>, scope: &Scope, in_deny: bool) -> bool {
         let is_ours = |arn| Arn::split(arn).is_some_and(|it| it.account == scope.account());
         match (self, who) {

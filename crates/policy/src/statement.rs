@@ -11,6 +11,7 @@ use crate::context::Facts;
 use crate::document::Kind;
 use crate::json::{self, Object, shown};
 use crate::key::{self, FULL_TABLE_SCAN, Key, LEADING_KEYS};
+use crate::misspelt;
 use crate::principal::Principal;
 use crate::scope::Scope;
 
@@ -151,6 +152,11 @@ impl Statement {
             principals: Vec::new(),
             conditions: Vec::new(),
         };
+        if let Some(name) = misspelt::action(&names).map(|it| shown(it)) {
+            warnings.push(format!(
+                "{label}: `{name}` is no action of DynamoDB, so it matches no request; correct it"
+            ));
+        }
         let actions = &statement.actions;
         let is_used = match kind {
             Kind::Identity => {

@@ -141,14 +141,18 @@ pub(super) fn read(
         }
         issuers.push(loader.issuer(entry)?);
     }
-    let warnings = loader.parsed.values().flat_map(|it| it.warnings());
+    let mut warnings = Vec::new();
+    for policy in loader.parsed.values() {
+        warnings.extend_from_slice(policy.warnings());
+        warnings.extend(policy.foreign_principals(&loader.scope));
+    }
     Ok(AccessKeys {
         keys,
         positions,
         roles,
         issuers,
         token_secrets: file.token_secret,
-        warnings: warnings.cloned().collect(),
+        warnings,
         scope: loader.scope,
         named_files: loader.named,
     })

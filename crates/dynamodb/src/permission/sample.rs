@@ -80,7 +80,11 @@ fn known_action(action: &str) -> Result<(&'static str, Right), String> {
     let mut actions = operations.chain(OTHER_ACTIONS);
     let found = actions.find(|(known, _)| known.eq_ignore_ascii_case(name));
     let instead = match found {
-        None => return Err(format!("{action:?} is no action: name one such as GetItem")),
+        None => {
+            return Err(format!(
+                "{action:?} is no action of DynamoDB: name one such as GetItem"
+            ));
+        }
         Some(("TransactGetItems", _)) => "GetItem",
         Some(("TransactWriteItems", _)) => "PutItem, UpdateItem, DeleteItem or ConditionCheckItem",
         Some(("BatchExecuteStatement" | "ExecuteStatement" | "ExecuteTransaction", _)) => {

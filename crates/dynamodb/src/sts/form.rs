@@ -148,8 +148,8 @@ impl Form {
         let seconds = seconds.map_or(Some(DEFAULT_SECONDS), |it| it.parse().ok());
         let Some(seconds) = seconds.filter(|it| SECONDS.contains(it)) else {
             let (least, most) = SECONDS.into_inner();
-            let rule = format!("Member must be a number from {least} to {most}");
-            return Err(broken("DurationSeconds", &rule));
+            let limit = format!("Member must be a number from {least} to {most}");
+            return Err(broken("DurationSeconds", &limit));
         };
         Ok(Assume {
             account: account.to_owned(),

@@ -167,6 +167,42 @@ fn statements_for_other_services_are_ignored() {
 }
 
 #[test]
+fn a_misspelt_action_gives_a_warning() {
+    for (action, warns) in [
+        ("dynamodb:DeleteTabel", true),
+        ("dynamo:DeleteTable", true),
+        ("dynamodb:Transact*", true),
+        ("dynamodb:deletetable", false),
+        ("dynamodb:AssociateTableReplica", false),
+        ("dynamodb:WriteDataForReplication", false),
+        ("dynamodb:Batch*Item", false),
+        ("dynamo*:*", false),
+        ("dax:Anything", false),
+    ] {
+        let elements = json!({"Action": ["dynamodb:Scan", action]});
+        let warnings = parse(&statement("Deny", &elements)).warnings().concat();
+        assert_eq!(warnings.contains(action), warns, "{action}: {warnings}");
+    }
+}
+
+#[test]
+fn a_principal_of_another_account_gives_a_warning() {
+    for (kind, name) in [
+        ("AWS", "ACCOUNT"),
+        ("AWS", "arn:aws:iam::ACCOUNT:user/gateway"),
+        ("Federated", "arn:aws:iam::ACCOUNT:oidc-provider/id.example"),
+    ] {
+        for (account, count) in [("000000000000", 0), ("123456789012", 1)] {
+            let principal = json!({kind: name.replace("ACCOUNT", account)});
+            let trust = json!({"Effect": "Deny", "Action": "sts:*", "Principal": principal});
+            let policy = Policy::parse("trust.json", &document(&trust), Kind::Trust).unwrap();
+            let warnings = policy.foreign_principals(&Scope::default());
+            assert_eq!(warnings.len(), count, "{principal}");
+        }
+    }
+}
+
+#[test]
 fn leading_keys_without_null_warn_where_a_read_needs_no_key() {
     let own = json!({"dynamodb:LeadingKeys": "a"});
     let all = json!({"ForAllValues:StringEquals": own});

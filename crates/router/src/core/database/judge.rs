@@ -56,15 +56,13 @@ impl Database {
         let (mut denials, mut allowed) = (Vec::with_capacity(needs.len()), Vec::new());
         for need in &mut needs {
             let hidden = self.through_owner(need);
-            let verdict = match judge.precheck(need) {
-                Err(denial) => Err(denial),
-                Ok(()) => {
-                    let record = self.record_for(call, need, &mut records).await?;
-                    let verdict = judge.decide(need, record.as_ref().map(|it| &it.value));
-                    verdict.map(|how| allowed.push((how, record, hidden)))
-                }
-            };
-            denials.push(verdict.err());
+            if let Err(denial) = judge.precheck(need) {
+                denials.push(Some(denial));
+                continue;
+            }
+            let record = self.record_for(call, need, &mut records).await?;
+            let verdict = judge.decide(need, record.as_ref().map(|it| &it.value));
+            denials.push(verdict.map(|how| allowed.push((how, record, hidden))).err());
         }
         let mut verdicts = denials.iter().zip(&needs);
         if let Some((denial, need)) = verdicts.find_map(|(it, need)| Some((it.as_ref()?, need))) {
