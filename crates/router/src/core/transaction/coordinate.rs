@@ -13,7 +13,9 @@
 //! The prepares get the larger part of the caller's time. The rest is for the decision.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use api::{Error, Reason};
@@ -22,9 +24,7 @@ use coordination::records::{EntryRecord, EntryState};
 use coordination::registry::{
     self, Beginning, Decided, begin_transaction, decide_transaction, finish_transaction,
 };
-use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
 use model::{
     CancellationReason, Decision, Rejected, Response, Timestamp, Token, TokenUse, TransactionId,
     Write,
@@ -51,9 +51,9 @@ const PREPARE_TIMEOUT: Duration = Duration::from_millis(4000);
 
 /// A transaction to coordinate.
 pub(crate) struct Work {
-    pub(crate) plan: Plan,
+    pub(crate) plan: Arc<Plan>,
     /// In the order of the request.
-    pub(crate) writes: Vec<Write>,
+    pub(crate) writes: Arc<[Write]>,
     pub(crate) token: Option<Token>,
     /// How many earlier attempts failed because their timestamps were too old.
     pub(crate) retries: u32,
@@ -121,7 +121,7 @@ impl Transactions {
 struct Shared {
     transactions: Arc<Transactions>,
     session: Arc<Session>,
-    plan: Plan,
+    plan: Arc<Plan>,
     token: Option<Token>,
 }
 
@@ -163,7 +163,8 @@ struct Driver {
     prepare_until: Instant,
     /// Set when a group has refused: how long to wait for the cancellation reasons of the others.
     hasten_at: Option<Instant>,
-    doing: FuturesUnordered<BoxFuture<'static, Done>>,
+    /// The effects in progress, oldest first.
+    doing: Vec<BoxFuture<'static, Done>>,
     /// Number of failures per group. `None` stands for the ledger.
     tries: BTreeMap<Option<usize>, u32>,
     decision: Decision,
@@ -183,13 +184,13 @@ impl Driver {
         Self {
             coordinator: Coordinator::new(id, work.plan.groups.len()),
             started_millis: transactions.now_millis(),
-            writes: work.writes.into(),
+            writes: work.writes,
             retries: work.retries,
             deadline: work.deadline,
             timestamp: None,
             prepare_until: work.deadline,
             hasten_at: None,
-            doing: FuturesUnordered::new(),
+            doing: Vec::with_capacity(work.plan.groups.len()),
             tries: BTreeMap::new(),
             decision: Decision::Cancelled,
             errors: BTreeMap::new(),
@@ -232,10 +233,9 @@ impl Driver {
                 break;
             }
             if !self.writes.is_empty() && !self.coordinator.needs_writes() {
-                self.writes = Arc::new([]);
+                self.writes = Arc::default();
             }
             let creating = self.coordinator.is_creating();
-            let hasten_at = self.hasten_at.unwrap_or(self.deadline);
             event = tokio::select! {
                 biased;
                 () = &mut over => Event::SessionLost,
@@ -245,8 +245,8 @@ impl Driver {
                     in_time = false;
                     Event::Deadline
                 }
-                Some(done) = self.doing.next() => self.take_note(done),
-                () = sleep_until(hasten_at), if self.hasten_at.is_some() => {
+                done = next_done(&mut self.doing) => self.take_note(done),
+                () = alarm(self.hasten_at) => {
                     self.hasten_at = None;
                     Event::Hasten
                 }
@@ -411,7 +411,7 @@ impl Driver {
         let Plan {
             groups,
             participants,
-        } = &self.shared.plan;
+        } = &*self.shared.plan;
         let mut reasons = vec![None; participants.len()];
         for (group, vote) in groups.iter().zip(self.coordinator.votes()) {
             for (index, &position) in group.positions.iter().enumerate() {
@@ -585,6 +585,31 @@ pub(crate) fn versions(plan: &Plan, first_versions: &BTreeMap<usize, u64>) -> Ve
 async fn wait(pause: Duration) {
     if !pause.is_zero() {
         sleep(pause).await;
+    }
+}
+
+/// Waits until an effect has ended, and returns its result.
+///
+/// `FuturesUnordered` would wake the task once more after each step, which also wakes another thread
+/// of the runtime. A transaction has so few effects at a time that polling them all is cheaper.
+async fn next_done(doing: &mut Vec<BoxFuture<'static, Done>>) -> Done {
+    poll_fn(|context| {
+        let polls = doing.iter_mut().map(|effect| effect.as_mut().poll(context));
+        let ended = polls.enumerate().find(|(_, poll)| poll.is_ready());
+        let Some((index, done)) = ended else {
+            return Poll::Pending;
+        };
+        drop(doing.remove(index));
+        done
+    })
+    .await
+}
+
+/// Returns at this time, if there is one.
+async fn alarm(at: Option<Instant>) {
+    match at {
+        Some(at) => sleep_until(at).await,
+        None => std::future::pending().await,
     }
 }
 

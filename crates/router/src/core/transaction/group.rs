@@ -59,7 +59,7 @@ impl Transactions {
     ) -> Result<Response, Failure> {
         // Decisions are repeated for as long as it takes, and replicas may move meanwhile.
         let Some(table) = &group.table.as_ref().map(|it| self.directory.latest(it)) else {
-            return Err(self.no_table(group.shard.table, deadline).await);
+            return Err(Box::pin(self.no_table(group.shard.table, deadline)).await);
         };
         let number = group.shard.number;
         let Some(row) = table.row_for(number) else {
@@ -92,6 +92,8 @@ impl Transactions {
             }
             Reread::Gone(missing)
         };
+        // Rare steps are boxed, so that they don't enlarge the future of each operation.
+        let reread = || Box::pin(reread());
         let End::Answer(answer) = self.data_nodes.run(request, reread).await else {
             // A request restarts only if `reread` reports a replaced table, and here it never does.
             return Err(unexpected_response("status request"));

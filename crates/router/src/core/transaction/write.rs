@@ -64,6 +64,7 @@ pub(crate) async fn write(
     let token = tokens::hash(token)?;
     let (tables, writes): (Vec<_>, Vec<_>) = writes.into_iter().unzip();
     check_bytes(&writes)?;
+    let writes: Arc<[Write]> = writes.into();
     let counters = &transactions.counters;
     let mut retries = 0;
     let mut started = false;
@@ -72,9 +73,9 @@ pub(crate) async fn write(
     // The answer if a retry begins too late, for example because this process was paused.
     let mut last_failure: Option<WriteFailure> = None;
     loop {
-        let keys = tables.iter().zip(&writes);
+        let keys = tables.iter().zip(writes.iter());
         let keys: Vec<_> = keys.map(|(table, item)| (*table, &item.key)).collect();
-        let plan = transactions.plan("items", &keys, deadline).await?;
+        let plan = Arc::new(transactions.plan("items", &keys, deadline).await?);
         if !std::mem::replace(&mut started, true) {
             counters.started();
         }
@@ -91,11 +92,11 @@ pub(crate) async fn write(
         if is_spread && Instant::now() + least > deadline {
             return Err(last_failure.unwrap_or_else(|| too_short(least).into()));
         }
-        let participants = plan.participants.clone();
+        let participants = &plan.participants;
         let work = Work {
             token,
-            writes: writes.clone(),
-            plan,
+            writes: Arc::clone(&writes),
+            plan: Arc::clone(&plan),
             retries,
             deadline,
         };
@@ -107,7 +108,7 @@ pub(crate) async fn write(
                 if let Some(token) = token {
                     transactions.has_committed(client, token);
                 }
-                has_written(transactions, &writes, &participants, &mut versions);
+                has_written(transactions, &writes, participants, &mut versions);
                 counters.committed();
                 return Ok(versions);
             }
@@ -141,7 +142,7 @@ pub(crate) async fn write(
                 // The versions are not known, so any answer of a replica may be outdated.
                 let mut versions = vec![u64::MAX; writes.len()];
                 if !mutant!(RepeatNotAnOwnWrite) {
-                    has_written(transactions, &writes, &participants, &mut versions);
+                    has_written(transactions, &writes, participants, &mut versions);
                 }
                 return Ok(Vec::new());
             }
