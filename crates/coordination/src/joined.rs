@@ -3,8 +3,11 @@
 //! ZooKeeper's write throughput limits transactions, because each write needs its own proposal and
 //! disk sync. [`Joined`] is a [`Coordination`] that combines independent concurrent writes: it puts
 //! the operations of several callers into one `multi`, keeps each caller's operations together, and
-//! returns to each caller its own outcomes. There is no timer: while the maximum number of requests
-//! is in flight, new writes accumulate for the next one.
+//! returns to each caller its own outcomes. While the maximum number of requests is in flight, new
+//! writes accumulate for the next one.
+//!
+//! Only deletes wait for a timer. They remove finished transactions, whose clients have their
+//! answers. So they wait briefly for another write, instead of delaying it with their own request.
 //!
 //! A `multi` is applied completely or not at all, so one caller's version mismatch would fail all
 //! of them. If that happens, the write that the store names is sent separately and the others are
@@ -21,12 +24,14 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
 use model::limits::MAX_ZNODE_BYTES;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
 
 use crate::{
     Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, SharedCoordination, Watch,
@@ -43,6 +48,8 @@ const MAX_OPERATIONS: usize = 128;
 const MAX_IN_FLIGHT: usize = 1;
 /// After this many writes were removed from a failed `multi`, the rest are sent one by one.
 const MAX_TAKEN_OUT: usize = 3;
+/// How long deletes wait for another write.
+const DELETE_DELAY: Duration = Duration::from_millis(5);
 /// Generous allowance for the store's chroot in front of each path.
 const ROOT_BYTES: usize = 256;
 
@@ -62,6 +69,11 @@ impl Asked {
             .sum()
     }
 
+    fn only_deletes(&self) -> bool {
+        let mut operations = self.operations.iter();
+        operations.all(|operation| matches!(operation, MultiOp::Delete { .. }))
+    }
+
     fn answer(self, result: Result<Vec<MultiOpResult>, Error>) {
         // The caller may have given up.
         let _ = self.reply.send(result);
@@ -72,9 +84,28 @@ impl Asked {
 struct Queue {
     waiting: VecDeque<Asked>,
     in_flight: usize,
+    /// Dropping it ends the [delay](Self::delay).
+    delayed: Option<oneshot::Sender<()>>,
 }
 
 impl Queue {
+    fn push(&mut self, asked: Asked) {
+        if !asked.only_deletes() {
+            self.delayed = None;
+        }
+        self.waiting.push_back(asked);
+    }
+
+    /// If only deletes wait, and their request has room: returns a signal for the next other write.
+    fn delay(&mut self) -> Option<oneshot::Receiver<()>> {
+        let has_room = (1..MAX_OPERATIONS).contains(&self.waiting.len());
+        (has_room && self.waiting.iter().all(Asked::only_deletes)).then(|| {
+            let (sender, other_write) = oneshot::channel();
+            self.delayed = Some(sender);
+            other_write
+        })
+    }
+
     /// Takes the writes that fit into the next request. Empty if no write is waiting.
     fn take(&mut self) -> Vec<Asked> {
         let (mut bytes, mut operations) = (0, 0);
@@ -111,6 +142,10 @@ impl Joined {
     /// Sends waiting writes until there are none left.
     async fn pump(self, mut slot: RequestSlot) {
         loop {
+            let other_write = self.queue.lock().delay();
+            if let Some(other_write) = other_write {
+                let _ = timeout(DELETE_DELAY, other_write).await;
+            }
             let taken = {
                 let mut queue = self.queue.lock();
                 let taken = queue.take();
@@ -222,7 +257,7 @@ impl Coordination for Joined {
         let (reply, result) = oneshot::channel();
         let slot = {
             let mut queue = self.queue.lock();
-            queue.waiting.push_back(Asked { operations, reply });
+            queue.push(Asked { operations, reply });
             (queue.in_flight < MAX_IN_FLIGHT).then(|| {
                 queue.in_flight += 1;
                 RequestSlot {

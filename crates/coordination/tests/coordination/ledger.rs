@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use coordination::{
 use futures::future::join_all;
 use model::{Decision, Key, Participant, RouterId, TableId, Timestamp, TransactionId};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::sleep;
 use zookeeper::testing::ZooKeeperServer;
 use zookeeper::{ConnectOptions, ZooKeeper};
 
@@ -221,6 +223,32 @@ async fn concurrent_writes_are_joined_and_each_gets_its_own_outcome() {
         }
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_waits_briefly_for_another_write_and_does_not_delay_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let store: SharedCoordination = Embedded::open(directory.path()).unwrap().session();
+    initialise(&*store).await.unwrap();
+    begin(&*store, 1).await;
+    let gate = Gate::closed(&store);
+    gate.open();
+    let joined = Joined::new(gate.clone());
+    let moment = Duration::from_millis(1);
+    tokio::join!(finish(&joined, 1), async {
+        sleep(moment).await;
+        assert_eq!(gate.writes(), 0);
+        tokio::join!(begin(&joined, 2), async {
+            sleep(moment).await;
+            assert_eq!(gate.writes(), 1);
+        });
+    });
+    assert_eq!(gate.writes(), 1);
+    let left = list_transactions(&*store).await.unwrap();
+    assert_eq!(left, [TransactionId(2)].into());
+    // Without another write, it is sent alone.
+    finish(&joined, 2).await;
+    assert!(list_transactions(&*store).await.unwrap().is_empty());
 }
 
 #[tokio::test]
