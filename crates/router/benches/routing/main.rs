@@ -3,14 +3,18 @@
 //! There are a hundred tables on six nodes, with three replicas of each shard. Each operation uses
 //! a new key of 16 B.
 //!
+//! The module [`requests`] counts the allocations of whole requests.
+//!
 //! ```text
 //! cargo bench --package router --bench routing
 //! ```
 
 #![allow(clippy::unwrap_used)]
 
-use divan::Bencher;
+mod requests;
+
 use divan::counter::ItemsCount;
+use divan::{AllocProfiler, Bencher};
 use model::{Key, NodeId, Table, TableId, TableState};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -20,6 +24,9 @@ use tokio::runtime::{Builder, Runtime};
 const TABLES: u64 = 100;
 const NODES: u64 = 6;
 const NAME: &str = "table-50";
+
+#[global_allocator]
+static ALLOCATOR: AllocProfiler = AllocProfiler::system();
 
 fn main() {
     divan::main();
