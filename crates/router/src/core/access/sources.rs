@@ -69,18 +69,22 @@ impl Sources {
     }
 
     pub(crate) fn check(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        if headers.contains_key(ORIGIN) && !self.pages.contains(&WebPage::Any) {
-            let origin = text(ORIGIN).and_then(|origin| origin.parse::<Uri>().ok());
+        if let Some(origin) = headers.get(ORIGIN)
+            && !self.pages.contains(&WebPage::Any)
+        {
+            let origin = origin.to_str().ok().and_then(|it| it.parse::<Uri>().ok());
             if !origin.is_some_and(|origin| self.lets_in(&origin)) {
                 return Err(Refusal::ForeignPage);
             }
         }
+        if self.any_host {
+            return Ok(());
+        }
         // HTTP/1.0 clients send none.
-        let in_header =
-            !headers.contains_key(HOST) || text(HOST).is_some_and(is_address_or_loopback);
+        let host = headers.get(HOST);
+        let in_header = host.is_none_or(|host| host.to_str().is_ok_and(is_address_or_loopback));
         let in_uri = (uri.authority()).is_none_or(|host| is_address_or_loopback(host.as_str()));
-        if self.any_host || (in_header && in_uri) {
+        if in_header && in_uri {
             Ok(())
         } else {
             Err(Refusal::HostName)
@@ -136,7 +140,7 @@ fn is_address_or_loopback(host: &str) -> bool {
         return false;
     };
     let host = parsed.host();
-    !parsed.as_str().contains('@') && (address(host).is_some() || is_loopback(host))
+    !parsed.as_str().contains('@') && (is_localhost(host) || address(host).is_some())
 }
 
 fn address(host: &str) -> Option<IpAddr> {
@@ -147,9 +151,13 @@ fn address(host: &str) -> Option<IpAddr> {
 }
 
 fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost")
-        || host.to_ascii_lowercase().ends_with(".localhost")
-        || address(host).is_some_and(|address| address.is_loopback())
+    is_localhost(host) || address(host).is_some_and(|address| address.is_loopback())
+}
+
+/// Whether it is `localhost` or a name below that.
+fn is_localhost(host: &str) -> bool {
+    let last = host.rsplit_once('.').map_or(host, |(_, last)| last);
+    last.eq_ignore_ascii_case("localhost")
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use ::dynamodb::access::Principal;
 use ::dynamodb::{Error, Exception};
+use http::HeaderName;
 use model::{RequestId, limits};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -37,6 +38,10 @@ const GENERATION_SPAN: Duration = Duration::from_secs(15);
 const GENERATION_CALLS: usize = (1 << 19) / 8 * 7;
 /// The most generations. They suffice for more than 100,000 calls a second.
 const GENERATIONS: usize = 32;
+
+static INVOCATION_ID: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
+static INVOCATION_ID_OF_PHP: HeaderName = HeaderName::from_static("aws-sdk-invocation-id");
+static ATTEMPT: HeaderName = HeaderName::from_static("amz-sdk-request");
 
 const FULL: &str =
     "This router can't remember more writes at the moment. Retry later, or use more routers";
@@ -81,9 +86,8 @@ impl Retries {
         now: Instant,
         now_millis: u64,
     ) -> Result<Option<RequestId>, Error> {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        // The second name is that of the SDK for PHP.
-        let id = text("amz-sdk-invocation-id").or_else(|| text("aws-sdk-invocation-id"));
+        let text = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+        let id = text(&INVOCATION_ID).or_else(|| text(&INVOCATION_ID_OF_PHP));
         let Some(id) = id.and_then(parse_uuid) else {
             return Ok(None);
         };
@@ -92,7 +96,7 @@ impl Retries {
         let id = id ^ u128::from(xxh3_64(body));
         let id = tenant.map_or(id, |it| it.own(&id.to_le_bytes()));
         let (client, sequence) = ((id >> 64) as u64, id as u64);
-        let first = text("amz-sdk-request").map_or(0, first_attempt_bit);
+        let first = text(&ATTEMPT).map_or(0, first_attempt_bit);
         let key = key_of(client, sequence);
 
         let mut calls = self.calls.lock();
@@ -296,11 +300,12 @@ fn first_attempt_bit(request: &str) -> u8 {
 }
 
 fn parse_uuid(text: &str) -> Option<u128> {
-    let digits: String = text.chars().filter(|c| *c != '-').collect();
-    if digits.len() != 32 {
-        return None;
+    let (mut id, mut digits) = (0_u128, 0_usize);
+    for byte in text.bytes().filter(|byte| *byte != b'-') {
+        id = (id << 4) | u128::from(char::from(byte).to_digit(16)?);
+        digits += 1;
     }
-    u128::from_str_radix(&digits, 16).ok()
+    (digits == 32).then_some(id)
 }
 
 #[cfg(test)]
@@ -409,7 +414,13 @@ mod tests {
     fn requests_without_a_proper_id_have_no_identity() {
         let router = Router::new(9);
         assert_eq!(router.identify(&[], "", 1).unwrap(), None);
-        for id in ["", "x", "01234567-89ab-cdef-0123-456789abcdeg"] {
+        for id in [
+            "",
+            "x",
+            "01234567-89ab-cdef-0123-456789abcdeg",
+            &ID[1..],
+            &ID.repeat(2),
+        ] {
             let pairs = [("amz-sdk-invocation-id", id)];
             assert_eq!(router.identify(&pairs, "", 1).unwrap(), None);
         }
