@@ -30,6 +30,7 @@ mod stream;
 mod sts;
 mod table;
 mod transaction;
+mod wakes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use super::Service;
+use super::server::TARGET;
 use crate::core::access::audit::Outcome;
 use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
@@ -52,13 +53,13 @@ impl From<::dynamodb::Error> for Refusal {
 pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
     let path = uri.path();
     (path.starts_with("/2015-03-31/") || path.starts_with("/2017-03-31/"))
-        && !headers.contains_key("x-amz-target")
+        && !headers.contains_key(&TARGET)
 }
 
 /// Whether a request asks for the list of triggers as if that were one of DynamoDB's operations.
 /// `sync` does, because it speaks only that protocol.
 pub(super) fn is_list_operation(headers: &HeaderMap) -> bool {
-    let target = headers.get("x-amz-target");
+    let target = headers.get(&TARGET);
     target.is_some_and(|it| it == "DynamoDB_20120810.ListEventSourceMappings")
 }
 

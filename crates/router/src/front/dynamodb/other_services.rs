@@ -1,7 +1,10 @@
 //! The answer to calls for AWS's other services. `AWS_ENDPOINT_URL` sends them all here.
 
 use ::dynamodb::{Error, Exception};
+use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, StatusCode};
+
+use super::server::TARGET;
 
 /// It needs no escaping in XML.
 const ADVICE: &str = "This is Mini-DynamoDB, which got a call for another service, probably \
@@ -28,15 +31,15 @@ pub(super) fn signed_for(headers: &HeaderMap) -> Option<&str> {
 
 /// The answer, if the request's target or else its signature names another service.
 pub(super) fn answer(method: &Method, headers: &HeaderMap) -> Option<Answer> {
-    let text = |name: &str| headers.get(name)?.to_str().ok();
-    let is_other = match text("x-amz-target") {
+    let is_other = match headers.get(&TARGET).and_then(|it| it.to_str().ok()) {
         Some(target) => !target.starts_with("DynamoDB") && target.contains('.'),
         None => signed_for(headers).is_some_and(|service| service != "dynamodb"),
     };
     if !is_other {
         return None;
     }
-    let is_form = text("content-type").is_some_and(|kind| kind.starts_with(FORM));
+    let kind = headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    let is_form = kind.is_some_and(|kind| kind.starts_with(FORM));
     let xml =
         format!("<Error><Code>UnknownOperationException</Code><Message>{ADVICE}</Message></Error>");
     let (content_type, body) = if signed_for(headers) == Some("s3") {

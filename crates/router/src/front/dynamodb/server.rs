@@ -16,8 +16,8 @@
 //! Without access keys it serves only some [sources](crate::core::access::sources). With TLS, only operations need
 //! it, so that health checks work in plaintext.
 
+use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::dynamodb::json::Json;
@@ -27,16 +27,17 @@ use api::Reason;
 use bytes::{Bytes, BytesMut};
 use environment::{CALL_BYTES, Connection, Held, Incoming, SLOWEST, Socket, WINDOW};
 use futures::StreamExt as _;
+use futures::future::poll_immediate;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, CONNECTION, CONTENT_TYPE, HOST, ORIGIN,
 };
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use http_body_util::Full;
 use hyper::body::{Body as _, Incoming as Body};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -47,9 +48,9 @@ use super::compression::Compression;
 use super::controls::traffic::Ending;
 use super::controls::{self, interface};
 use super::grpc_port::GRPC_PORT_HEADER;
-use super::idle::Watched;
+use super::idle::{Activity, Watched};
 use super::lambda::{self, Refusal};
-use super::{other_services, sts};
+use super::{other_services, sts, wakes};
 use crate::core::access::USE_TLS;
 use crate::core::access::sources::Sources;
 use crate::core::metrics::Kind;
@@ -59,9 +60,11 @@ use crate::core::options::DynamoDb;
 pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 /// How long an operation may take. The SDKs wait longer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a connection may be idle, including the time for a request's headers. SDKs keep theirs
-/// for up to a minute. If the server closed them first, requests would fail.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// The header that names the operation. A name that is given as text is parsed at each use.
+pub(super) static TARGET: HeaderName = HeaderName::from_static("x-amz-target");
+static CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");
+static REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 
 const TOO_MANY_VALUES: &str =
     "The request has more values than the memory for one request can hold. Split it into several";
@@ -84,6 +87,15 @@ type HttpResponse = Response<Full<Bytes>>;
 #[derive(Clone)]
 struct Lost;
 
+/// What the requests of one connection share. So they count no references that other connections
+/// count too.
+struct Client {
+    service: Arc<Service>,
+    options: Arc<DynamoDb>,
+    peer: Arc<Connection>,
+    activity: Activity,
+}
+
 /// Serves incoming connections until `stop` is cancelled, then finishes the requests in flight.
 pub(crate) async fn serve(
     service: Arc<Service>,
@@ -96,13 +108,14 @@ pub(crate) async fn serve(
     while let Some(socket) = incoming.next().await {
         // A connection that was not established.
         let Ok(socket) = socket else { continue };
-        let (service, stop) = (Arc::clone(&service), stop.clone());
-        connections.spawn(serve_connection(
-            service,
-            Arc::clone(&options),
-            socket,
-            stop,
-        ));
+        let client = Arc::new(Client {
+            service: Arc::clone(&service),
+            options: Arc::clone(&options),
+            peer: socket.connect_info(),
+            activity: Activity::default(),
+        });
+        // Each poll locks the token, so each connection has its own.
+        connections.spawn(serve_connection(client, socket, stop.child_token()));
     }
     if let Some(controls) = &service.controls {
         controls.traffic.end_delays();
@@ -111,18 +124,14 @@ pub(crate) async fn serve(
     connections.wait().await;
 }
 
-async fn serve_connection(
-    service: Arc<Service>,
-    options: Arc<DynamoDb>,
-    socket: Socket,
-    stop: CancellationToken,
-) {
-    let peer = socket.connect_info();
+async fn serve_connection(client: Arc<Client>, socket: Socket, stop: CancellationToken) {
+    let shared = Arc::clone(&client);
     let respond = service_fn(move |request| {
-        let (service, peer) = (Arc::clone(&service), Arc::clone(&peer));
-        let options = Arc::clone(&options);
+        let client = Arc::clone(&shared);
+        client.activity.set_has_request(true);
         async move {
-            let response = respond(&service, &options, &peer, request).await;
+            let response = respond(&client.service, &client.options, &client.peer, request).await;
+            client.activity.set_has_request(false);
             match response.extensions().get::<Lost>() {
                 // After an error, hyper closes the connection.
                 Some(Lost) => Err(std::io::Error::from(std::io::ErrorKind::ConnectionAborted)),
@@ -130,21 +139,22 @@ async fn serve_connection(
             }
         }
     });
-    let is_idle = AtomicBool::new(false);
+    let socket = Watched::new(socket, &client.activity);
     let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(IDLE_TIMEOUT)
+        // The socket has this timeout.
+        .header_read_timeout(None)
         // Otherwise, hyper looks for the end of the connection during each request, and allocates a
         // buffer for it. A request continues after its client disconnects.
         .half_close(true)
-        .serve_connection(TokioIo::new(Watched::new(socket, &is_idle)), respond);
+        .serve_connection(TokioIo::new(socket), respond);
     let mut connection = std::pin::pin!(connection);
     // An error means that the client is gone or does not speak HTTP.
     tokio::select! {
-        _ = connection.as_mut() => return,
+        biased;
+        _ = wakes::filtered(connection.as_mut()) => return,
         () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
     }
-    is_idle.store(true, Ordering::Relaxed);
+    client.activity.stop();
     let _ = connection.await;
 }
 
@@ -233,18 +243,21 @@ fn plain(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {
 }
 
 /// A response with the headers that SDKs read. `checksum` is the body's CRC32.
-fn json(status: StatusCode, checksum: u32, body: Bytes) -> HttpResponse {
-    let mut response = plain(status, body);
-    let headers = response.headers_mut();
+///
+/// It reuses the memory of `headers`, and hyper reuses it again for the next request.
+fn json(status: StatusCode, mut headers: HeaderMap, checksum: u32, body: Bytes) -> HttpResponse {
+    headers.clear();
     let json = HeaderValue::from_static("application/x-amz-json-1.0");
     headers.insert(CONTENT_TYPE, json);
-    headers.insert("x-amz-crc32", checksum.into());
+    headers.insert(&CHECKSUM, checksum.into());
+    let mut response = plain(status, body);
+    *response.headers_mut() = headers;
     with_request_id(response)
 }
 
 fn with_request_id(mut response: HttpResponse) -> HttpResponse {
     if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
-        response.headers_mut().insert("x-amzn-requestid", id);
+        response.headers_mut().insert(&REQUEST_ID, id);
     }
     response
 }
@@ -257,7 +270,8 @@ fn closing(mut response: HttpResponse) -> HttpResponse {
 
 fn refused(status: StatusCode, error: &Error) -> HttpResponse {
     let body = error.body();
-    json(status, crc32fast::hash(&body), body.into())
+    let checksum = crc32fast::hash(&body);
+    json(status, HeaderMap::new(), checksum, body.into())
 }
 
 fn for_other_service(answer: other_services::Answer) -> HttpResponse {
@@ -367,7 +381,8 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
             )
         }
     };
-    let mut response = json(status, crc32fast::hash(&body), held.answer(body.into()));
+    let checksum = crc32fast::hash(&body);
+    let mut response = json(status, parts.headers, checksum, held.answer(body.into()));
     ending.wait().await;
     if ending.closes_connection {
         response.extensions_mut().insert(Lost);
@@ -435,7 +450,7 @@ async fn call_sts(
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/xml"));
         if let Ok(id) = HeaderValue::from_str(&id) {
-            headers.insert("x-amzn-requestid", id);
+            headers.insert(&REQUEST_ID, id);
         }
         response
     };
@@ -522,7 +537,8 @@ fn has_json(headers: &HeaderMap) -> bool {
 
 /// 52 capital letters and digits, as in AWS. Clients write it to their logs.
 fn request_id() -> [u8; 52] {
-    let random: [u8; 52] = rand::random();
+    let mut random = [0_u8; 52];
+    rand::fill(&mut random[..]);
     random.map(|byte| b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[usize::from(byte % 32)])
 }
 
@@ -577,16 +593,24 @@ async fn read_up_to(most: usize, mut body: Body, held: &Held) -> Result<Bytes, U
     // Once for the body, and once for the items in it.
     grow(CALL_BYTES + 2 * announced.unwrap_or(0))?;
     let mut arrived = BytesMut::with_capacity(announced.unwrap_or(0));
-    let mut check_at = Instant::now() + WINDOW;
+    let mut check_at: Option<Instant> = None;
     let mut wanted = SLOWEST;
     loop {
-        let frame = match timeout_at(check_at, body.frame()).await {
+        let mut next = poll_fn(|cx| wakes::poll_frame(&mut body, cx));
+        // Most bodies arrive with their headers, and need no timer.
+        let frame = if let Some(frame) = poll_immediate(&mut next).await {
+            Ok(frame)
+        } else {
+            let at = *check_at.get_or_insert_with(|| Instant::now() + WINDOW);
+            timeout_at(at, &mut next).await
+        };
+        let frame = match frame {
             Ok(None) => return Ok(arrived.freeze()),
             Ok(Some(Ok(frame))) => frame,
             Ok(Some(Err(_))) => return Err(Unread::Broken),
             Err(_) if arrived.len() < wanted => return Err(Unread::Broken),
             Err(_) => {
-                check_at += WINDOW;
+                check_at = check_at.map(|at| at + WINDOW);
                 wanted = arrived.len() + SLOWEST;
                 continue;
             }
