@@ -12,9 +12,9 @@
 //! are missing until the replay reaches the copy. [`Group::gap`] reports whether any are still
 //! missing.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
-use super::record::{Body, Entries, Hard, Point};
+use super::record::{Body, Hard, Point};
 use super::terms::Terms;
 use super::usage::Usage;
 
@@ -26,7 +26,7 @@ pub(super) struct Place {
     pub(super) len: u32,
 }
 
-/// Some or all entries of one record. The key in the map is the first index.
+/// Some or all entries of one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Extent {
     pub(super) count: u64,
@@ -39,7 +39,9 @@ pub(super) struct Group {
     hard: Option<(Hard, Place)>,
     point: Point,
     point_place: Option<Place>,
-    extents: BTreeMap<u64, Extent>,
+    /// In order, each with its first index. Appends change the back. Purges and copies change the
+    /// front, because they concern the oldest entries.
+    extents: VecDeque<(u64, Extent)>,
     terms: Terms,
     usage: Usage,
 }
@@ -68,16 +70,14 @@ impl Group {
             Body::Append(entries) => {
                 self.cut_from(entries.first, total);
                 self.terms.append(entries.first, entries.terms());
-                self.insert(entries, place, total);
+                let (first, count) = (entries.first, u64::from(entries.count));
+                self.extents.push_back((first, Extent { count, place }));
+                Books(&mut self.usage, total).add(place);
             }
             Body::Keep(entries) => {
-                self.clear_range(
-                    entries.first,
-                    entries.first + u64::from(entries.count),
-                    total,
-                );
                 self.terms.assign(entries.first, entries.terms());
-                self.insert(entries, place, total);
+                let count = u64::from(entries.count);
+                self.replace(entries.first, Extent { count, place }, total);
             }
             Body::HardState(hard) => self.set_hard(hard, place, total),
             Body::Purge(point) => {
@@ -114,10 +114,11 @@ impl Group {
         *self = Self::default();
     }
 
-    fn insert(&mut self, entries: Entries<'_>, place: Place, total: &mut Usage) {
-        let count = u64::from(entries.count);
-        self.extents.insert(entries.first, Extent { count, place });
-        Books(&mut self.usage, total).add(place);
+    /// Adds an extent instead of all entries with its indexes.
+    fn replace(&mut self, first: u64, extent: Extent, total: &mut Usage) {
+        self.clear_range(first, first + extent.count, total);
+        self.extents.insert(self.position(first), (first, extent));
+        Books(&mut self.usage, total).add(extent.place);
     }
 
     fn set_hard(&mut self, hard: Hard, place: Place, total: &mut Usage) {
@@ -131,6 +132,9 @@ impl Group {
     fn set_point(&mut self, point: Point, place: Place, total: &mut Usage) {
         let first = point.0.saturating_add(1);
         self.clear_range(0, first, total);
+        if self.extents.len() < self.extents.capacity() / 2 {
+            self.extents.shrink_to_fit();
+        }
         self.terms.forget_before(first);
         self.point = point;
         let mut books = Books(&mut self.usage, total);
@@ -142,35 +146,43 @@ impl Group {
 
     /// Drops all entries starting at `index`.
     fn cut_from(&mut self, index: u64, total: &mut Usage) {
-        self.clear_range(index, u64::MAX, total);
+        while let Some((_, extent)) = self.extents.pop_back_if(|(first, _)| *first >= index) {
+            Books(&mut self.usage, total).release(extent.place);
+        }
+        if let Some((first, extent)) = self.extents.back_mut() {
+            extent.count = extent.count.min(index - *first);
+        }
     }
 
     /// Drops the entries in `start..end`. Extents that cross a boundary keep their entries outside
     /// the range.
     fn clear_range(&mut self, start: u64, end: u64, total: &mut Usage) {
-        let mut books = Books(&mut self.usage, total);
-        if let Some((&first, extent)) = self.extents.range_mut(..start).next_back() {
-            let behind = first + extent.count;
-            if behind > start {
-                extent.count = start - first;
-                if behind > end {
-                    let place = extent.place;
-                    let count = behind - end;
-                    self.extents.insert(end, Extent { count, place });
-                    books.add(place);
-                }
-            }
+        self.split_at(start, total);
+        self.split_at(end, total);
+        let inside = self.position(start)..self.position(end);
+        for (_, extent) in self.extents.drain(inside) {
+            Books(&mut self.usage, total).release(extent.place);
         }
-        while let Some((&first, &extent)) = self.extents.range(start..end).next() {
-            self.extents.remove(&first);
-            let behind = first + extent.count;
-            if behind > end {
-                let count = behind - end;
-                self.extents.insert(end, Extent { count, ..extent });
-            } else {
-                books.release(extent.place);
-            }
+    }
+
+    /// Makes two extents of the one that has entries on both sides of the start of `index`.
+    fn split_at(&mut self, index: u64, total: &mut Usage) {
+        let at = self.position(index);
+        if let Some((first, extent)) = self.extents.get_mut(at)
+            && *first < index
+        {
+            let (count, place) = (*first + extent.count - index, extent.place);
+            extent.count -= count;
+            let rest = (index, Extent { count, place });
+            self.extents.insert(at + 1, rest);
+            Books(&mut self.usage, total).add(place);
         }
+    }
+
+    /// The number of extents that end before `index`.
+    fn position(&self, index: u64) -> usize {
+        self.extents
+            .partition_point(|(first, extent)| first + extent.count <= index)
     }
 
     /// Term and vote, if any were recorded.
@@ -186,7 +198,7 @@ impl Group {
     /// Index of the last entry, or of the point if there are no entries.
     pub(super) fn last(&self) -> u64 {
         self.extents
-            .last_key_value()
+            .back()
             .map_or(self.point.0, |(first, extent)| first + extent.count - 1)
     }
 
@@ -201,23 +213,12 @@ impl Group {
 
     /// The extents with entries at or after `index`, in order.
     pub(super) fn extents_from(&self, index: u64) -> impl Iterator<Item = (u64, Extent)> {
-        let covering = self
-            .extents
-            .range(..index)
-            .next_back()
-            .filter(move |(first, extent)| **first + extent.count > index);
-        covering
-            .into_iter()
-            .chain(self.extents.range(index..))
-            .map(|(first, extent)| (*first, *extent))
+        self.extents.range(self.position(index)..).copied()
     }
 
     /// All extents, starting with the last one.
     pub(super) fn extents_backwards(&self) -> impl Iterator<Item = (u64, Extent)> {
-        self.extents
-            .iter()
-            .rev()
-            .map(|(first, extent)| (*first, *extent))
+        self.extents.iter().rev().copied()
     }
 
     /// The first missing index between the point and the last entry.
@@ -258,5 +259,51 @@ impl Group {
         let hard = self.hard.as_ref().map(|(_, place)| place);
         let places = hard.into_iter().chain(&self.point_place);
         places.filter(|place| place.segment == segment).count() as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_extents_equal_a_table_of_all_indexes(
+            changes in proptest::collection::vec((0..6, 1u64..30, 1u64..9), 0..30),
+        ) {
+            let (mut group, mut total) = (Group::default(), Usage::default());
+            let mut table = BTreeMap::new();
+            for (segment, (kind, first, count)) in (0..).zip(changes) {
+                let place = Place { segment, offset: 0, len: 1 };
+                match kind {
+                    0 => {
+                        group.cut_from(first, &mut total);
+                        table.retain(|index, _| *index < first);
+                    }
+                    1 => {
+                        group.clear_range(0, first, &mut total);
+                        table.retain(|index, _| *index >= first);
+                    }
+                    _ => {
+                        group.replace(first, Extent { count, place }, &mut total);
+                        table.extend((first..first + count).map(|index| (index, segment)));
+                    }
+                }
+                let entries = group.extents_from(0).flat_map(|(first, extent)| {
+                    (first..first + extent.count).map(move |index| (index, extent.place.segment))
+                });
+                prop_assert!(entries.eq(table.clone()));
+                prop_assert_eq!(group.last(), table.keys().last().copied().unwrap_or(0));
+                prop_assert_eq!(total.bytes(), group.extents.len() as u64);
+                let needed: BTreeSet<_> = table.values().copied().collect();
+                for segment in 0..=segment {
+                    prop_assert_eq!(total.records(segment) > 0, needed.contains(&segment));
+                }
+            }
+        }
     }
 }
