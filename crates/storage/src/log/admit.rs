@@ -1,6 +1,6 @@
 //! Checks that records fit the current state of the log, before anything is written.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use model::ShardId;
 
@@ -19,7 +19,7 @@ pub(super) const MAX_BATCH_BYTES: u64 = 1 << 30;
 /// that are too large.
 pub(super) fn admit(index: &Index, records: &[Record]) -> Result<u64, LogError> {
     // Point and last index of the groups that the batch has changed so far.
-    let mut touched: HashMap<ShardId, (Point, u64)> = HashMap::new();
+    let mut touched: BTreeMap<ShardId, (Point, u64)> = BTreeMap::new();
     let mut bytes = 0u64;
     for record in records {
         let group = record.group();

@@ -183,8 +183,12 @@ impl Segment {
     }
 
     /// Adds the failed operation to an error, for `map_err`.
-    pub(super) fn context(&self, verb: &str) -> impl FnOnce(std::io::Error) -> LogError + use<> {
-        LogError::io(format!("{verb} segment {}", self.number()))
+    pub(super) fn context(
+        &self,
+        verb: &'static str,
+    ) -> impl FnOnce(std::io::Error) -> LogError + use<> {
+        let number = self.number();
+        move |error| LogError::io(format!("{verb} segment {number}"))(error)
     }
 }
 

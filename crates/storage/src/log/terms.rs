@@ -30,7 +30,9 @@ impl Terms {
 
     /// Assigns these terms to the indexes from `first` on, and the last term to all later indexes.
     pub(super) fn append(&mut self, first: u64, terms: impl Iterator<Item = u64>) {
-        self.runs.split_off(&first);
+        while let Some(run) = self.runs.last_entry().filter(|run| *run.key() >= first) {
+            run.remove();
+        }
         let mut last = self.runs.last_key_value().map_or(0, |(_, term)| *term);
         for (index, term) in (first..).zip(terms) {
             if term != last {
