@@ -355,6 +355,12 @@ impl Worker {
         let now = turn.now;
         self.disks.applier_moved();
         self.with_running(shard, turn, |group| group.applied(applied, now));
+        // The report may have waited for the next input, which must not meet the old backlog.
+        if self.disks.is_over()
+            && let Some(Group::Running(group)) = self.groups.get_mut(&shard)
+        {
+            group.count_backlog(&mut self.disks, &self.tuning);
+        }
         if mutant!(CompactionBeyondDurable) {
             self.compact(shard, turn);
         }

@@ -7,7 +7,7 @@ use environment::Environment;
 use super::combining::{Turned, Work};
 use super::workers::Workers;
 use crate::applier::Applier;
-use crate::worker::ApplyJob;
+use crate::worker::{ApplyJob, Input};
 
 /// If more keys than this are to be read, the applier's own thread reads them. The submitting
 /// threads have other work.
@@ -36,8 +36,14 @@ impl Work<Vec<ApplyJob>> for Apply {
         if !self.applier.has_jobs() {
             return Turned::Idle;
         }
-        let (number, workers) = (self.number, &self.workers);
-        let mut tell = |input| workers.send_to(number, input);
+        let worker = &self.workers.slots[self.number].worker;
+        let mut tell = |input: Input| {
+            if input.can_wait() {
+                worker.leave(input);
+            } else {
+                worker.bring(input);
+            }
+        };
         if self.applier.turn(&mut tell) > LONG_BACKLOG_MILLIS {
             self.environment.scheduler.note_delay();
         }

@@ -155,8 +155,8 @@ impl<T: 'static> Combining<T> {
         self.attend_in(state);
     }
 
-    /// Queues an item without running the work; call [`attend`](Self::attend) afterwards. The item
-    /// is dropped if the work has ended.
+    /// Queues an item without running the work; the next turn handles it, for example after
+    /// [`attend`](Self::attend). The item is dropped if the work has ended.
     pub(super) fn leave(&self, item: T) {
         self.state.lock().queue(item);
     }

@@ -34,9 +34,7 @@ impl Worker {
         }
         group.follow_membership(self.node);
         group.count_in_flight();
-        let backlog = group.replica.backlog_bytes();
-        let before = std::mem::replace(&mut group.backlog, backlog);
-        self.disks.count(before, backlog, &self.tuning);
+        group.count_backlog(&mut self.disks, &self.tuning);
     }
 }
 

@@ -7,6 +7,7 @@ use model::{EncodedCommand, NodeId, Read, ShardId, limits};
 use raft::{Availability, Index, ReadToken, Replica, ReplicaId, Role, Term};
 
 use super::clock::ShardClock;
+use super::disks::Disks;
 use super::freshness::Freshness;
 use super::input::{Applied, Held};
 use super::log_size::LogSize;
@@ -14,6 +15,7 @@ use super::preferred_leader::PreferredLeader;
 use super::status::{ReplicaStatus, ReplicaSummary, has_seal_to_apply};
 use super::throttle::Throttle;
 use crate::operation::Reply;
+use crate::tuning::Tuning;
 use environment::Now;
 use shard::ContentComparison;
 
@@ -71,7 +73,7 @@ pub(super) struct Running {
     pub(super) strangers: BTreeMap<ReplicaId, NodeId>,
     /// Another replica has taken this one's place in the group.
     pub(super) removed: bool,
-    /// This group's part of the backlog in [`Disks`](super::disks::Disks), in bytes.
+    /// This group's part of the backlog in [`Disks`], in bytes.
     pub(super) backlog: usize,
     /// The term of the last entry that was sent to the applier.
     pub(super) handed_term: Term,
@@ -297,6 +299,12 @@ impl Running {
             .chain(self.confirmed.iter().map(|(_, reads)| reads));
         self.in_flight =
             self.waiting.values().map(Vec::len).sum::<usize>() + reads.map(Vec::len).sum::<usize>();
+    }
+
+    /// Updates this group's part of the backlog.
+    pub(super) fn count_backlog(&mut self, disks: &mut Disks, tuning: &Tuning) {
+        let before = std::mem::replace(&mut self.backlog, self.replica.backlog_bytes());
+        disks.count(before, self.backlog, tuning);
     }
 
     /// The error that says why there is no leader.

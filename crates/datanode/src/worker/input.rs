@@ -203,6 +203,12 @@ pub struct Applied {
 }
 
 impl Input {
+    /// Whether this input causes no output, and only matters to later inputs. It then needs no turn
+    /// of its own, and can wait for the next input or tick.
+    pub(crate) fn can_wait(&self) -> bool {
+        matches!(self, Self::Applied(all) if all.iter().all(|it| it.checkpoints.is_empty()))
+    }
+
     /// Whether this input usually leads to log entries.
     pub fn brings_entries(&self) -> bool {
         match self {

@@ -74,7 +74,9 @@ pub(super) fn a_leader_without_room_refuses_writes_and_goes_on_with_what_ends_so
     harness.settle();
     assert_eq!(harness.reason(decided), None);
     harness.hold_applier(leader, false);
+    let with_report = harness.ask(leader, put("a", "c"));
     harness.settle();
+    assert!(matches!(harness.answer(with_report), Some(Ok(_))));
     assert!(matches!(
         harness.answer(decided),
         Some(Ok(Response::Applied { .. }))

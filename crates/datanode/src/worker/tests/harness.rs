@@ -184,7 +184,12 @@ impl Harness {
             let inputs: Vec<_> = node.inbox.drain(..).collect();
             if !inputs.is_empty() {
                 moved = true;
+                let could_wait = inputs.iter().all(Input::can_wait);
                 let outputs = node.worker.turn(inputs, now);
+                if could_wait {
+                    assert!(outputs.log.is_none() && outputs.send.is_empty());
+                    assert!(outputs.apply.is_empty() && outputs.ages.is_empty());
+                }
                 self.carry_out(id, outputs);
             }
         }
