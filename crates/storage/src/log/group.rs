@@ -165,7 +165,7 @@ impl Group {
         }
     }
 
-    /// Makes two extents of the one that has entries on both sides of the start of `index`.
+    /// Splits the extent that contains `index`, so that one begins there.
     fn split_at(&mut self, index: u64, total: &mut Usage) {
         let at = self.position(index);
         if let Some((first, extent)) = self.extents.get_mut(at)
