@@ -207,6 +207,7 @@ impl Input {
     /// of its own, and can wait for the next input or tick.
     pub(crate) fn can_wait(&self) -> bool {
         matches!(self, Self::Applied(all) if all.iter().all(|it| it.checkpoints.is_empty()))
+            && !mutant!(CompactionBeyondDurable)
     }
 
     /// Whether this input usually leads to log entries.
