@@ -9,7 +9,7 @@ use std::time::Duration;
 use api::{Reason, v1};
 use bytes::Bytes;
 use client::{Client, Consistency, Key, Security};
-use dynamodb::access::Right;
+use dynamodb::access::{KeyFiles, Right};
 use environment::{Incoming, Listen, Network, Socket, Tcp};
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
@@ -23,11 +23,18 @@ use serde_json::{Value, json};
 use crate::rights::{KEYS, keys_without, send, start_with};
 use crate::support::cluster::Cluster;
 
+fn files(text: &str) -> KeyFiles {
+    KeyFiles {
+        text: text.to_owned(),
+        ..KeyFiles::default()
+    }
+}
+
 async fn start(
     keys: &str,
     change: impl FnOnce(&mut router::Options),
 ) -> (Cluster, RouterService, Arc<Keyring>) {
-    let keyring = Arc::new(Keyring::parse(keys).unwrap());
+    let keyring = Arc::new(Keyring::load(&files(keys)).unwrap());
     let (cluster, router) = start_with(|options| {
         options.access.keyring = Some(Arc::clone(&keyring));
         options.access.demands = Demands::KeysAndTls;
@@ -207,8 +214,8 @@ pub const TOP: &str = "/minidynamo.v1.Cluster/Top";
 async fn rights_hold_for_every_route() {
     let (_cluster, router, keyring) = start(KEYS, |_| {}).await;
     // Neither a missing nor a damaged file changes anything.
-    assert!(keyring.reload(Err("missing".to_owned())).is_err());
-    assert!(keyring.reload(Ok(KEYS[..99].to_owned())).is_err());
+    assert!(keyring.reload_files(Err("missing".to_owned())).is_err());
+    assert!(keyring.reload_files(Ok(files(&KEYS[..99]))).is_err());
     let others = [
         "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
         "/a/b",
@@ -284,7 +291,7 @@ async fn top_and_status_cover_all_routers_within_the_callers_rights() {
     let (cluster, first, _) = start(KEYS, without_relay).await;
     let mut options = cluster.options();
     without_relay(&mut options);
-    let keys = Keyring::parse(&KEYS.replace("outsider", "newcomer")).unwrap();
+    let keys = Keyring::load(&files(&KEYS.replace("outsider", "newcomer"))).unwrap();
     options.access.keyring = Some(Arc::new(keys));
     options.access.demands = Demands::KeysAndTls;
     let second = router::start(options).await.unwrap();
@@ -416,7 +423,7 @@ async fn revoked_keys_stay_out() {
         (KEYS.to_owned(), true),
         (KEYS.replace("\"secret\"", "\"changed\""), false),
     ] {
-        keyring.reload(Ok(keys)).unwrap();
+        keyring.reload_files(Ok(files(&keys))).unwrap();
         requests.unbounded_send(put.clone()).unwrap();
         let result = format!("{:?}", results.next().await.unwrap().unwrap());
         assert_eq!(result.contains("UNAUTHENTICATED"), !works, "{result}");
@@ -458,7 +465,8 @@ async fn limits_hold() {
         let first = send(&router, id, operation, request).await;
         assert_eq!(first.get("__type"), None, "{first}");
         // A new file does not cancel a debt.
-        keyring.reload(Ok(format!("{keys}# {operation}"))).unwrap();
+        let new = files(&format!("{keys}# {operation}"));
+        keyring.reload_files(Ok(new)).unwrap();
         let second = send(&router, id, operation, request).await;
         assert!(
             second.to_string().contains("ThrottlingException"),

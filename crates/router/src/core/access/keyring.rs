@@ -171,19 +171,7 @@ impl Keys {
     }
 }
 
-fn without_policies(text: String) -> KeyFiles {
-    KeyFiles {
-        text,
-        ..KeyFiles::default()
-    }
-}
-
 impl Keyring {
-    /// The keys in the text of a file that names no other files.
-    pub fn parse(text: &str) -> Result<Self, InvalidAccessKeys> {
-        Self::load(&without_policies(text.to_owned()))
-    }
-
     /// The keys in a file, with their policies.
     pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
         Keys::load(files.clone(), None).map(Self::holding)
@@ -200,11 +188,6 @@ impl Keyring {
             last_used: Mutex::default(),
             used: Notify::new(),
         }
-    }
-
-    /// Like [`reload_files`](Self::reload_files), for a file that names no other files.
-    pub fn reload(&self, read: Result<String, String>) -> Result<bool, String> {
-        self.reload_files(read.map(without_policies))
     }
 
     /// Uses the keys in these files from now on, and returns whether that has changed. If a file
@@ -325,7 +308,7 @@ mod tests {
         const END: u64 = 1_814_313_600;
         let text =
             "[[key]]\nid = 'a'\nrights = 'read'\nexpires = 2027-06-30T00:00:00Z\nsecret = 's'\n";
-        let keyring = Keyring::parse(text).unwrap();
+        let keyring = Keyring::of(Arc::new(AccessKeys::parse(text).unwrap()), 0);
         let mut headers = http::HeaderMap::new();
         headers.insert("host", "localhost".parse().unwrap());
         let signer = Signer {
