@@ -374,7 +374,8 @@ fn canonical_request(
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
     let (path, query) = (normalize_path(request.path), query.join("&"));
-    let mut canonical = Vec::with_capacity(512);
+    // With room for a session token.
+    let mut canonical = Vec::with_capacity(1024);
     for line in [request.method, &path, &query] {
         canonical.extend_from_slice(line.as_bytes());
         canonical.push(b'\n');

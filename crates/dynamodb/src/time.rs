@@ -26,8 +26,11 @@ pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> Strin
     let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
     // Each signature needs two of these, and `format!` takes several times as long.
     let mut text = String::with_capacity(32);
-    text.push_str(&(year / 100).to_string());
+    if year >= 10_000 {
+        text.push_str(&(year / 10_000).to_string());
+    }
     let parts = [
+        (year / 100 % 100, ""),
         (year % 100, dash),
         (month, dash),
         (day, "T"),
@@ -36,8 +39,22 @@ pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> Strin
         (second, end),
     ];
     for (number, after) in parts {
-        text.extend([number / 10, number % 10].map(|digit| char::from(b'0' + digit as u8)));
+        for digit in [number / 10, number % 10] {
+            text.push(char::from(b'0' + digit as u8));
+        }
         text.push_str(after);
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_year_has_all_its_digits() {
+        assert_eq!(utc(0), "1970-01-01T00:00:00.000Z");
+        assert_eq!(utc(253_402_300_799_999), "9999-12-31T23:59:59.999Z");
+        assert_eq!(utc(253_402_300_800_000), "10000-01-01T00:00:00.000Z");
+    }
 }

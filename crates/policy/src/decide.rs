@@ -50,16 +50,21 @@ impl fmt::Display for Source<'_> {
 pub struct Policies {
     all: Vec<Arc<Policy>>,
     scope: Scope,
+    /// See [`Self::may_read`].
+    unused_keys: Vec<&'static str>,
 }
 
 impl Policies {
     /// Refuses policies that name several accounts or regions, unless `scope` says which is ours.
     pub fn new(all: Vec<Arc<Policy>>, scope: &Scope) -> Result<Self, Invalid> {
-        let scope = scope.clone();
-        let policies = Self { all, scope };
-        let statements: Vec<_> = policies.statements().collect();
-        policies.scope.check(&statements)?;
-        Ok(policies)
+        let statements: Vec<_> = all.iter().flat_map(|it| &it.statements).collect();
+        scope.check(&statements)?;
+        let keys: Vec<_> = statements.iter().flat_map(|it| it.keys()).collect();
+        Ok(Self {
+            unused_keys: key::unused(&keys),
+            scope: scope.clone(),
+            all,
+        })
     }
 
     /// The documents, in their order.
@@ -71,6 +76,12 @@ impl Policies {
     pub fn use_key(&self, name: &str) -> bool {
         let mut keys = self.statements().flat_map(Statement::keys);
         keys.any(|it| key::same(&it.name, name))
+    }
+
+    /// Whether a decision can depend on this key, or on tags with this prefix, such as
+    /// `aws:ResourceTag/`. If not, a context needs no such key. It is true for all unknown names.
+    pub fn may_read(&self, name: &str) -> bool {
+        !self.unused_keys.contains(&name)
     }
 
     /// Decides a request whose context is complete.

@@ -47,12 +47,26 @@ pub(crate) fn listed() -> impl Iterator<Item = &'static str> {
     ON_ITEMS.iter().chain(OTHERS).copied()
 }
 
+/// The listed names and the prefixes of tags that none of these keys has.
+pub(crate) fn unused(keys: &[&Key]) -> Vec<&'static str> {
+    let names = listed().filter(|name| !keys.iter().any(|it| same(&it.name, name)));
+    let is_unused = |prefix: &&str| !keys.iter().any(|it| has_prefix(&it.name, prefix));
+    names
+        .chain(TAGS.iter().copied().filter(is_unused))
+        .collect()
+}
+
 /// Whether two texts differ only in case.
 pub(crate) fn same(one: &str, other: &str) -> bool {
-    if one.is_ascii() && other.is_ascii() {
-        return one.eq_ignore_ascii_case(other);
+    if one == other {
+        return true;
     }
-    folded(one).eq(folded(other))
+    let mut pairs = one.bytes().zip(other.bytes());
+    match pairs.find(|(one, other)| !one.eq_ignore_ascii_case(other)) {
+        None => one.len() == other.len(),
+        Some((one, other)) if one.is_ascii() && other.is_ascii() => false,
+        Some(_) => folded(one).eq(folded(other)),
+    }
 }
 
 pub(crate) fn folded(text: &str) -> impl Iterator<Item = char> {
@@ -104,5 +118,37 @@ impl Key {
 
     pub(crate) fn is_on_items(&self) -> bool {
         ON_ITEMS.contains(&self.name.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_the_same_if_their_lower_case_is() {
+        let names = [
+            "",
+            "a",
+            "A",
+            "ab",
+            "aB",
+            "ak",
+            "a\u{212a}",
+            "aé",
+            "AÉ",
+            "aè",
+            "aéb",
+            "aÉc",
+            "İ",
+            "i",
+            "i\u{307}",
+        ];
+        for one in names {
+            for other in names {
+                let expected = folded(one).eq(folded(other));
+                assert_eq!(same(one, other), expected, "{one} {other}");
+            }
+        }
     }
 }

@@ -5,14 +5,15 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use items::{EncodedItem, KeyAttribute, Kind, Number, Op, Program, Value};
 use model::Image;
-use policy::Context;
+use policy::{Context, Policies};
 
 use crate::OperationName;
 use crate::capacity::Detail;
 
 /// The condition keys for the attributes of a partition key. Only an index has more than one.
+/// A policy's `FirstPartitionKeyValues` is read as `LeadingKeys`.
 const PARTITION_KEYS: [&str; 4] = [
-    "dynamodb:FirstPartitionKeyValues",
+    "dynamodb:LeadingKeys",
     "dynamodb:SecondPartitionKeyValues",
     "dynamodb:ThirdPartitionKeyValues",
     "dynamodb:FourthPartitionKeyValues",
@@ -174,25 +175,44 @@ impl Facts {
         }
     }
 
-    /// All condition keys except `ReturnValues`. `keys` are the attributes of the table's key and the
-    /// index's, which each response can show.
+    /// The condition keys that the policies read, except `ReturnValues`. `keys` are the attributes of
+    /// the table's key and the index's, which each response can show.
     pub(super) fn context<'k>(
         &self,
+        policies: &Policies,
         reach: Reach,
         keys: impl Iterator<Item = &'k KeyAttribute>,
     ) -> Context {
         let mut context = Context::default();
-        if self.is_selection {
-            let is_scan = !matches!(reach, Reach::Values(_));
-            context.set("dynamodb:FullTableScan", is_scan.to_string());
+        let is_scan = match reach {
+            Reach::Values(_) => "false",
+            Reach::Everything | Reach::Unknown => "true",
+        };
+        let capacity = match self.capacity {
+            Detail::None => "NONE",
+            Detail::Total | Detail::Indexes => "TOTAL",
+        };
+        let enclosing = self.enclosing.map(OperationName::name);
+        for (key, value) in [
+            (
+                "dynamodb:FullTableScan",
+                self.is_selection.then_some(is_scan),
+            ),
+            ("dynamodb:Select", self.select),
+            ("dynamodb:ReturnConsumedCapacity", Some(capacity)),
+            ("dynamodb:EnclosingOperation", enclosing),
+        ] {
+            if let Some(value) = value.filter(|_| policies.may_read(key)) {
+                context.set(key, value);
+            }
         }
         if let Reach::Values(values) = reach {
-            if let Some(first) = values.first() {
-                context.set_all("dynamodb:LeadingKeys", first.clone());
-            }
             for (key, values) in PARTITION_KEYS.into_iter().zip(values) {
                 context.set_all(key, values);
             }
+        }
+        if !policies.may_read("dynamodb:Attributes") {
+            return context;
         }
         let mut names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         for key in keys {
@@ -207,17 +227,6 @@ impl Facts {
         if !names.is_empty() {
             let names = names.into_iter().map(str::to_owned);
             context.set_all("dynamodb:Attributes", names.collect());
-        }
-        if let Some(select) = self.select {
-            context.set("dynamodb:Select", select);
-        }
-        let capacity = match self.capacity {
-            Detail::None => "NONE",
-            Detail::Total | Detail::Indexes => "TOTAL",
-        };
-        context.set("dynamodb:ReturnConsumedCapacity", capacity);
-        if let Some(operation) = self.enclosing {
-            context.set("dynamodb:EnclosingOperation", operation.name());
         }
         context
     }

@@ -23,6 +23,9 @@ const READS: [&str; 6] = [
     "dynamodb:SearchVectors",
 ];
 
+const RETURN_VALUES: &str = "dynamodb:ReturnValues";
+const RESOURCE_TAG: &str = "aws:ResourceTag/";
+
 /// How and when a request arrives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Circumstances {
@@ -61,7 +64,7 @@ pub struct Judge<'a> {
     key: &'a AccessKey,
     principal: &'a Principal,
     now_millis: u64,
-    /// The condition keys of the [`Circumstances`].
+    /// The condition keys of the [`Circumstances`] that the policies read.
     circumstances: Context,
 }
 
@@ -76,12 +79,21 @@ impl<'a> Judge<'a> {
     /// For a caller who has the rights and policies of this key.
     pub fn new(key: &'a AccessKey, principal: &'a Principal, circumstances: Circumstances) -> Self {
         let (mut context, seconds) = (Context::default(), circumstances.now_millis / 1000);
+        let mut offer = |name, value: &dyn Fn() -> String| {
+            if key.policies().is_some_and(|it| it.may_read(name)) {
+                context.set(name, value());
+            }
+        };
         if let Some(source) = circumstances.source {
-            context.set("aws:SourceIp", source.to_canonical().to_string());
+            offer("aws:SourceIp", &|| source.to_canonical().to_string());
         }
-        context.set("aws:SecureTransport", circumstances.is_secure.to_string());
-        context.set("aws:CurrentTime", time::format(seconds, ["-", ":"], "Z"));
-        context.set("aws:EpochTime", seconds.to_string());
+        offer("aws:SecureTransport", &|| {
+            circumstances.is_secure.to_string()
+        });
+        offer("aws:CurrentTime", &|| {
+            time::format(seconds, ["-", ":"], "Z")
+        });
+        offer("aws:EpochTime", &|| seconds.to_string());
         Self {
             key,
             principal,
@@ -140,12 +152,12 @@ impl<'a> Judge<'a> {
             // Without its keys, a request could be about any item. So could one for a hidden table,
             // which only rights allow: its keys are not those of its owner.
             let is_unknown = matches!(reach, Reach::Unknown) || case.need.rights_only;
-            let mut context = facts.context(reach, keys.into_iter().flatten());
+            let mut context = facts.context(policies, reach, keys.into_iter().flatten());
             let mut values = facts.return_values().iter();
             let mut value = values.next();
             let allowed = loop {
-                if let Some(value) = value {
-                    context.set("dynamodb:ReturnValues", *value);
+                if let Some(value) = value.filter(|_| policies.may_read(RETURN_VALUES)) {
+                    context.set(RETURN_VALUES, *value);
                 }
                 let allowed = self.ask(policies, case, &context, is_unknown)?;
                 value = values.next();
@@ -224,7 +236,8 @@ impl<'a> Judge<'a> {
         };
         // A policy reaches the entries of an index only by the names of the table and the index.
         let takes_allow = takes_allow(need) && !table.is_some_and(Table::is_hidden);
-        for_tags("aws:ResourceTag/", tags, |tags| {
+        let tags = tags.filter(|_| policies.may_read(RESOURCE_TAG));
+        for_tags(RESOURCE_TAG, tags, |tags| {
             let decision = policies.decide(&Request {
                 action: &need.action,
                 resource: arn,
@@ -248,7 +261,7 @@ impl<'a> Judge<'a> {
     ) -> Result<(), Option<Source<'a>>> {
         let arn = case.need.table_arn(&self.principal.scope, "", "");
         let tags = case.table.map(|table| &table.settings.tags);
-        for_tags("aws:ResourceTag/", tags, |tags| {
+        for_tags(RESOURCE_TAG, tags, |tags| {
             let context = [tags, &self.principal.context, &self.circumstances];
             let deny = policies.may_deny(actions, &arn, &context);
             deny.map_or(Ok(()), |source| Err(Some(source)))

@@ -242,3 +242,30 @@ fn a_deny_that_can_hide_items_is_found() {
         assert_eq!(found.is_some(), expected, "{elements}");
     }
 }
+
+#[test]
+fn a_key_is_read_wherever_it_stands_and_however_it_is_spelt() {
+    let text = r#"{"Version": "2012-10-17", "Statement": [{
+        "Effect": "Allow", "Action": "dynamodb:*",
+        "NotResource": "arn:aws:dynamodb:*:*:table/${AWS:epochtime}",
+        "Condition": {"ArnLike": {"dynamodb:firstpartitionkeyvalues": "arn:${aws:SourceIp}"}}
+    }, {
+        "Effect": "Deny", "Action": "dynamodb:*", "Resource": "*",
+        "Condition": {"StringEquals": {"AWS:resourcetag/a": "${dynamodb:Select, 'x'}"}}
+    }]}"#;
+    let policy = crate::Policy::parse("p.json", text, crate::Kind::Identity).unwrap();
+    let policies = crate::Policies::new(vec![policy.into()], &crate::Scope::default()).unwrap();
+    for (name, is_read) in [
+        ("aws:EpochTime", true),
+        ("dynamodb:LeadingKeys", true),
+        ("aws:SourceIp", true),
+        ("aws:ResourceTag/", true),
+        ("dynamodb:Select", true),
+        ("on no list", true),
+        ("aws:CurrentTime", false),
+        ("aws:RequestTag/", false),
+        ("dynamodb:Attributes", false),
+    ] {
+        assert_eq!(policies.may_read(name), is_read, "{name}");
+    }
+}

@@ -132,7 +132,8 @@ impl Database {
             Some(it) if need.right < Right::Admin && it.value.state == TableState::Available => {
                 Some(it)
             }
-            _ => match describe::find(&self.admin, name, call.deadline).await {
+            // In a box, so that the future of each other request stays small.
+            _ => match Box::pin(describe::find(&self.admin, name, call.deadline)).await {
                 Ok((entry, _)) => Some(entry),
                 Err(error) if error.reason == Reason::TableNotFound => None,
                 Err(error) => return Err(error),
