@@ -8,7 +8,9 @@ use base64::display::Base64Display;
 use base64::engine::general_purpose::{GeneralPurpose, STANDARD as BASE64};
 use bytes::Bytes;
 use items::limits::{MAX_DEPTH, MAX_NAME_BYTES};
-use items::{Attributes, EncodedItem, InvalidNumber, Number, UpdateError, Value, ValueRef, View};
+use items::{
+    Attributes, EncodedItem, Field, InvalidNumber, Number, UpdateError, Value, ValueRef, View,
+};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::Error;
@@ -22,7 +24,28 @@ pub(crate) fn parse(json: &Json<'_>) -> Result<Value, Error> {
 
 /// Reads an item or a key: attribute values by name.
 pub(crate) fn parse_item(json: &Json<'_>) -> Result<EncodedItem, Error> {
-    parse_attributes(json, 1).map(|attributes| EncodedItem::encode(&attributes))
+    let members = json.as_object()?;
+    let mut fields = Vec::with_capacity(members.len());
+    for (name, value) in members {
+        check_name(name)?;
+        let field = match only_text(value, "S") {
+            Some(text) => Field::Text(text),
+            None => Field::Value(parse(value)?),
+        };
+        fields.push((name.as_ref(), field));
+    }
+    Ok(EncodedItem::of_fields(fields))
+}
+
+/// The text in `{KIND: "text"}`.
+fn only_text<'j>(json: &'j Json<'_>, kind: &str) -> Option<&'j str> {
+    let Json::Object(members) = json else {
+        return None;
+    };
+    match &members[..] {
+        [(found, Json::String(text))] if found == kind => Some(text),
+        _ => None,
+    }
 }
 
 /// The recursion ends at [`MAX_DEPTH`].
@@ -83,9 +106,7 @@ fn parse_list(elements: &[Json<'_>], depth: usize) -> Result<Vec<Value>, Error> 
     let mut values = Vec::with_capacity(elements.len());
     for element in elements {
         // A shortcut for the many numbers of a vector.
-        if let Json::Object(members) = element
-            && let [(kind, Json::String(text))] = &members[..]
-            && kind == "N"
+        if let Some(text) = only_text(element, "N")
             && depth <= MAX_DEPTH
             && let Ok(number) = text.parse()
         {

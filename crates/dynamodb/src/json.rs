@@ -47,12 +47,12 @@ impl<'a> Json<'a> {
     /// At least the memory that the tree of a request needs, in bytes. A request of many tiny
     /// values needs much more than its own length.
     pub fn memory(body: &[u8]) -> usize {
-        let (mut values, mut rest) = (0, body.iter());
-        while let Some(byte) = rest.next() {
+        let (mut values, mut rest) = (0, body);
+        while let Some(byte) = rest.split_off_first() {
             match byte {
                 // Each value follows one of these.
                 b',' | b':' | b'[' => values += 1,
-                b'"' => skip_string(&mut rest),
+                b'"' => rest = after_string(rest),
                 _ => {}
             }
         }
@@ -67,7 +67,7 @@ impl<'a> Json<'a> {
         let member = members.iter().rev().find(|(found, _)| found == name);
         member
             .map(|(_, value)| value)
-            .filter(|value| **value != Self::Null)
+            .filter(|value| !matches!(value, Self::Null))
     }
 
     /// A string.
@@ -145,14 +145,15 @@ fn unreadable(error: &serde_json::Error) -> Error {
     Error::new(Exception::MalformedJson, message)
 }
 
-/// Skips the rest of a string whose first quotation mark was read.
-fn skip_string(rest: &mut std::slice::Iter<'_, u8>) {
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'"' => return,
-            b'\\' => _ = rest.next(),
-            _ => {}
-        }
+/// What follows a string whose first quotation mark was read.
+fn after_string(mut rest: &[u8]) -> &[u8] {
+    loop {
+        rest = match rest {
+            [] | [b'\\'] => return &[],
+            [b'"', after @ ..] => return after,
+            [b'\\', _, after @ ..] => after,
+            _ => &rest[memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len())..],
+        };
     }
 }
 
@@ -367,6 +368,9 @@ mod tests {
     fn text_is_not_taken_for_values() {
         let text = Json::memory(br#"{"a":"1,2,3 [\",:,\\","b":1}"#);
         assert_eq!(text, Json::memory(br#"{"a":"","b":1}"#));
+        for cut in [r#"{"a":""#, r#"{"a":"1,"#, r#"{"a":"1,\"#, r#"{"a":"\","#] {
+            assert_eq!(Json::memory(cut.as_bytes()), Json::memory(b":"), "{cut}");
+        }
     }
 
     #[test]

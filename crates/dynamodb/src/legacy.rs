@@ -37,25 +37,27 @@ const EXPRESSIONS: [&str; 5] = [
 pub(crate) fn refuse_mixed(request: &Json<'_>) -> Result<(), Error> {
     let is_present = |member: &&str| request.get(member).is_some();
     let expressions: Vec<_> = EXPRESSIONS.into_iter().filter(is_present).collect();
+    if expressions.is_empty() {
+        let substitutions = ["ExpressionAttributeNames", "ExpressionAttributeValues"];
+        return match substitutions.into_iter().find(is_present) {
+            Some(member) => Err(Error::validation(format!(
+                "{member} can only be specified when using expressions"
+            ))),
+            None => Ok(()),
+        };
+    }
     let mut old: Vec<_> = OLD.into_iter().filter(is_present).collect();
     if !expressions.contains(&"KeyConditionExpression") {
         // DynamoDB accepts KeyConditions together with the other expressions of a Query.
         old.retain(|member| *member != "KeyConditions");
     }
-    if !old.is_empty() && !expressions.is_empty() {
+    if !old.is_empty() {
         return Err(Error::validation(format!(
             "Can not use both expression and non-expression parameters in the same request: \
              Non-expression parameters: {{{}}} Expression parameters: {{{}}}",
             old.join(", "),
             expressions.join(", ")
         )));
-    }
-    for substitutions in ["ExpressionAttributeNames", "ExpressionAttributeValues"] {
-        if expressions.is_empty() && is_present(&substitutions) {
-            return Err(Error::validation(format!(
-                "{substitutions} can only be specified when using expressions"
-            )));
-        }
     }
     Ok(())
 }

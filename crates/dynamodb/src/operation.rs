@@ -30,6 +30,13 @@ macro_rules! operations {
                     $(Self::$name => stringify!($name)),*
                 }
             }
+
+            fn named(name: &str) -> Option<Self> {
+                match name {
+                    $(stringify!($name) => Some(Self::$name),)*
+                    _ => None,
+                }
+            }
         }
     };
 }
@@ -89,13 +96,13 @@ impl OperationName {
     /// The operation that the header `X-Amz-Target` names. Clients treat `UnknownOperation` as "not
     /// supported" and go on without the operation.
     pub fn from_target(target: &str) -> Result<Self, Error> {
-        let mut operations = Self::ALL.iter().copied();
-        let is_named = |it: &Self| target.strip_prefix(it.target_prefix()) == Some(it.name());
         let mut prefixes = [TARGET_PREFIX, STREAMS_PREFIX].into_iter();
         let name = prefixes.find_map(|it| target.strip_prefix(it));
-        operations
-            .find(is_named)
-            .ok_or_else(|| unknown(name.unwrap_or_default()))
+        let operation = Self::from_name(name.unwrap_or_default())?;
+        if !target.starts_with(operation.target_prefix()) {
+            return Err(unknown(operation.name()));
+        }
+        Ok(operation)
     }
 
     fn target_prefix(self) -> &'static str {
@@ -110,10 +117,7 @@ impl OperationName {
 
     /// The operation with this name.
     pub fn from_name(name: &str) -> Result<Self, Error> {
-        let mut operations = Self::ALL.iter().copied();
-        operations
-            .find(|operation| operation.name() == name)
-            .ok_or_else(|| unknown(name))
+        Self::named(name).ok_or_else(|| unknown(name))
     }
 
     /// The right that an access key needs for it. A statement that writes needs
@@ -177,7 +181,7 @@ fn unknown(name: &str) -> Error {
     let is_name = name.len() <= LONGEST_NAME
         && name.starts_with(|letter: char| letter.is_ascii_uppercase())
         && name.chars().all(|letter| letter.is_ascii_alphanumeric());
-    let is_offered = OperationName::ALL.iter().any(|it| it.name() == name);
+    let is_offered = OperationName::named(name).is_some();
     let message = if is_name && !is_offered {
         format!("The operation {name} is not supported by Mini-DynamoDB")
     } else {

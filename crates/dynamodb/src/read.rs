@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::attribute::{self, ItemJson};
 use crate::capacity::{self, ConsumedCapacity, Detail, Units};
-use crate::error::to_json;
+use crate::error::to_json_around;
 use crate::expression::Substitutions;
 use crate::json::Json;
 use crate::{Error, key, legacy, member, table_name};
@@ -75,10 +75,13 @@ impl GetItem {
         }
 
         let units = capacity::read(item.map_or(0, EncodedItem::size), self.consistency);
-        to_json(&Response {
-            item: item.map(|item| self.project(item)),
+        let item = item.map(|item| self.project(item));
+        let bytes = item.as_ref().map_or(0, |item| item.0.as_bytes().len());
+        let response = Response {
+            item,
             consumed_capacity: self.capacity.report(&self.table, Units::plain(units)),
-        })
+        };
+        to_json_around(&response, bytes)
     }
 }
 

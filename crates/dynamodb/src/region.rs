@@ -50,10 +50,14 @@ impl<'a> Region<'a> {
     }
 }
 
-/// What stands between the last `separator` and `end`.
+/// What stands between the last `separator` and `end`, which begins with a separator too.
 fn in_credential<'a>(text: &'a str, end: &str, separator: &str) -> Option<&'a str> {
-    let (before, _) = text.split_once(end)?;
-    Some(before.rsplit_once(separator)?.1)
+    // Preparing the search for a text takes much longer than trying each place of its first byte.
+    let first = *separator.as_bytes().first()?;
+    let mut places = memchr::memchr_iter(first, text.as_bytes());
+    let before = &text[..places.find(|&at| text[at..].starts_with(end))?];
+    memchr::memrchr_iter(first, before.as_bytes())
+        .find_map(|at| before[at..].strip_prefix(separator))
 }
 
 #[cfg(test)]

@@ -42,9 +42,9 @@ pub(crate) fn plain(name: &str) -> Result<TableName, &'static str> {
 ///
 /// For an index or a stream, the result contains a `/` and is not a valid name.
 pub(crate) fn in_arn(text: &str) -> Option<&str> {
-    let parts: Vec<_> = text.splitn(6, ':').collect();
+    let parts: Vec<_> = text.strip_prefix("arn:")?.splitn(5, ':').collect();
     match parts[..] {
-        ["arn", _, "dynamodb", _, _, resource] => resource.strip_prefix("table/"),
+        [_, "dynamodb", _, _, resource] => resource.strip_prefix("table/"),
         _ => None,
     }
 }

@@ -31,7 +31,7 @@ pub(crate) mod layout;
 mod tests;
 
 use cursor::{Cursor, Place};
-use layout::{read_bytes, read_header, read_text, write_bytes, write_header, write_value};
+use layout::{read_bytes, read_header, read_text, write_bytes, write_value};
 
 /// The bytes for an item's size.
 pub(crate) const SIZE_BYTES: usize = 3;
@@ -47,6 +47,15 @@ pub struct Encoded(Bytes);
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EncodedItem(Bytes);
+
+/// The value of an attribute, for [`EncodedItem::of_fields`].
+#[derive(Debug)]
+pub enum Field<'a> {
+    /// A string that needs no copy of its own.
+    Text(&'a str),
+    /// Any value.
+    Value(Value),
+}
 
 /// A borrowed value in its canonical encoding.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -115,6 +124,31 @@ impl EncodedItem {
         Self::finish(out, size)
     }
 
+    /// An item of these attributes, in any order. If a name occurs more than once, the last one
+    /// counts.
+    pub fn of_fields(mut fields: Vec<(&str, Field<'_>)>) -> Self {
+        /// The bytes for the lengths of a name and a value, unless they are very long.
+        const LENGTHS: usize = 4;
+
+        fields.reverse();
+        fields.sort_by_key(|(name, _)| *name);
+        fields.dedup_by_key(|(name, _)| *name);
+        let sizes = fields.iter().map(|(name, field)| match field {
+            Field::Text(text) => name.len() + text.len(),
+            Field::Value(value) => name.len() + value.size(),
+        });
+        let size: usize = sizes.sum();
+        let mut out = Self::start(size + LENGTHS * fields.len());
+        for (name, field) in &fields {
+            write_bytes(&mut out, name.as_bytes());
+            match field {
+                Field::Text(text) => layout::write_scalar(&mut out, Kind::S, text.as_bytes()),
+                Field::Value(value) => write_value(&mut out, value),
+            }
+        }
+        Self::finish(out, size)
+    }
+
     /// An item of binary attributes, whose names must be in ascending order. This takes one
     /// allocation.
     pub fn of_binary(attributes: &[(&str, &[u8])]) -> Self {
@@ -136,8 +170,7 @@ impl EncodedItem {
         let mut size = 0;
         for (name, kind, bytes) in attributes {
             write_bytes(&mut out, name.as_bytes());
-            write_header(&mut out, kind, bytes.len());
-            out.extend_from_slice(bytes);
+            layout::write_scalar(&mut out, kind, bytes);
             size += name.len() + measure_scalar(kind, bytes)?;
         }
         Some(Self::finish(out, size))

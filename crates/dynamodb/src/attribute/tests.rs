@@ -217,3 +217,27 @@ fn deep_damage_does_not_overflow_the_stack() {
     let printed = to_json(&ItemJson(item));
     assert!(printed.starts_with(br#"{"a":{"L":[{"L":["#));
 }
+
+#[test]
+fn an_item_is_encoded_like_its_tree() {
+    let long = "x".repeat(20_000);
+    let many: Vec<_> = (0..100)
+        .map(|it| format!(r#""n{}":{{"S":"{it}"}}"#, it % 7))
+        .collect();
+    for members in [
+        "",
+        r#""b":{"S":"1"},"a":{"N":"2"},"é":{"S":"\n"},"ab":{"S":""}"#,
+        r#""a":{"S":"first"},"b":{"L":[{"S":"x"}]},"a":{"BOOL":true},"b":{"S":"last"}"#,
+        r#""a":{"S":"x","N":null},"b":{"S":"x","other":1}"#,
+        r#""b":{"S":1},"":{"S":"x"}"#,
+        r#""":{"S":"x"},"a":{"S":"x","N":"1"}"#,
+        r#""a":{"N":"x"},"a":{"S":"x"}"#,
+        &format!(r#""{long}":{{"S":"{long}"}}"#),
+        &many.join(","),
+    ] {
+        let text = format!("{{{members}}}");
+        let json = Json::parse(text.as_bytes()).unwrap();
+        let tree = parse_attributes(&json, 1).map(|it| EncodedItem::encode(&it));
+        assert_eq!(parse_item(&json), tree, "{text}");
+    }
+}

@@ -91,12 +91,15 @@ pub(crate) fn write_member(out: &mut Vec<u8>, name: &str, value: &Value) {
     write_value(out, value);
 }
 
+/// Writes an S, N or B.
+pub(crate) fn write_scalar(out: &mut Vec<u8>, kind: Kind, bytes: &[u8]) {
+    write_header(out, kind, bytes.len());
+    out.extend_from_slice(bytes);
+}
+
 pub(crate) fn write_value(out: &mut Vec<u8>, value: &Value) {
     let kind = value.kind();
-    let mut scalar = |bytes: &[u8]| {
-        write_header(out, kind, bytes.len());
-        out.extend_from_slice(bytes);
-    };
+    let mut scalar = |bytes: &[u8]| write_scalar(out, kind, bytes);
     match value {
         Value::S(text) => return scalar(text.as_bytes()),
         Value::N(number) => return scalar(number.as_bytes()),
