@@ -1544,6 +1544,24 @@ catalogue! {
         needs: "a crash during a flush",
         caught_by: Test("storage"),
     }
+    ViewLosesReplaced "view-loses-replaced" {
+        mistake: "A write replaces a pending operation that an open view still needs.",
+        violates: "a view never changes",
+        needs: "a view between two writes of one key",
+        caught_by: Test("storage"),
+    }
+    ScanMissesPending "scan-misses-pending" {
+        mistake: "A scan reads only the tree, although its range has pending operations.",
+        violates: "a scan returns all items of its view",
+        needs: "a scan soon after a write",
+        caught_by: Test("storage"),
+    }
+    FlushMissesPending "flush-misses-pending" {
+        mistake: "The state store seals a memtable without the pending operations of its journal.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a restart soon after a flush",
+        caught_by: Test("storage"),
+    }
     StaleReadFillsCache "stale-read-fills-cache" {
         mistake: "A read caches its value although a write has replaced it meanwhile.",
         violates: "consistent reads are linearizable",

@@ -6,14 +6,14 @@
 //!
 //! | thread | module | work |
 //! |---|---|---|
-//! | the caller's | `writer`, `scan` | writes and reads |
+//! | the caller's | `writer`, `pending`, `scan` | writes and reads |
 //! | `state-flush` | `flush` | ends memtables, and writes them to tables |
 //! | `state-merge` | `compactor`, `plan` | merges tables |
 //! | `state-upkeep` | `upkeep` | syncs the journal, and frees old memtables and tables |
 //! | `state-read` | `lookups` | reads ahead on a slow disk |
 //!
-//! Locks are taken in this order: `merging`, the tree's lock for flushes, `syncing`, `writer`, and
-//! then any other.
+//! Locks are taken in this order: `merging`, the tree's lock for flushes, `syncing`, `writer`,
+//! `pending`, and then any other.
 
 mod brake;
 mod compactor;
@@ -23,6 +23,7 @@ mod journal;
 mod lookups;
 mod new_tables;
 mod options;
+mod pending;
 mod plan;
 mod recent;
 mod scan;
@@ -48,6 +49,7 @@ use self::error::Failure;
 use self::lookups::{Lookups, Readers};
 use self::new_tables::NewTables;
 pub use self::options::LsmOptions;
+use self::pending::Pending;
 use self::recent::Recent;
 use self::scan::LsmView;
 use self::shortcuts::Shortcuts;
@@ -100,6 +102,7 @@ struct Shared {
     interruptions: AtomicUsize,
     retired: Mutex<Retired>,
     new_tables: Mutex<NewTables>,
+    pending: Pending,
     recent: Recent,
     shortcuts: RwLock<Shortcuts>,
     lookups: Lookups,
@@ -143,7 +146,11 @@ impl LsmStore {
         let (seqno, brakes) = (SequenceNumberCounter::default(), Arc::<Brakes>::default());
         let tree = tree::open(&tree_dir, options, seqno.clone(), Arc::clone(&brakes))?;
         let (flushed, mut bytes) = (tree.get_highest_persisted_seqno(), 0);
-        let apply = |seqno, key, value| bytes += writer::insert(&tree, seqno, key, value);
+        let apply = |seqno, key: Bytes, value: Option<Bytes>| {
+            let size = key.len() + value.as_ref().map_or(0, Bytes::len);
+            bytes += size as u64 + writer::OPERATION_BYTES;
+            writer::insert(&tree, seqno, key, value);
+        };
         let (journal, last) = journal::replay(dir, flushed, apply).map_err(failed)?;
         seqno.set(last.max(flushed).map_or(1, |it| it + 1));
         let shared = Arc::new(Shared {
@@ -161,6 +168,7 @@ impl LsmStore {
                 tree_dir.join("tables"),
                 tree.next_table_id(),
             )),
+            pending: Pending::default(),
             recent: Recent::new(options.shares(0).items, options.recent_everything),
             shortcuts: RwLock::default(),
             lookups: Lookups::default(),
@@ -252,9 +260,11 @@ impl Shared {
 
     fn look_up(&self, key: &[u8], view: SeqNo) -> Result<Option<Bytes>, StoreError> {
         let begun = Instant::now();
-        let value = self.tree.get(key, view).map_err(|e| error::map("get", e))?;
+        let in_tree = || self.tree.get(key, view).map(|it| it.map(Bytes::from));
+        let value = self.pending.get(key, view).map_or_else(in_tree, Ok);
+        let value = value.map_err(|e| error::map("get", e))?;
         self.lookups.add(begun.elapsed());
-        Ok(value.map(Bytes::from))
+        Ok(value)
     }
 
     fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {

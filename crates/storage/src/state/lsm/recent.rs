@@ -10,7 +10,7 @@
 //!
 //! | operation | effect |
 //! |---|---|
-//! | a write, after the tree has it and before it returns | counts a change of its key's *stripe*, and replaces or removes the cached value |
+//! | a write, after gets find it and before it returns | counts a change of its key's *stripe*, and replaces or removes the cached value |
 //! | a read that finds its key here | returns the cached value |
 //! | a read that does not | reads the tree, and caches the value unless its stripe has changed meanwhile |
 //!

@@ -43,6 +43,7 @@ impl LsmView {
     /// The iterator has only the tables and memtables of this view, and does not keep the view open.
     /// The range must not be empty.
     fn entries(&self, range: &KeyRange) -> Entries {
+        self.shared.move_pending_in(range);
         let bounds = &range.start[..]..&range.end[..];
         Box::new(
             self.shared

@@ -15,9 +15,12 @@ struct State {
 }
 
 impl Views {
-    /// Sets the number of new views. All batches below it must be complete.
-    pub(super) fn publish(&self, next: SeqNo) {
-        self.0.lock().next = next;
+    /// Sets the number of new views. All batches below it must be complete. Returns the newest view
+    /// that is open at that moment.
+    pub(super) fn publish(&self, next: SeqNo) -> Option<SeqNo> {
+        let mut state = self.0.lock();
+        state.next = next;
+        state.open.keys().next_back().copied()
     }
 
     pub(super) fn open(&self) -> SeqNo {

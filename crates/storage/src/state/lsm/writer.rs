@@ -1,5 +1,5 @@
-//! Writes batches to the journal and the memtable, and holds writers back while the work in the
-//! background is behind.
+//! Writes batches to the journal and, by way of [`pending`](super::pending), to the memtable. Holds
+//! writers back while the work in the background is behind.
 //!
 //! | runs in the first level | writes |
 //! |---|---|
@@ -38,7 +38,7 @@ const BURST: Duration = Duration::from_millis(2);
 
 /// What an operation takes in a memtable besides its key and value: a node of the skip list, and
 /// the counters of its two buffers.
-const OPERATION_BYTES: u64 = 176;
+pub(super) const OPERATION_BYTES: u64 = 176;
 /// The journal is synced in parts of this size, so that the log never waits for a long sync.
 pub(super) const SYNC_BYTES: u64 = 1 << 20;
 
@@ -47,7 +47,7 @@ pub(super) const SYNC_BYTES: u64 = 1 << 20;
 pub(super) struct Writer {
     pub(super) journal: Journal,
     pub(super) unsynced_bytes: u64,
-    /// The memory of the active memtable.
+    /// The memory of the active memtable, as if it had all operations of its journal.
     pub(super) bytes: u64,
     /// At this size it is flushed. Writers wait at `limit`.
     pub(super) target: u64,
@@ -66,6 +66,8 @@ pub(super) struct Writer {
     pub(super) merge_is_postponed: bool,
     /// When the earlier batches have been paid for at the limited rate.
     paid_at: Instant,
+    /// Where the next slice of pending operations begins.
+    cursor: Bytes,
     pub(super) activity: Activity,
 }
 
@@ -85,6 +87,7 @@ impl Writer {
             flush_is_postponed: false,
             merge_is_postponed: false,
             paid_at: Instant::now(),
+            cursor: Bytes::new(),
             activity: Activity::default(),
         }
     }
@@ -127,14 +130,12 @@ impl Writer {
     }
 }
 
-/// Adds an operation to the active memtable, and returns its memory.
-pub(super) fn insert(tree: &AnyTree, seqno: SeqNo, key: Bytes, value: Option<Bytes>) -> u64 {
-    let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+/// Adds an operation to the active memtable.
+pub(super) fn insert(tree: &AnyTree, seqno: SeqNo, key: Bytes, value: Option<Bytes>) {
     match value {
         Some(value) => tree.insert(key, value, seqno),
         None => tree.remove(key, seqno),
     };
-    bytes as u64 + OPERATION_BYTES
 }
 
 impl Shared {
@@ -142,7 +143,7 @@ impl Shared {
         if batches.iter().all(Batch::is_empty) {
             return self.failure.check();
         }
-        let bytes = batches.iter().map(|it| it.bytes() as u64).sum();
+        let bytes: u64 = batches.iter().map(|it| it.bytes() as u64).sum();
         let (mut cached, is_cold) = (Vec::new(), batches.iter().all(|it| it.is_cold));
         let mut writer = self.admit(bytes)?;
         let was_calling = (writer.is_due(), writer.unsynced_bytes >= SYNC_BYTES);
@@ -151,18 +152,20 @@ impl Shared {
         let journaled = journaled.map_err(|e| self.fail(StoreError::io("write", e)))?;
         writer.removed_bytes += batches.iter().map(|it| it.removed_bytes).sum::<u64>();
         let mut shortcuts = self.shortcuts.upgradable_read();
-        for (key, value) in batches.into_iter().flatten() {
-            if self.recent.wants(&key) {
-                cached.push((key.clone(), value.clone().filter(|_| !is_cold)));
+        for (key, value) in batches.iter().flat_map(Batch::iter) {
+            if self.recent.wants(key) {
+                cached.push((key.clone(), value.filter(|_| !is_cold).cloned()));
             }
-            if value.is_some() && shortcuts.has_gap_at(&key) && !mutant!(GapSurvivesPut) {
-                RwLockUpgradableReadGuard::with_upgraded(&mut shortcuts, |it| it.put(&key));
+            if value.is_some() && shortcuts.has_gap_at(key) && !mutant!(GapSurvivesPut) {
+                RwLockUpgradableReadGuard::with_upgraded(&mut shortcuts, |it| it.put(key));
             }
-            writer.bytes += insert(&self.tree, seqno, key, value);
+            writer.bytes += OPERATION_BYTES;
         }
         drop(shortcuts);
-        self.views.publish(seqno + 1);
+        self.add_pending(seqno, batches);
         self.recent.wrote(cached);
+        self.trim_pending(&mut writer.cursor);
+        writer.bytes += bytes;
         writer.unsynced_bytes += journaled;
         writer.activity.received_bytes += bytes;
         writer.activity.journaled_bytes += journaled;
@@ -226,6 +229,9 @@ impl Shared {
         }
         writer.journal = next;
         writer.sealed_bytes = std::mem::take(&mut writer.bytes);
+        if !mutant!(FlushMissesPending) {
+            self.move_all_pending();
+        }
         let sealed = self.tree.rotate_memtable();
         self.retired
             .lock()
