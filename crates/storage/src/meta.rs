@@ -322,7 +322,9 @@ record!(PreparedRecord, "prepared transaction", 2);
 record!(TokenRecord, "token", 1);
 
 pub(crate) fn encode<T: Serialize>(format: u8, value: &T) -> Bytes {
-    let mut buffer = Vec::with_capacity(320);
+    // Exactly the size, because the store keeps the whole buffer until its next flush.
+    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
+    let mut buffer = Vec::with_capacity(1 + size.unwrap_or(0));
     buffer.push(format);
     // Serialising plain structs into a growing vector can't fail.
     postcard::to_extend(value, buffer)
