@@ -6,6 +6,7 @@ mod attributes;
 mod broken;
 mod commands;
 mod commits;
+mod counts;
 mod determinism;
 mod features;
 mod model_based;
