@@ -30,6 +30,9 @@ pub struct Options {
     /// The node refuses puts if the disk has fewer free bytes than this. Defaults to a twentieth of
     /// the disk, at most 10 GiB.
     pub min_free_bytes: Option<u64>,
+    /// All nodes of the cluster use this disk. Another node would be no better place for a new
+    /// replica, so this one takes it as long as it takes puts.
+    pub shares_disk: bool,
     /// Sizes of the log. A small disk reduces them.
     pub log: LogOptions,
     pub environment: Environment,
@@ -69,6 +72,7 @@ impl Options {
             zone: None,
             tuning: Tuning::default(),
             min_free_bytes: None,
+            shares_disk: false,
             log: LogOptions::default(),
             environment: Environment::default(),
             local_nodes: LocalNodes::default(),

@@ -137,7 +137,10 @@ pub(super) fn prepare(mut options: Options) -> io::Result<(Options, Limits)> {
     if tuning.change_log_bytes == u64::MAX {
         tuning.change_log_bytes = total / CHANGE_LOG_PART;
     }
-    let limits = Limits::new(total, log.segment_bytes, options.min_free_bytes);
+    let mut limits = Limits::new(total, log.segment_bytes, options.min_free_bytes);
+    if options.shares_disk {
+        limits.replicas = limits.streams;
+    }
     if free < limits.growth {
         log.segment_bytes /= SEGMENT_TO_SMALL;
     }

@@ -387,6 +387,7 @@ impl Dev {
             options.tuning.hooks = controls.as_ref().map(|it| it.node_hooks());
             options.log.segment_bytes = plan.segment_bytes;
             options.min_free_bytes = plan.min_free_bytes;
+            options.shares_disk = true;
             // A copy of the directory of `dev` contains all nodes, so it is consistent.
             options.moved = true;
             node_role::start(options, "--listen")
