@@ -4,7 +4,7 @@
 //! hangs would use them up, and stop a router in the same process too.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use environment::Offload;
 use parking_lot::Mutex;
@@ -12,6 +12,9 @@ use tokio::runtime::Handle;
 
 /// Enough to keep a fast disk busy.
 const MOST_THREADS: usize = 32;
+
+/// So many short reads may wait for each other.
+const MOST_GATHERED: usize = 8;
 
 type Work = Box<dyn FnOnce() + Send>;
 
@@ -26,6 +29,8 @@ pub(super) struct Lanes {
 struct State {
     waiting: VecDeque<Work>,
     threads: usize,
+    /// The short reads for the newest thread that has not begun.
+    gathering: Weak<Mutex<Option<Vec<Work>>>>,
 }
 
 impl Lanes {
@@ -36,6 +41,26 @@ impl Lanes {
             runtime: Handle::current(),
             state: Arc::default(),
         }
+    }
+
+    /// Like [`Self::run`], for a read that should be short. Waking a thread costs more than such a
+    /// read, so it joins others whose thread has not begun yet.
+    pub(super) fn run_short(&self, work: Work) {
+        let mut state = self.state.lock();
+        if let Some(group) = state.gathering.upgrade()
+            && let Some(group) = group.lock().as_mut().filter(|it| it.len() < MOST_GATHERED)
+        {
+            return group.push(work);
+        }
+        let group = Arc::new(Mutex::new(Some(vec![work])));
+        state.gathering = Arc::downgrade(&group);
+        drop(state);
+        self.run(Box::new(move || {
+            let group = group.lock().take();
+            for work in group.into_iter().flatten() {
+                work();
+            }
+        }));
     }
 
     pub(super) fn run(&self, work: Work) {
@@ -66,6 +91,28 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
+
+    #[tokio::test]
+    async fn short_reads_share_a_thread_only_until_it_begins() {
+        let lanes = Lanes::new(Offload::Threads);
+        let (done, mut results) = mpsc::unbounded_channel();
+        let read = |number| {
+            let done = done.clone();
+            lanes.run_short(Box::new(move || done.send(number).unwrap()));
+        };
+        lanes.state.lock().threads = MOST_THREADS;
+        (0..=MOST_GATHERED).for_each(read);
+        let waiting = std::mem::take(&mut lanes.state.lock().waiting);
+        assert_eq!(waiting.len(), 2);
+        for group in waiting {
+            group();
+        }
+        lanes.state.lock().threads = 0;
+        read(MOST_GATHERED + 1);
+        for number in 0..MOST_GATHERED + 2 {
+            assert_eq!(results.recv().await, Some(number));
+        }
+    }
 
     #[tokio::test]
     async fn reads_of_a_hung_disk_wait_without_threads_and_all_run_later() {

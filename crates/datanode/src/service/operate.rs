@@ -228,23 +228,25 @@ impl Intake {
     /// disconnected.
     async fn take(&self, batch: OperationBatch) -> bool {
         self.sink.cancelled.add(batch.cancelled);
-        let now = self.clock.now().monotonic_millis;
-        let mut admitted = Admitted::default();
+        let arrived = self.clock.now().monotonic_millis;
+        let (mut admitted, mut now) = (Admitted::default(), arrived);
         for (number, operation) in batch.operations.into_iter().enumerate() {
             if number % AT_ONCE == AT_ONCE - 1 {
                 if !admitted.disk_reads.is_empty() {
                     self.hand_in(&mut admitted);
                 }
                 tokio::task::yield_now().await;
+                now = self.clock.now().monotonic_millis;
             }
             if self.backlog.is_full() {
                 self.hand_in(&mut admitted);
                 if !self.backlog.room().await {
                     return false;
                 }
+                now = self.clock.now().monotonic_millis;
             }
             let correlation = operation.correlation;
-            if let Err(error) = self.admit(operation, now, &mut admitted) {
+            if let Err(error) = self.admit(operation, (arrived, now), &mut admitted) {
                 self.sink.answer(correlation, None, Err(error));
             }
         }
@@ -260,7 +262,7 @@ impl Intake {
         let mut admitted = Admitted::default();
         for operation in batch.operations {
             let correlation = operation.correlation;
-            if let Err(error) = self.admit(operation, now, &mut admitted) {
+            if let Err(error) = self.admit(operation, (now, now), &mut admitted) {
                 self.sink.answer(correlation, None, Err(error));
             }
         }
@@ -280,12 +282,18 @@ impl Intake {
             };
             let reply = Reply::new(self.sink.clone(), correlation, false, Some(permit));
             let backlog = Arc::clone(&self.backlog);
-            reply.answer_later(None, move || {
+            let is_slow = reader.has_slow_reads();
+            let read = Box::new(move || {
                 if backlog.is_full() {
-                    return Err(overloaded("too many answers wait to be sent"));
+                    return reply.fail(None, overloaded("too many answers wait to be sent"));
                 }
-                replica_readers::get(&reader, &key)
+                reply.answer(None, replica_readers::get(&reader, &key));
             });
+            if is_slow {
+                self.sink.lanes.run(read);
+            } else {
+                self.sink.lanes.run_short(read);
+            }
         }
     }
 
@@ -318,7 +326,7 @@ impl Intake {
     fn admit(
         &self,
         operation: internal::Operation,
-        now: u64,
+        (arrived, now): (u64, u64),
         admitted: &mut Admitted,
     ) -> Result<(), Error> {
         self.scheduler.hear_router(Demand(operation.demand));
@@ -330,7 +338,6 @@ impl Intake {
             consistency: consistency @ (Consistency::Eventual | Consistency::Any),
         }) = decoded
         {
-            let now = self.clock.now().monotonic_millis;
             match self.readers.read(shard, &key, now, consistency) {
                 EventualRead::Answered(answer) => self.sink.answer(correlation, None, answer),
                 EventualRead::NeedsDisk(reader) => {
@@ -373,7 +380,7 @@ impl Intake {
         requests.or_default().push(Request {
             shard,
             operation: decoded,
-            deadline_millis: now + timeout,
+            deadline_millis: arrived + timeout,
             forwarded: operation.forwarded,
             reply,
         });
