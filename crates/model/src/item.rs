@@ -71,7 +71,11 @@ impl Item {
     /// bytes, because replicas compare hashes of their content.
     pub fn encode(&self) -> Bytes {
         let value_len = self.value.as_ref().map_or(0, Bytes::len);
-        let mut buffer = Vec::with_capacity(value_len + 40);
+        let intent_len = match self.intent.as_ref().map(|intent| &intent.action) {
+            Some(Action::Put(value)) => value.len() + 40,
+            _ => 0,
+        };
+        let mut buffer = Vec::with_capacity(value_len + intent_len + 40);
         buffer.push(FORMAT);
         // Serialising plain structs into a growing vector can't fail.
         postcard::to_extend(self, buffer)
