@@ -11,8 +11,6 @@ use model::{Consistency, Key, NodeId, Operation, Read, ShardId, Table};
 use tokio::time::Instant;
 
 use crate::core::data_nodes::DataNodes;
-use crate::core::data_nodes::policy::{AfterSplit, Event, Policy, Step};
-use crate::core::data_nodes::run::Request;
 use crate::core::directory::{Directory, Snapshot, TableEntry, nodes_of};
 use crate::core::options::Timing;
 pub use crate::work::controller::repair::sample::time_plans;
@@ -65,27 +63,10 @@ impl Routing {
         let entry = self.entry(table)?;
         let (shard, placed) = entry.value.shard_of(key.hash())?;
         let consistency = Consistency::strong_if(consistent);
-        let request = Request {
-            shard,
-            replicas: &placed.nodes,
-            operation: Operation::Read(Read::Get {
-                key: key.clone(),
-                consistency,
-            }),
-            deadline: Instant::now() + Duration::from_secs(5),
-            split: AfterSplit::default(),
-        };
-        self.ask(&request)
-    }
-
-    fn ask(&self, request: &Request<'_>) -> Option<NodeId> {
-        let limits = self.data_nodes.limits(request, Instant::now());
-        let order = self.data_nodes.in_order(request);
-        let mut policy = Policy::new(request.kind(), limits, order);
-        match policy.step(Duration::ZERO, Event::Begin) {
-            Step::Send(node, _) => Some(node),
-            _ => None,
-        }
+        let key = key.clone();
+        let get = Operation::Read(Read::Get { key, consistency });
+        let order = (self.data_nodes).in_order(shard, &placed.nodes, &get, Instant::now());
+        Some(order.first()?.node)
     }
 
     fn entry(&self, table: &str) -> Option<Arc<TableEntry>> {

@@ -18,7 +18,7 @@ use tracing::{debug, info, warn};
 use crate::connect::{Client, client_for, connected_client_for};
 use crate::local::{LocalNode, LocalNodes, Operations};
 use crate::operate::{BOUNDS, Operate, count_responses};
-use crate::{NotSent, Timing, Waiting};
+use crate::{Few, NotSent, Timing, Waiting};
 
 /// The connection to one node, for as long as the node is a member.
 #[derive(Debug)]
@@ -77,15 +77,14 @@ impl Connection {
 
     pub(crate) fn submit(
         &self,
-        operation: Operation,
+        operations: Few<Operation>,
         deadline: Instant,
-    ) -> Result<Waiting, NotSent> {
-        let Some(direct) = &*self.direct.load() else {
-            return self.multiplexer.submit(operation, deadline);
-        };
-        let (frame, waiting) = self.multiplexer.submit_in_own_frame(operation, deadline)?;
-        direct.0(frame);
-        Ok(waiting)
+    ) -> Few<Result<Waiting, NotSent>> {
+        let multiplexer = &self.multiplexer;
+        match &*self.direct.load() {
+            Some(direct) => multiplexer.submit_in_own_frame(operations, deadline, &*direct.0),
+            None => multiplexer.submit_all(operations, deadline),
+        }
     }
 
     /// Sets the node's new address.
@@ -189,7 +188,7 @@ impl Connection {
         *self.client.lock() = client_for(self.node, &self.network, address, timing).ok();
         let (multiplexer, memory) = (Arc::clone(&self.multiplexer), self.memory.clone());
         let operations = node.operate(Box::new(move |result| {
-            let mut results = vec![result];
+            let mut results = [result];
             if let Some(memory) = &memory {
                 count_responses(memory, &mut results);
             }

@@ -35,8 +35,11 @@ mod timing;
 pub use answer::{Answer, Outcome};
 pub use connect::{Client, channel, client_for, client_of, connect};
 pub use multiplexer::NotSent;
-pub use pool::ConnectionPool;
+pub use pool::{ConnectionPool, Standing};
 pub use timing::Timing;
 
 /// A future of a submitted operation's [`Outcome`].
 pub type Waiting = multiplexer::Waiting<operate::Operate>;
+
+/// A list that mostly has one member, and then needs no allocation.
+pub type Few<T> = smallvec::SmallVec<[T; 1]>;

@@ -30,7 +30,7 @@
 //! When the other side asks for it, the multiplexer is [retired](Multiplexer::retire). It then
 //! refuses new operations, still sends the queued ones, and ends the outgoing half.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -39,11 +39,13 @@ use std::time::Duration;
 use futures::Stream;
 use model::limits::{MAX_ENTRY_BYTES, MAX_ENTRY_COMMANDS};
 use parking_lot::{Mutex, MutexGuard};
+use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 pub use self::protocol::{NotSent, Outcome, Protocol};
 pub use self::waiting::Waiting;
+use crate::Few;
 
 mod protocol;
 mod waiting;
@@ -71,7 +73,7 @@ struct State<P: Protocol> {
     generation: u64,
     next_correlation: u64,
     queued: VecDeque<Queued<P>>,
-    in_flight: HashMap<u64, InFlight<P>>,
+    in_flight: FxHashMap<u64, InFlight<P>>,
     /// Operations in flight that were cancelled and whose cancellation was not sent yet.
     cancelled: BTreeSet<u64>,
     /// Size of all operations that are queued or in flight.
@@ -112,7 +114,7 @@ impl<P: Protocol> Multiplexer<P> {
                 generation: 0,
                 next_correlation: 0,
                 queued: VecDeque::new(),
-                in_flight: HashMap::new(),
+                in_flight: FxHashMap::default(),
                 cancelled: BTreeSet::new(),
                 bytes: 0,
                 silent_since: None,
@@ -128,8 +130,32 @@ impl<P: Protocol> Multiplexer<P> {
         operation: P::Operation,
         deadline: Instant,
     ) -> Result<Waiting<P>, NotSent> {
-        let bytes = P::bytes(&operation);
         let mut state = self.state.lock();
+        let waiting = self.queue(&mut state, operation, deadline);
+        wake(state);
+        waiting
+    }
+
+    /// Like [`submit`](Self::submit), for operations that should share a frame.
+    pub fn submit_all(
+        self: &Arc<Self>,
+        operations: Few<P::Operation>,
+        deadline: Instant,
+    ) -> Few<Result<Waiting<P>, NotSent>> {
+        let mut state = self.state.lock();
+        let queue = |operation| self.queue(&mut state, operation, deadline);
+        let submitted = operations.into_iter().map(queue).collect();
+        wake(state);
+        submitted
+    }
+
+    fn queue(
+        self: &Arc<Self>,
+        state: &mut State<P>,
+        operation: P::Operation,
+        deadline: Instant,
+    ) -> Result<Waiting<P>, NotSent> {
+        let bytes = P::bytes(&operation);
         let correlation = state.accept(bytes, self.bounds)?;
         let (reply, outcome) = oneshot::channel();
         state.queued.push_back(Queued {
@@ -139,29 +165,38 @@ impl<P: Protocol> Multiplexer<P> {
             bytes,
             reply,
         });
-        wake(state);
         Ok(Waiting::new(outcome, correlation, Arc::clone(self)))
     }
 
-    /// Like [`submit`](Self::submit), for a caller that delivers the operation's frame itself.
+    /// Like [`submit_all`](Self::submit_all), for a caller that delivers the frame itself. The frame
+    /// has the accepted operations.
     pub fn submit_in_own_frame(
         self: &Arc<Self>,
-        mut operation: P::Operation,
+        operations: Few<P::Operation>,
         deadline: Instant,
-    ) -> Result<(P::Frame, Waiting<P>), NotSent> {
-        let (bytes, now) = (P::bytes(&operation), Instant::now());
-        let timeout_millis = millis_left(deadline, now).ok_or(NotSent::TooLate)?;
-        let (reply, outcome) = oneshot::channel();
+        deliver: impl FnOnce(P::Frame),
+    ) -> Few<Result<Waiting<P>, NotSent>> {
+        let now = Instant::now();
+        let timeout_millis = millis_left(deadline, now).ok_or(NotSent::TooLate);
+        let mut accepted = Vec::with_capacity(operations.len());
         let mut state = self.state.lock();
-        let correlation = state.accept(bytes, self.bounds)?;
-        state
-            .in_flight
-            .insert(correlation, InFlight { bytes, reply });
-        state.silent_since.get_or_insert(now);
+        let send = |mut operation: P::Operation| {
+            let (timeout_millis, bytes) = (timeout_millis?, P::bytes(&operation));
+            let correlation = state.accept(bytes, self.bounds)?;
+            let (reply, outcome) = oneshot::channel();
+            let entry = InFlight { bytes, reply };
+            state.in_flight.insert(correlation, entry);
+            state.silent_since.get_or_insert(now);
+            P::stamp(&mut operation, correlation, timeout_millis);
+            accepted.push(operation);
+            Ok(Waiting::new(outcome, correlation, Arc::clone(self)))
+        };
+        let submitted = operations.into_iter().map(send).collect();
         drop(state);
-        P::stamp(&mut operation, correlation, timeout_millis);
-        let waiting = Waiting::new(outcome, correlation, Arc::clone(self));
-        Ok((P::frame(vec![operation], Vec::new()), waiting))
+        if !accepted.is_empty() {
+            deliver(P::frame(accepted, Vec::new()));
+        }
+        submitted
     }
 
     /// Called when the operation's receiver is closed. If the operation is in flight, the next
@@ -204,8 +239,9 @@ impl<P: Protocol> Multiplexer<P> {
     }
 
     /// Completes the operations that a frame answers.
-    pub fn complete(&self, results: Vec<P::Result>) {
-        let mut done = Vec::with_capacity(results.len());
+    pub fn complete(&self, results: impl IntoIterator<Item = P::Result>) {
+        let results = results.into_iter();
+        let mut done = Few::with_capacity(results.size_hint().0);
         let mut state = self.state.lock();
         for result in results {
             // No such operation is in flight, so this is a duplicate. The first answer counted.

@@ -14,7 +14,17 @@ use tonic::Status;
 
 use crate::connection::Connection;
 use crate::local::LocalNodes;
-use crate::{Client, NotSent, Timing, Waiting};
+use crate::{Client, Few, NotSent, Timing, Waiting};
+
+/// A node as the pool sees it.
+#[derive(Debug, Clone, Copy)]
+pub struct Standing {
+    pub node: NodeId,
+    /// See [`ConnectionPool::is_suspect`].
+    pub is_suspect: bool,
+    /// It is called directly.
+    pub is_local: bool,
+}
 
 /// The connections to all members, by node.
 #[derive(Debug)]
@@ -56,12 +66,6 @@ impl ConnectionPool {
     pub fn with_local(mut self, local: LocalNodes) -> Self {
         self.local = local;
         self
-    }
-
-    /// Whether the node is called directly.
-    pub fn is_local(&self, node: NodeId) -> bool {
-        let connections = self.connections.load();
-        connections.get(&node).is_some_and(|it| it.is_direct())
     }
 
     /// Updates the connections to match these members: connects to new ones, disconnects from
@@ -111,9 +115,20 @@ impl ConnectionPool {
         operation: Operation,
         deadline: Instant,
     ) -> Result<Waiting, NotSent> {
+        let mut submitted = self.submit_all(node, Few::from_buf([operation]), deadline);
+        submitted.pop().unwrap_or(Err(NotSent::Unreachable))
+    }
+
+    /// Submits operations that travel together. Each one has its own outcome.
+    pub fn submit_all(
+        &self,
+        node: NodeId,
+        operations: Few<Operation>,
+        deadline: Instant,
+    ) -> Few<Result<Waiting, NotSent>> {
         match self.connections.load().get(&node) {
-            Some(connection) => connection.submit(operation, deadline),
-            None => Err(NotSent::Unreachable),
+            Some(connection) => connection.submit(operations, deadline),
+            None => (operations.iter().map(|_| Err(NotSent::Unreachable))).collect(),
         }
     }
 
@@ -129,10 +144,26 @@ impl ConnectionPool {
     /// Whether the node is known to be unreachable, or owes answers and has sent none for
     /// `patience`.
     pub fn is_suspect(&self, node: NodeId, patience: Duration) -> bool {
-        self.connections
-            .load()
-            .get(&node)
-            .is_none_or(|connection| connection.multiplexer.is_suspect(Instant::now(), patience))
+        self.standings(&[node], Instant::now(), patience)
+            .all(|it| it.is_suspect)
+    }
+
+    /// What is known of each of these nodes.
+    pub fn standings(
+        &self,
+        nodes: &[NodeId],
+        now: Instant,
+        patience: Duration,
+    ) -> impl Iterator<Item = Standing> {
+        let connections = self.connections.load();
+        nodes.iter().map(move |&node| {
+            let connection = connections.get(&node);
+            Standing {
+                node,
+                is_suspect: connection.is_none_or(|it| it.multiplexer.is_suspect(now, patience)),
+                is_local: connection.is_some_and(|it| it.is_direct()),
+            }
+        })
     }
 
     /// Makes a unary call to a node, or opens a stream, with a time limit.

@@ -962,6 +962,12 @@ catalogue! {
         needs: "connections that break under load, and a shard without a leader until the deadline",
         caught_by: Ci("elections", "eventual-reads"),
     }
+    FirstAttemptForgotten "first-attempt-forgotten" {
+        mistake: "A write that continues alone forgets the attempt that it has shared with others.",
+        violates: "what was reported as not applied is seen",
+        needs: "an unknown outcome of the first attempt, and a refusal of the next",
+        caught_by: Test("router"),
+    }
     FreshIdentityPerCall "fresh-identity-per-call" {
         mistake: "A write that a client sends again gets another identity than the first time.",
         violates: "linearizability; one version per write",

@@ -18,11 +18,11 @@ pub(crate) mod series;
 mod sketch;
 pub(crate) mod slow;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::{KeyHash, TableId};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
+use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
 use self::load::{Load, Window, slot_at};
@@ -57,8 +57,8 @@ pub(crate) struct Activity {
 
 #[derive(Default)]
 struct Counts {
-    tables: HashMap<Arc<str>, TableCounts>,
-    access_keys: HashMap<String, Window<Load>>,
+    tables: FxHashMap<Arc<str>, TableCounts>,
+    access_keys: FxHashMap<String, Window<Load>>,
     series: AllSeries,
     sampler: Sampler,
     /// With this many entries in both maps, those of the past are removed.
@@ -89,42 +89,32 @@ impl Activity {
         }
     }
 
-    /// Counts one request that has ended `now`.
-    pub(crate) fn count(&self, target: Target<'_>, key: Option<&str>, load: Load, now: Instant) {
-        let slot = slot_at(now - self.started);
-        let mut guard = self.counts.lock();
-        let counts = &mut *guard;
+    /// For the operations of a request that has ended `now`.
+    pub(crate) fn counter<'a>(&'a self, key: Option<&'a str>, now: Instant) -> Counter<'a> {
+        let (slot, mut counts) = (slot_at(now - self.started), self.counts.lock());
         if counts.tables.len() + counts.access_keys.len() > counts.prune_at {
-            self.prune(counts, slot);
+            self.prune(&mut counts, slot);
         }
-        if let Some(key) = key {
-            match counts.access_keys.get_mut(key) {
-                Some(recent) => *recent.at(slot) += load,
-                None => *counts.access_keys.entry(key.into()).or_default().at(slot) += load,
-            }
+        Counter {
+            activity: self,
+            counts,
+            key,
+            slot,
         }
-        let table = match counts.tables.get_mut(target.table) {
-            Some(table) => table,
-            // Clients can send any name.
-            None if self.directory.snapshot().by_name(target.table).is_none() => return,
-            None => counts.tables.entry(target.table.into()).or_default(),
+    }
+
+    fn sample(&self, target: Target<'_>, slot: u64, load: Load, weight: u64) {
+        let Some((table, shard)) = self.shard_of(target) else {
+            return;
         };
-        *table.recent.at(slot) += load;
-        counts.series.count(&mut table.series, load, slot);
-        let weight = counts.sampler.weight(slot, load.work);
-        drop(guard);
-        if let Some(weight) = weight
-            && let Some((table, shard)) = self.shard_of(target)
-        {
-            let mut sketches = self.sketches.lock();
-            let sketches = sketches.at(slot);
-            sketches
-                .shards
-                .add((table, shard.into()), &[], load, weight);
-            if let Part::PartitionKey(key) = target.part {
-                let id = (table, KeyHash::of(key).0);
-                sketches.partition_keys.add(id, key, load, weight);
-            }
+        let mut sketches = self.sketches.lock();
+        let sketches = sketches.at(slot);
+        sketches
+            .shards
+            .add((table, shard.into()), &[], load, weight);
+        if let Part::PartitionKey(key) = target.part {
+            let id = (table, KeyHash::of(key).0);
+            sketches.partition_keys.add(id, key, load, weight);
         }
     }
 
@@ -154,12 +144,6 @@ impl Activity {
         Some((table.id, table.shard_of(hash)?.1.number))
     }
 
-    /// The name of a table that was counted, without an allocation.
-    pub(crate) fn shared_name(&self, table: &str) -> Option<Arc<str>> {
-        let counts = self.counts.lock();
-        Some(Arc::clone(counts.tables.get_key_value(table)?.0))
-    }
-
     pub(crate) fn metrics(&self) -> Vec<TableMetrics> {
         let mut counts = self.counts.lock();
         self.prune(&mut counts, slot_at(self.started.elapsed()));
@@ -169,5 +153,49 @@ impl Activity {
         drop(counts);
         all.sort_unstable_by(|a, b| a.table.cmp(&b.table));
         all
+    }
+}
+
+/// Counts the operations of one request, under one lock.
+pub(crate) struct Counter<'a> {
+    activity: &'a Activity,
+    counts: MutexGuard<'a, Counts>,
+    key: Option<&'a str>,
+    slot: u64,
+}
+
+impl Counter<'_> {
+    pub(crate) fn count(&mut self, target: Target<'_>, load: Load) {
+        let (activity, counts, slot) = (self.activity, &mut *self.counts, self.slot);
+        if let Some(key) = self.key {
+            match counts.access_keys.get_mut(key) {
+                Some(recent) => *recent.at(slot) += load,
+                None => *counts.access_keys.entry(key.into()).or_default().at(slot) += load,
+            }
+        }
+        let table = match counts.tables.get_mut(target.table) {
+            Some(table) => table,
+            // Clients can send any name.
+            None if activity
+                .directory
+                .snapshot()
+                .by_name(target.table)
+                .is_none() =>
+            {
+                return;
+            }
+            None => counts.tables.entry(target.table.into()).or_default(),
+        };
+        *table.recent.at(slot) += load;
+        counts.series.count(&mut table.series, load, slot);
+        if let Some(weight) = counts.sampler.weight(slot, load.work) {
+            let sample = || activity.sample(target, slot, load, weight);
+            MutexGuard::unlocked(&mut self.counts, sample);
+        }
+    }
+
+    /// The name of a table that was counted, without an allocation.
+    pub(crate) fn shared_name(&self, table: &str) -> Option<Arc<str>> {
+        Some(Arc::clone(self.counts.tables.get_key_value(table)?.0))
     }
 }

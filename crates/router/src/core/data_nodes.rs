@@ -2,6 +2,7 @@
 //!
 //! [`policy`] decides, as a pure state machine: its inputs are outcomes and the time, its output is
 //! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
+//! [`first`] makes the first attempt, for several operations at once.
 //! [`leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
 //! new changes.
 //!
@@ -28,6 +29,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod describe;
+pub(crate) mod first;
 pub(crate) mod leaders;
 pub(crate) mod policy;
 pub(crate) mod replicas;

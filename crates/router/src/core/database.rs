@@ -3,17 +3,16 @@
 //!
 //! | part | does |
 //! |---|---|
+//! | [`account`] | limits, queues and counts each operation on items |
 //! | [`admission`] | admits connections, and counts refusals |
 //! | [`call`] | says who asks, and waits for a leader if the caller wants that |
 //! | [`gate`] | checks the caller's rights, and opens tables |
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
 //! | [`judge`] | asks the policies of a caller that has some |
-//! | [`measure`] | counts each operation for its table and its access key |
 //! | [`pages`] | reads pages of tables and indexes |
 //! | [`route`] | sends an operation to its shard |
 //! | [`searches`] | searches vector indexes |
 //! | [`streams`] | reads the shards of streams |
-//! | [`turn`] | lets a request wait for its turn |
 //!
 //! The modules [`transaction`](crate::core::transaction), [`tables`](crate::core::tables) and
 //! [`cluster`](crate::core::cluster) do the work of their operations. They get the parts that they need,
@@ -21,18 +20,17 @@
 //!
 //! All of its state is in memory and can be rebuilt.
 
+mod account;
 mod admission;
 pub(crate) mod call;
 pub(crate) mod gate;
 mod items;
 mod judge;
-mod measure;
 mod pages;
 mod proofs;
 mod route;
 mod searches;
 mod streams;
-pub(crate) mod turn;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,10 +42,10 @@ use environment::Memory;
 use model::{Consistency, Table, TableState};
 use rpc::ConnectionPool;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use self::call::Call;
 use self::items::RequestIds;
+pub(crate) use self::items::{ItemRead, ItemWrite};
 pub(crate) use self::streams::image_bytes;
 use crate::core::access::insecure::Insecure;
 use crate::core::activity::Activity;
@@ -230,10 +228,4 @@ impl Database {
         )
         .await
     }
-}
-
-/// The deadline for a consistent read in place of an eventual one. If the shard has no leader, there
-/// must be time left for the eventual answer.
-fn before(deadline: Instant) -> Instant {
-    deadline - deadline.saturating_duration_since(Instant::now()) / 5
 }

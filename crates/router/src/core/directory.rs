@@ -86,11 +86,24 @@ impl Directory {
         name: &str,
         deadline: Instant,
     ) -> Result<Arc<TableEntry>, Error> {
-        if let Some(entry) = self.snapshot().by_name(name)
-            && entry.value.state == TableState::Available
-        {
-            return Ok(Arc::clone(entry));
+        match self.available(name) {
+            Some(entry) => Ok(entry),
+            None => Box::pin(self.table_from_store(name, deadline)).await,
         }
+    }
+
+    /// The table of this name, if the copy shows it as available.
+    pub(crate) fn available(&self, name: &str) -> Option<Arc<TableEntry>> {
+        let snapshot = self.snapshot();
+        let entry = snapshot.by_name(name)?;
+        (entry.value.state == TableState::Available).then(|| Arc::clone(entry))
+    }
+
+    async fn table_from_store(
+        &self,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<Arc<TableEntry>, Error> {
         let name = api::convert::table_name("table", name)?;
         if mutant!(AbsenceFromCache) {
             return Err(not_found(&name));

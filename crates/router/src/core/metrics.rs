@@ -5,8 +5,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use api::{Error, Reason};
-use model::{Action, Response, Scan};
+use api::Reason;
+use model::{Action, Scan};
 use tokio::time::Instant;
 
 use crate::core::activity::series::TableMetrics;
@@ -152,14 +152,20 @@ struct Counters {
 pub(crate) struct InProgress<'a> {
     counters: &'a Counters,
     begun: Instant,
+    ended: Option<Instant>,
     outcome: usize,
 }
 
 impl Requests {
     pub(crate) fn begin(&self, kind: Kind) -> InProgress<'_> {
+        self.begin_at(kind, Instant::now())
+    }
+
+    pub(crate) fn begin_at(&self, kind: Kind, begun: Instant) -> InProgress<'_> {
         InProgress {
             counters: &self.0[kind as usize],
-            begun: Instant::now(),
+            begun,
+            ended: None,
             outcome: CANCELLED,
         }
     }
@@ -198,26 +204,17 @@ impl InProgress<'_> {
     pub(crate) fn end(mut self, failure: Option<Reason>) {
         self.outcome = failure.map_or(OK, |reason| reason as usize);
     }
+
+    pub(crate) fn end_at(mut self, failure: Option<Reason>, now: Instant) {
+        self.ended = Some(now);
+        self.end(failure);
+    }
 }
 
 impl Drop for InProgress<'_> {
     fn drop(&mut self) {
-        let micros = self.begun.elapsed().as_micros() as u64;
+        let micros = (self.ended.unwrap_or_else(Instant::now) - self.begun).as_micros() as u64;
         self.counters.count(self.outcome, micros);
-    }
-}
-
-/// Why a request has failed, if it has.
-pub(crate) fn failure<T>(result: &Result<T, Error>) -> Option<Reason> {
-    result.as_ref().err().map(|error| error.reason)
-}
-
-/// Why a write has failed, if it has. Some writes report a failed condition in their response.
-pub(crate) fn write_failure(result: &Result<Response, Error>) -> Option<Reason> {
-    match result {
-        Ok(Response::FailedFor(_)) => Some(Reason::ConditionFailed),
-        Ok(Response::UpdateFailed(_)) => Some(Reason::InvalidRequest),
-        result => failure(result),
     }
 }
 

@@ -206,14 +206,16 @@ impl Service {
             OperationName::PutItem | OperationName::UpdateItem | OperationName::DeleteItem => {
                 self.write(operation, request, context).await
             }
+            // In boxes, so that the futures of a get and a put stay small.
             OperationName::Query | OperationName::Scan => {
-                self.page(operation, request, context).await
+                Box::pin(self.page(operation, request, context)).await
             }
-            OperationName::BatchGetItem => self.batch_get(request, context).await,
-            OperationName::BatchWriteItem => self.batch_write(request, context).await,
-            OperationName::TransactGetItems => self.transact_get(request, context).await,
-            OperationName::TransactWriteItems => self.transact_write(request, context).await,
-            // In boxes, so that the futures of all other operations stay small.
+            OperationName::BatchGetItem => Box::pin(self.batch_get(request, context)).await,
+            OperationName::BatchWriteItem => Box::pin(self.batch_write(request, context)).await,
+            OperationName::TransactGetItems => Box::pin(self.transact_get(request, context)).await,
+            OperationName::TransactWriteItems => {
+                Box::pin(self.transact_write(request, context)).await
+            }
             OperationName::SearchVectors => Box::pin(self.search(request, context)).await,
             OperationName::ExecuteStatement => {
                 Box::pin(self.execute_statement(request, context)).await
@@ -249,14 +251,14 @@ impl Service {
             | OperationName::DescribeTableReplicaAutoScaling
             | OperationName::GetResourcePolicy => {
                 let name = off::subject(operation, request)?;
-                let table = self.find(call, &name, Right::Read).await?;
+                let table = Box::pin(self.find(call, &name, Right::Read)).await?;
                 let table = table.ok_or_else(|| ::dynamodb::table::not_found(&name))?;
                 Ok(off::describe(operation, request, &table.value)?.into())
             }
-            OperationName::ListStreams => self.list_streams(request, context).await,
-            OperationName::DescribeStream => self.describe_stream(request, call).await,
-            OperationName::GetShardIterator => self.shard_iterator(request, call).await,
-            OperationName::GetRecords => self.records(request, call).await,
+            OperationName::ListStreams => Box::pin(self.list_streams(request, context)).await,
+            OperationName::DescribeStream => Box::pin(self.describe_stream(request, call)).await,
+            OperationName::GetShardIterator => Box::pin(self.shard_iterator(request, call)).await,
+            OperationName::GetRecords => Box::pin(self.records(request, call)).await,
             OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
             OperationName::DescribeEndpoints => {
                 let address = context.http.map(|(headers, _)| constant::address(headers));
@@ -276,7 +278,9 @@ impl Service {
             | OperationName::TagResource
             | OperationName::UntagResource
             | OperationName::UpdateTable
-            | OperationName::UpdateTimeToLive => self.administer(operation, request, context).await,
+            | OperationName::UpdateTimeToLive => {
+                Box::pin(self.administer(operation, request, context)).await
+            }
         }
     }
 
@@ -380,7 +384,7 @@ impl Service {
 }
 
 fn operation_of(head: &http::request::Parts) -> Result<OperationName, Error> {
-    let target = head.headers.get("x-amz-target");
+    let target = head.headers.get(&server::TARGET);
     let target = target.and_then(|target| target.to_str().ok());
     OperationName::from_target(target.unwrap_or_default())
 }

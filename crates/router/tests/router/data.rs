@@ -354,6 +354,52 @@ async fn batches_have_a_result_for_each_item() {
 }
 
 #[tokio::test]
+async fn the_results_of_a_batch_keep_its_order_across_tables_shards_and_parts() {
+    let cluster = Cluster::start(3).await;
+    let client = cluster.router().await;
+    client.create("people", 3).await.unwrap();
+    client.create("places", 1).await.unwrap();
+    let item = |number: usize| v1::PutRequest {
+        table: ["people", "places", "nobody"][number % 3].to_owned(),
+        key: number.to_string().into(),
+        // Some fill a part alone.
+        value: vec![7; if number.is_multiple_of(10) { 70_000 } else { 1 } + number].into(),
+        ..v1::PutRequest::default()
+    };
+    let items: Vec<_> = (0..100).map(item).collect();
+    let key = |it: &v1::PutRequest| v1::KeyOf {
+        table: it.table.clone(),
+        key: it.key.clone(),
+    };
+    let gets = v1::BatchGetRequest {
+        keys: items.iter().map(key).collect(),
+        consistent: false,
+    };
+    let (mut calls, puts) = (
+        client.key_value(),
+        v1::BatchPutRequest {
+            items: items.clone(),
+        },
+    );
+    let puts = calls.batch_put(puts).await.unwrap().into_inner().results;
+    let gets = calls.batch_get(gets).await.unwrap().into_inner().results;
+    assert_eq!((puts.len(), gets.len()), (100, 100));
+    for ((item, put), get) in items.iter().zip(puts).zip(gets) {
+        use v1::{batch_get_result as get, batch_put_result as put};
+        match (put.result.unwrap(), get.result.unwrap()) {
+            (put::Result::Item(put), get::Result::Item(get)) => {
+                assert_eq!(
+                    (get.version, get.value.len()),
+                    (put.version, item.value.len())
+                );
+            }
+            (put::Result::Error(_), get::Result::Error(_)) => assert_eq!(item.table, "nobody"),
+            results => panic!("{results:?}"),
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_answer_that_is_full_says_so_for_what_is_left_out() {
     let cluster = Cluster::start(3).await;
     let client = cluster.router().await;

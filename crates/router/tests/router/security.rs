@@ -449,7 +449,9 @@ async fn limits_hold() {
         "key = [",
         &format!(
             "key = [{}",
-            ["one", "two", "three", "four"].map(limited).concat()
+            ["one", "two", "three", "four", "five"]
+                .map(limited)
+                .concat()
         ),
     );
     let (_cluster, router, keyring) = start(&keys, |_| {}).await;
@@ -488,6 +490,12 @@ async fn limits_hold() {
         let second = send(&router, id, operation, request).await.to_string();
         assert!(second.contains("ThrottlingException"), "{operation}");
     }
+    // The first item of a batch leaves a debt, which stops the second.
+    let rest = json!({"PutRequest": {"Item": {"key": {"B": "Yg=="}}}});
+    let batch =
+        json!({"RequestItems": {"existing": [{"PutRequest": {"Item": put["Item"]}}, rest]}});
+    let answer = send(&router, "five", "BatchWriteItem", &batch).await;
+    assert_eq!(answer["UnprocessedItems"], json!({"existing": [rest]}));
     let error = client(&router, "two")
         .put("existing", "k", "v")
         .await

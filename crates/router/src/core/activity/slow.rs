@@ -82,16 +82,22 @@ impl Trace {
         self.steps.lock().queued += wait;
     }
 
-    pub(crate) fn step(&self, table: Option<Arc<str>>, begun: Instant, now: Instant, is_ok: bool) {
+    pub(crate) fn step(
+        &self,
+        table: impl FnOnce() -> Option<Arc<str>>,
+        begun: Instant,
+        now: Instant,
+        is_ok: bool,
+    ) {
         let mut steps = self.steps.lock();
-        let first = steps.span.map_or(begun, |(first, _)| first.min(begun));
+        let (first, last) = steps.span.unwrap_or((begun, now));
         let took = now - begun;
-        steps.span = Some((first, now));
+        steps.span = Some((first.min(begun), last.max(now)));
         steps.count += 1;
         steps.failed += u32::from(!is_ok);
         steps.sum += took;
         if took >= steps.longest {
-            (steps.longest, steps.table) = (took, table);
+            (steps.longest, steps.table) = (took, table());
         }
     }
 
@@ -153,7 +159,7 @@ mod tests {
         let (trace, begun) = (Trace::new(&SlowLog::new(SECOND)), Instant::now());
         for (table, seconds) in [("quick", 4), ("slow", 8)] {
             trace.queued(SECOND * seconds / 4);
-            trace.step(Some(table.into()), begun, begun + SECOND * seconds, true);
+            trace.step(|| Some(table.into()), begun, begun + SECOND * seconds, true);
         }
         let steps = trace.steps.lock();
         let (first, last) = steps.span.unwrap();

@@ -3,17 +3,16 @@
 //! This is only a hint. If it is wrong, the request takes one more hop, because every replica
 //! forwards requests to the leader.
 
-use std::collections::HashMap;
-
 use model::{NodeId, ShardId};
 use parking_lot::RwLock;
+use rustc_hash::FxHashMap;
 
 /// Number of partitions of the map, each with its own lock. A power of two.
 const PARTS: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
-    parts: [RwLock<HashMap<ShardId, NodeId>>; PARTS],
+    parts: [RwLock<FxHashMap<ShardId, NodeId>>; PARTS],
 }
 
 impl Leaders {
@@ -44,7 +43,7 @@ impl Leaders {
         }
     }
 
-    fn part(&self, shard: ShardId) -> &RwLock<HashMap<ShardId, NodeId>> {
+    fn part(&self, shard: ShardId) -> &RwLock<FxHashMap<ShardId, NodeId>> {
         let hash = shard.table.0 ^ u64::from(shard.number);
         &self.parts[hash as usize % PARTS]
     }

@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use ::dynamodb::access::{Principal, Right};
 use api::{Error, Reason};
-use model::Consistency;
 use tokio::time::{Instant, sleep};
 
 use crate::core::access::clearance::Judged;
-use crate::core::access::limits::{Use, read_units};
 use crate::core::access::visit::Visit;
 
 /// How long an operation is repeated while its shard can't serve it. An election takes about a
@@ -53,13 +51,6 @@ impl<'a> Caller<'a> {
             .principal()
             .filter(|it| it.is_session || visit.has_policies())
     }
-
-    /// Charges the key for an operation, if it has a limit.
-    pub(super) fn charge(self, of: Use, units: impl FnOnce() -> f64) {
-        if let Some(bucket) = self.visit().and_then(|visit| visit.bucket(of)) {
-            bucket.charge(units());
-        }
-    }
 }
 
 /// What all steps of one request share.
@@ -81,44 +72,31 @@ impl Call<'_> {
         }
     }
 
-    /// Executes a read. The key pays the least cost first, so that it does not escape by cancelling
-    /// its reads or by sending many at once. `units` tells the whole cost.
-    pub(super) async fn paid_read<T, F: Future<Output = Result<T, Error>>>(
-        self,
-        read: impl Fn() -> F,
-        units: impl FnOnce(&T) -> f64,
-    ) -> Result<T, Error> {
-        let least = read_units(0, Consistency::Eventual);
-        self.caller.charge(Use::Read, || least);
-        let result = self.retry_until_leader(read).await?;
-        self.caller.charge(Use::Read, || units(&result) - least);
-        Ok(result)
-    }
-
     /// Executes an operation. If the call waits for a leader, repeats it while no replica can serve
     /// it. Such an attempt was certainly not applied.
     pub(super) async fn retry_until_leader<T, F: Future<Output = Result<T, Error>>>(
         self,
         operation: impl Fn() -> F,
     ) -> Result<T, Error> {
-        use Reason::{CoordinationUnavailable, NoLeader, NoQuorum, ShardNotHosted};
-        let passes = |error: &Error| {
-            matches!(
-                error.reason,
-                CoordinationUnavailable | NoLeader | NoQuorum | ShardNotHosted
-            )
-        };
-        let give_up_at = self
-            .waits_for_leader
-            .then(|| self.deadline.min(Instant::now() + LEADER_TIMEOUT));
+        let begun = Instant::now();
         loop {
             let result = operation().await;
-            if !result.as_ref().is_err_and(passes)
-                || give_up_at.is_none_or(|at| Instant::now() + PAUSE > at)
-            {
+            if !result.as_ref().is_err_and(|it| self.repeats(it, begun)) {
                 return result;
             }
             sleep(PAUSE).await;
         }
+    }
+
+    /// Whether an operation that has begun at this time gets another attempt after this error.
+    pub(super) fn repeats(self, error: &Error, begun: Instant) -> bool {
+        use Reason::{CoordinationUnavailable, NoLeader, NoQuorum, ShardNotHosted};
+        let passes = matches!(
+            error.reason,
+            CoordinationUnavailable | NoLeader | NoQuorum | ShardNotHosted
+        );
+        passes
+            && self.waits_for_leader
+            && Instant::now() + PAUSE <= self.deadline.min(begun + LEADER_TIMEOUT)
     }
 }

@@ -166,7 +166,10 @@ impl Database {
     ) -> Result<OpenTable, Error> {
         self.permit(call, Some(name), right)?;
         let find = || self.directory.table_for_data(name, call.deadline);
-        let entry = call.retry_until_leader(find).await?;
+        let entry = match self.directory.available(name) {
+            Some(entry) => entry,
+            None => Box::pin(call.retry_until_leader(find)).await?,
+        };
         if may_be_hidden(name) {
             self.permit_table(call, &entry.value, right)?;
         }

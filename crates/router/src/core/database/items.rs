@@ -5,90 +5,127 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::Error;
 use environment::Clock;
+use futures::FutureExt as _;
 use model::limits::MAX_TOKEN_BYTES;
 use model::{
     Command, Consistency, Key, Operation, Read, RequestId, Response, TableId, VersionedValue,
     Write, Written,
 };
+use rpc::Few;
 use tokio::time::Instant;
 
+use super::Database;
+use super::account::{Attempted, Pass, Subject, Used, only};
 use super::call::Call;
 use super::gate::TableRef;
-use super::measure::{Subject, first_table};
-use super::turn::Work;
-use super::{Database, before};
-use crate::core::access::limits::{Use, read_units, sent_bytes, write_units, write_units_of};
+use crate::core::access::limits::{Use, read_units, write_units_of};
 use crate::core::access::visit::Visit;
 use crate::core::data_nodes::unexpected_response;
-use crate::core::metrics::{Kind, failure, write_failure};
 use crate::core::transaction;
 use crate::core::transaction::write::WriteFailure;
 
+/// A read of an item.
+#[derive(Clone, Copy)]
+pub(crate) struct ItemRead<'a> {
+    pub(crate) table: TableRef<'a>,
+    pub(crate) key: &'a Key,
+    pub(crate) consistency: Consistency,
+}
+
+/// A write of an item.
+#[derive(Clone, Copy)]
+pub(crate) struct ItemWrite<'a> {
+    pub(crate) table: TableRef<'a>,
+    pub(crate) write: &'a Write,
+    /// Identifies the write if the caller repeats it.
+    pub(crate) request: Option<RequestId>,
+}
+
+/// `None` if the item does not exist.
+type Found = Option<VersionedValue>;
+
 impl Database {
-    /// Reads an item. `None` if it does not exist. The result includes what was written through
-    /// this router, unless the shard has no leader.
+    /// Reads an item. The result includes what was written through this router, unless the shard
+    /// has no leader.
     pub(crate) async fn get(
         &self,
         call: Call<'_>,
         table: TableRef<'_>,
         key: &Key,
         consistency: Consistency,
-    ) -> Result<Option<VersionedValue>, Error> {
-        let measure = self.measure(call, Subject::Get(table.name(), key));
-        self.check_rate(call, Use::Read)?;
-        let attempt = || async {
-            let request = self.requests.begin(Kind::Get);
-            let item = async {
-                let turn = self.turn(call, table.name(), Work::Get(key)).await?;
-                let item = self.get_item(table, key, consistency, call.deadline).await;
-                item.inspect(|item| turn.has_read(size(item.as_ref())))
-            };
-            let item = item.await;
-            request.end(failure(&item));
-            item
-        };
-        call.paid_read(attempt, |item| read_units(size(item.as_ref()), consistency))
-            .await
-            .inspect(|item| measure.read(size(item.as_ref())))
+    ) -> Result<Found, Error> {
+        let reads = [ItemRead {
+            table,
+            key,
+            consistency,
+        }];
+        only(self.get_all(call, &reads).await)
     }
 
-    async fn get_item(
-        &self,
-        table: TableRef<'_>,
-        key: &Key,
-        consistency: Consistency,
-        deadline: Instant,
-    ) -> Result<Option<VersionedValue>, Error> {
-        let (item, id) = self.read_item(table, key, consistency, deadline).await?;
-        if consistency != Consistency::Strong {
-            let version = item.as_ref().map(|item| item.version);
-            if self.own_writes.is_outdated(id, key, version) {
-                let newer = self
-                    .read_item(table, key, Consistency::Strong, before(deadline))
-                    .await;
-                return Ok(newer.map_or(item, |(newer, _)| newer));
+    /// The same for a batch, with a result for each item.
+    pub(crate) fn get_all<'a>(
+        &'a self,
+        call: Call<'a>,
+        reads: &'a [ItemRead<'a>],
+    ) -> impl Future<Output = Few<Result<Found, Error>>> {
+        let subject = |it: &ItemRead<'a>| Subject::Get(it.table, it.key, it.consistency);
+        let attempt = move |pass, part| self.get_part(chosen(reads, part), pass);
+        self.account_all(call, reads.iter().map(subject).collect(), attempt)
+    }
+
+    async fn get_part(&self, reads: Few<&ItemRead<'_>>, pass: Pass) -> Few<Attempted<Found>> {
+        let Some(consistency) = reads.first().map(|it| it.consistency) else {
+            return Few::new();
+        };
+        let mut results = self.read_items(&reads, consistency, pass).await;
+        let (mut outdated, mut items) = (Few::new(), Few::new());
+        for (&read, (item, table)) in reads.iter().zip(&mut results).filter_map(succeeded) {
+            let version = item.as_ref().map(|it| it.version);
+            if consistency != Consistency::Strong
+                && self.own_writes.is_outdated(*table, read.key, version)
+            {
+                outdated.push(read);
+                items.push(item);
             }
         }
-        Ok(item)
+        if !outdated.is_empty() {
+            let newer = self.read_items(&outdated, Consistency::Strong, pass.shortened());
+            for (item, newer) in items.drain(..).zip(Box::pin(newer).await) {
+                if let Ok((newer, _)) = newer {
+                    *item = newer;
+                }
+            }
+        }
+        drop(items);
+        let with_use = |(item, _): (Found, _)| {
+            let used = Used::read(size(item.as_ref()));
+            (item, used)
+        };
+        results.into_iter().map(|it| it.map(with_use)).collect()
     }
 
-    /// Also returns the id of the table.
-    async fn read_item(
+    /// Reads items of one table. Also returns the id of that table.
+    async fn read_items(
         &self,
-        table: TableRef<'_>,
-        key: &Key,
+        reads: &[&ItemRead<'_>],
         consistency: Consistency,
-        deadline: Instant,
-    ) -> Result<(Option<VersionedValue>, TableId), Error> {
-        let get = Read::Get {
-            key: key.clone(),
-            consistency,
+        pass: Pass,
+    ) -> Few<Result<(Found, TableId), Error>> {
+        let Some(table) = reads.first().map(|it| it.table) else {
+            return Few::new();
         };
-        let answer = self.operate(table, key.hash(), Operation::Read(get), deadline);
-        match answer.await? {
+        let (mut hashes, mut operations) = (Few::new(), Few::new());
+        for read in reads {
+            let key = read.key.clone();
+            hashes.push(key.hash());
+            operations.push(Operation::Read(Read::Get { key, consistency }));
+        }
+        let answers = self.operate_all(table, &hashes, &operations, pass).await;
+        let items = answers.into_iter().map(|answer| match answer? {
             (Response::Item(item), place) => Ok((item, place.table.id)),
             _ => Err(unexpected_response("get")),
-        }
+        });
+        items.collect()
     }
 
     /// The size of the items and local index entries that have this key's partition key. It may be
@@ -103,7 +140,8 @@ impl Database {
             key: key.clone(),
             consistency: Consistency::Any,
         });
-        match self.operate(table, key.hash(), read, deadline).await?.0 {
+        let answer = self.operate(table, key.hash(), read, Pass::free(deadline));
+        match answer.await?.0 {
             Response::Collection(bytes) => Ok(bytes),
             _ => Err(unexpected_response("read of an item collection")),
         }
@@ -119,54 +157,58 @@ impl Database {
         write: &Write,
         request: Option<RequestId>,
     ) -> Result<Response, Error> {
-        let measure = self.measure(call, Subject::Write(table.name(), write));
-        table.check_writable()?;
-        table.check_indexes(write)?;
-        let request = request.map(|id| own_request(call, id));
-        self.check_rate(call, Use::Write)?;
-        let attempt = || async {
-            let counted = self.requests.begin(Kind::of(&write.action));
-            let response = self.write_item(call, table, write.clone(), request).await;
-            counted.end(write_failure(&response));
-            response
-        };
-        // Before the result, so that a client does not escape by cancelling its writes.
-        call.caller.charge(Use::Write, || write_units(write, None));
-        let response = call.retry_until_leader(attempt).await?;
-        let rest = || write_units(write, Some(&response)) - write_units(write, None);
-        call.caller.charge(Use::Write, rest);
-        measure.wrote(matches!(
-            response,
-            Response::Applied { .. } | Response::Written(_)
-        ));
-        Ok(response)
+        let writes = [ItemWrite {
+            table,
+            write,
+            request,
+        }];
+        only(self.write_all(call, &writes).await)
     }
 
-    async fn write_item(
+    /// The same for a batch, with a result for each item. It is not atomic.
+    pub(crate) fn write_all<'a>(
+        &'a self,
+        call: Call<'a>,
+        writes: &'a [ItemWrite<'a>],
+    ) -> impl Future<Output = Few<Result<Response, Error>>> {
+        let subject = |it: &ItemWrite<'a>| Subject::Write(it.table, it.write);
+        let attempt = move |pass, part| self.write_part(call, chosen(writes, part), pass);
+        self.account_all(call, writes.iter().map(subject).collect(), attempt)
+    }
+
+    async fn write_part(
         &self,
         call: Call<'_>,
-        table: TableRef<'_>,
-        write: Write,
-        request: Option<RequestId>,
-    ) -> Result<Response, Error> {
-        let turn = self.turn(call, table.name(), Work::Write(&write)).await?;
-        let request = request
-            .filter(|_| !mutant!(FreshIdentityPerCall))
-            .unwrap_or_else(|| self.request_ids.next());
-        let key = write.key.clone();
-        let operation = Command::Write { request, write }.into();
-        let (response, place) = self
-            .operate(table, key.hash(), operation, call.deadline)
-            .await?;
-        turn.has_written(&response);
-        match &response {
-            Response::Applied { version } | Response::Written(Written { version, .. }) => {
-                self.own_writes.add(place.table.id, &key, *version);
-            }
-            Response::FailedFor(_) | Response::UpdateFailed(_) => {}
-            _ => return Err(unexpected_response("write")),
+        writes: Few<&ItemWrite<'_>>,
+        pass: Pass,
+    ) -> Few<Attempted<Response>> {
+        let Some(table) = writes.first().map(|it| it.table) else {
+            return Few::new();
+        };
+        let (mut hashes, mut operations, mut now) = (Few::new(), Few::new(), None);
+        for it in &writes {
+            let request = match it.request.filter(|_| !mutant!(FreshIdentityPerCall)) {
+                Some(id) => own_request(call, id),
+                None => self.request_ids.next(&mut now),
+            };
+            let write = it.write.clone();
+            hashes.push(write.key.hash());
+            operations.push(Command::Write { request, write }.into());
         }
-        Ok(response)
+        let answers = self.operate_all(table, &hashes, &operations, pass).await;
+        let results = answers.into_iter().zip(writes).map(|(answer, it)| {
+            let (response, place) = answer?;
+            match &response {
+                Response::Applied { version } | Response::Written(Written { version, .. }) => {
+                    self.own_writes.add(place.table.id, &it.write.key, *version);
+                }
+                Response::FailedFor(_) | Response::UpdateFailed(_) => {}
+                _ => return Err(unexpected_response("write")),
+            }
+            let used = Used::written(&response);
+            Ok((response, used))
+        });
+        results.collect()
     }
 
     /// Writes several items atomically. Returns their versions.
@@ -176,15 +218,6 @@ impl Database {
         writes: &[(TableRef<'_>, Write)],
         token: &str,
     ) -> Result<Vec<u64>, WriteFailure> {
-        let measure = self.measure(call, Subject::TransactWrite(writes));
-        for (table, _) in writes {
-            table.check_writable()?;
-        }
-        self.check_rate(call, Use::Write)?;
-        let units = writes
-            .iter()
-            .map(|(_, write)| 2.0 * write_units(write, None));
-        call.caller.charge(Use::Write, || units.sum());
         let client = call.caller.visit().and_then(Visit::key_id);
         // An empty token is none, and a long one gets its error later.
         let tenant = call
@@ -192,59 +225,20 @@ impl Database {
             .tenant()
             .filter(|_| (1..=MAX_TOKEN_BYTES).contains(&token.len()));
         let own_token = tenant.map(|it| format!("{:032x}", it.own(token.as_bytes())));
-        let token = own_token.as_deref().unwrap_or(token);
-        // The wait for a turn must leave the time that a transaction needs.
-        let deadline = call
-            .deadline
-            .checked_sub(self.options.timing.transactions.least);
-        let queueing = Call {
-            deadline: deadline.unwrap_or(call.deadline),
-            ..call
+        let token = (
+            client.unwrap_or_default(),
+            own_token.as_deref().unwrap_or(token),
+        );
+        let attempt = |pass: Pass| {
+            transaction::write::write(&self.transactions, writes.to_vec(), token, pass.deadline())
+                .map(transacted)
         };
-        let work = Work::Transaction {
-            items: writes.len(),
-            bytes: writes.iter().map(|(_, write)| sent_bytes(write)).sum(),
-        };
-        let attempt = || async {
-            let request = self.requests.begin(Kind::TransactWrite);
-            let versions = async {
-                let token = (client.unwrap_or_default(), token);
-                let turn = self.turn(queueing, first_table(writes), work).await;
-                // A refusal would deny a transaction that an earlier attempt has committed.
-                let _turn = match turn {
-                    Err(_) if self.transactions.knows_token(token.0, token.1) => None,
-                    turn => Some(turn?),
-                };
-                transaction::write::write(&self.transactions, writes.to_vec(), token, call.deadline)
-                    .await
-            };
-            let versions = versions.await;
-            request.end(versions.as_ref().err().map(|failed| failed.error.reason));
-            // What the shards have refused is not repeated.
-            match versions {
-                Err(WriteFailure {
-                    rejected: None,
-                    error,
-                }) => Err(error),
-                versions => Ok(versions),
-            }
-        };
-        let versions = call.retry_until_leader(attempt).await?;
-        if let Err(WriteFailure {
-            rejected: Some(rejected),
-            ..
-        }) = &versions
-        {
-            let returned = rejected
-                .items
-                .iter()
-                .map(|(_, item)| 2.0 * write_units_of(item.len()));
-            call.caller.charge(Use::Write, || returned.sum());
-        }
+        let subject = Subject::TransactWrite(writes, token);
+        let versions = self.account(call, subject, attempt).await?;
         if mutant!(DecisionThrottled) {
             self.check_rate(call, Use::Write)?;
         }
-        versions.inspect(|_| measure.wrote(true))
+        versions
     }
 
     /// Reads several items at a single point in time.
@@ -252,26 +246,45 @@ impl Database {
         &self,
         call: Call<'_>,
         keys: &[(TableRef<'_>, Key)],
-    ) -> Result<Vec<Option<VersionedValue>>, Error> {
-        let measure = self.measure(call, Subject::TransactGet(keys));
-        self.check_rate(call, Use::Read)?;
-        let attempt = || async {
-            let request = self.requests.begin(Kind::TransactGet);
-            let items = async {
-                let work = Work::TransactGet;
-                let turn = self.turn(call, first_table(keys), work).await?;
-                let items = transaction::read::read(&self.transactions, keys, call.deadline).await;
-                items.inspect(|all| turn.has_read(all.iter().map(|it| size(it.as_ref())).sum()))
+    ) -> Result<Vec<Found>, Error> {
+        let attempt = |pass: Pass| async move {
+            let items = transaction::read::read(&self.transactions, keys, pass.deadline()).await?;
+            let sizes = items.iter().map(|it| size(it.as_ref()));
+            let units = |bytes| 2.0 * read_units(bytes, Consistency::Strong);
+            let used = Used {
+                more_units: sizes.clone().map(units).sum(),
+                ..Used::read(sizes.sum())
             };
-            let items = items.await;
-            request.end(failure(&items));
-            items
+            Ok((items, used))
         };
-        let units = |item: &Option<_>| 2.0 * read_units(size(item.as_ref()), Consistency::Strong);
-        call.paid_read(attempt, |items| items.iter().map(units).sum())
+        self.account(call, Subject::TransactGet(keys), attempt)
             .await
-            .inspect(|all| measure.read(all.iter().map(|it| size(it.as_ref())).sum()))
     }
+}
+
+/// What the shards have refused is a result, so that it is not repeated. The key pays for the items
+/// that they have returned.
+fn transacted(
+    versions: Result<Vec<u64>, WriteFailure>,
+) -> Attempted<Result<Vec<u64>, WriteFailure>> {
+    let mut used = Used::default();
+    match &versions {
+        Ok(_) => used.bytes = Some(0),
+        Err(WriteFailure { rejected, error }) => {
+            let returned = rejected.as_ref().ok_or_else(|| error.clone())?.items.iter();
+            used.more_units = returned.map(|it| 2.0 * write_units_of(it.1.len())).sum();
+            used.failure = Some(error.reason);
+        }
+    }
+    Ok((versions, used))
+}
+
+fn chosen<T>(all: &[T], positions: Few<usize>) -> Few<&T> {
+    positions.into_iter().filter_map(|it| all.get(it)).collect()
+}
+
+fn succeeded<A, T>((asked, result): (A, &mut Result<T, Error>)) -> Option<(A, &mut T)> {
+    Some((asked, result.as_mut().ok()?))
 }
 
 fn own_request(call: Call<'_>, id: RequestId) -> RequestId {
@@ -311,9 +324,10 @@ impl RequestIds {
         }
     }
 
-    fn next(&self) -> RequestId {
+    /// `now` keeps the clock's reading for the other writes of a batch.
+    fn next(&self, now: &mut Option<u64>) -> RequestId {
         RequestId {
-            issued_millis: self.clock.now().wall_millis,
+            issued_millis: *now.get_or_insert_with(|| self.clock.now().wall_millis),
             client: self.client,
             sequence: self.sequence.fetch_add(1, Ordering::Relaxed),
         }

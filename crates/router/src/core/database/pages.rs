@@ -3,24 +3,21 @@
 use std::sync::atomic::Ordering;
 
 use api::Error;
+use futures::TryFutureExt as _;
 use model::{
     Consistency, HashRange, IndexSource, KeyHash, Operation, Page, Progress, Read, Response, Scan,
     TableId,
 };
-use tokio::time::Instant;
 
+use super::Database;
+use super::account::{Pass, Subject, Used};
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
-use super::measure::Subject;
 use super::route::Place;
-use super::turn::Work;
-use super::{Database, before};
-use crate::core::access::limits::{Use, read_units};
 use crate::core::admin::shards::{gone, progress_in};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
 use crate::core::fresh_index;
-use crate::core::metrics::{Kind, failure};
 
 /// What a scan reads.
 #[derive(Clone, Copy)]
@@ -40,12 +37,12 @@ impl Database {
         scan: &Scan,
         consistency: Consistency,
     ) -> Result<Page, Error> {
-        let measure = self.measure(call, Subject::Page(table.name(), scan));
-        let scanned = Scanned::Table(table);
-        let read = || self.scan_page(scanned, scan.clone(), consistency, call.deadline);
-        self.paid_page(call, table.name(), scan, consistency, read)
-            .await
-            .inspect(|page| measure.read(page.bytes as usize))
+        let attempt = |pass| {
+            self.scan_page(Scanned::Table(table), scan.clone(), consistency, pass)
+                .map_ok(with_use)
+        };
+        let subject = Subject::Page(table.name(), None, scan, consistency);
+        self.account(call, subject, attempt).await
     }
 
     /// The same for an index of `owner`. `table` has its entries.
@@ -57,35 +54,12 @@ impl Database {
         scan: &Scan,
         consistency: Consistency,
     ) -> Result<Page, Error> {
-        let measure = self.measure(call, Subject::IndexPage(owner, table, scan));
-        let deadline = call.deadline;
-        let attempt = || self.index_page(owner, table, source, scan.clone(), consistency, deadline);
-        self.paid_page(call, owner.value.name.as_str(), scan, consistency, attempt)
-            .await
-            .inspect(|page| measure.read(page.bytes as usize))
-    }
-
-    /// The caller pays for all that was read, also for what a filter has left out.
-    async fn paid_page<F: Future<Output = Result<Page, Error>>>(
-        &self,
-        call: Call<'_>,
-        table: &str,
-        scan: &Scan,
-        consistency: Consistency,
-        read: impl Fn() -> F,
-    ) -> Result<Page, Error> {
-        self.check_rate(call, Use::Read)?;
-        let attempt = || async {
-            let request = self.requests.begin(Kind::of_page(scan));
-            let page = match self.turn(call, table, Work::Page(scan)).await {
-                Ok(turn) => read().await.inspect(|it| turn.has_read(it.bytes as usize)),
-                Err(error) => Err(error),
-            };
-            request.end(failure(&page));
-            page
+        let attempt = |pass| {
+            self.index_page(owner, table, source, scan.clone(), consistency, pass)
+                .map_ok(with_use)
         };
-        call.paid_read(attempt, |page| read_units(page.bytes as usize, consistency))
-            .await
+        let subject = Subject::Page(owner.value.name.as_str(), Some(table), scan, consistency);
+        self.account(call, subject, attempt).await
     }
 
     async fn index_page(
@@ -95,7 +69,7 @@ impl Database {
         source: IndexSource,
         scan: Scan,
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<Page, Error> {
         let entry = self.directory.snapshot().by_id(table).cloned();
         match entry {
@@ -103,12 +77,10 @@ impl Database {
                 let entries = self.directory.routes(entry);
                 let index = Scanned::Index(&entries, source);
                 let is_global = table != owner.value.id;
-                if is_global
-                    && let Some(page) = self.fresh_page(owner, index, &scan, deadline).await
-                {
+                if is_global && let Some(page) = self.fresh_page(owner, index, &scan, pass).await {
                     Ok(page)
                 } else {
-                    self.scan_page(index, scan, consistency, deadline).await
+                    self.scan_page(index, scan, consistency, pass).await
                 }
             }
             None => Err(gone()),
@@ -122,7 +94,7 @@ impl Database {
         owner: &OpenTable,
         index: Scanned<'_>,
         scan: &Scan,
-        deadline: Instant,
+        pass: Pass,
     ) -> Option<Page> {
         let Scanned::Index(entries, _) = index else {
             return None;
@@ -131,9 +103,16 @@ impl Database {
             return None;
         }
         let owner = &self.routes(owner);
-        let progress = |hash, deadline| self.progress_at(owner, hash, deadline);
-        let read = |deadline| self.scan_as(index, scan.clone(), Consistency::Strong, deadline);
-        fresh_index::read(owner, entries.id, progress, read, before(deadline)).await
+        let progress = |hash, at| self.progress_at(owner, hash, pass.until(at));
+        let read = |at| self.scan_as(index, scan.clone(), Consistency::Strong, pass.until(at));
+        fresh_index::read(
+            owner,
+            entries.id,
+            progress,
+            read,
+            pass.shortened().deadline(),
+        )
+        .await
     }
 
     /// Whether a read of a global index must wait for recent writes to its table.
@@ -148,11 +127,11 @@ impl Database {
         &self,
         table: &Routes,
         hash: KeyHash,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<(Progress, HashRange), Error> {
         let consistency = Consistency::Strong;
         let read = Operation::Read(Read::Progress { consistency });
-        let (response, place) = self.operate_in(table, hash, read, deadline).await?;
+        let (response, place) = self.operate_in(table, hash, read, pass).await?;
         Ok((progress_in(response)?.1, place.hashes))
     }
 
@@ -161,13 +140,13 @@ impl Database {
         table: Scanned<'_>,
         scan: Scan,
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<Page, Error> {
         if consistency != Consistency::Strong {
             let id = match table {
                 Scanned::Table(table) => {
                     self.directory
-                        .table_for_data(table.name(), deadline)
+                        .table_for_data(table.name(), pass.deadline())
                         .await?
                         .value
                         .id
@@ -176,13 +155,13 @@ impl Database {
             };
             if self.own_writes.touch(id, scan.partition.as_ref()) {
                 let scan = scan.clone();
-                let scan = self.scan_as(table, scan, Consistency::Strong, before(deadline));
+                let scan = self.scan_as(table, scan, Consistency::Strong, pass.shortened());
                 if let Ok(page) = scan.await {
                     return Ok(page);
                 }
             }
         }
-        self.scan_as(table, scan, consistency, deadline).await
+        self.scan_as(table, scan, consistency, pass).await
     }
 
     async fn scan_as(
@@ -190,7 +169,7 @@ impl Database {
         table: Scanned<'_>,
         mut scan: Scan,
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<Page, Error> {
         let last = scan.hashes.last;
         if let Some(after) = &scan.after {
@@ -199,8 +178,7 @@ impl Database {
         let mut page = Page::default();
         loop {
             let hash = KeyHash(scan.hashes.first);
-            let answer =
-                self.scan_shard(table, hash, Box::new(scan.clone()), consistency, deadline);
+            let answer = self.scan_shard(table, hash, Box::new(scan.clone()), consistency, pass);
             let (found, shard) = match answer.await {
                 Ok((Response::Page(found), place)) => (found, place.hashes),
                 Ok(_) => return Err(unexpected_response("scan")),
@@ -232,12 +210,12 @@ impl Database {
         hash: KeyHash,
         scan: Box<Scan>,
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<(Response, Place), Error> {
         match table {
             Scanned::Table(table) => {
                 let read = Operation::Read(Read::Scan { scan, consistency });
-                self.operate(table, hash, read, deadline).await
+                self.operate(table, hash, read, pass).await
             }
             Scanned::Index(table, source) => {
                 let read = Operation::Read(Read::IndexScan {
@@ -245,8 +223,14 @@ impl Database {
                     scan,
                     consistency,
                 });
-                self.operate_in(table, hash, read, deadline).await
+                self.operate_in(table, hash, read, pass).await
             }
         }
     }
+}
+
+/// The caller pays for all that was read, also for what a filter has left out.
+fn with_use(page: Page) -> (Page, Used) {
+    let used = Used::read(page.bytes as usize);
+    (page, used)
 }

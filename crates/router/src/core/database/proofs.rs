@@ -18,6 +18,7 @@ use api::Error;
 use model::{ChangePage, Consistency, Level, Read, Response, TransactionId};
 
 use super::Database;
+use super::account::Pass;
 use super::call::Call;
 use super::gate::OpenTable;
 use crate::core::access::limits::Use;
@@ -87,7 +88,7 @@ impl Database {
         shard: (&OpenTable, u32),
     ) -> Result<BTreeSet<TransactionId>, Error> {
         let read = Read::Prepared;
-        let attempt = || self.read_log(shard, &read, call.deadline);
+        let attempt = || self.read_log(shard, &read, Pass::free(call.deadline));
         match call.retry_until_leader(attempt).await? {
             Some((Response::PreparedList(list), _)) => Ok(list.transactions),
             Some(_) => Err(unexpected_response("list of prepared transactions")),

@@ -8,18 +8,15 @@ use environment::Held;
 use items::EncodedItem;
 use model::{Consistency, Hit, KeyHash, Operation, Read, Response, Search, TableId};
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
+use super::Database;
+use super::account::{Attempted, Effort, Pass, Subject, Used};
 use super::call::Call;
 use super::gate::OpenTable;
-use super::measure::Subject;
-use super::turn::{Effort, Work};
-use super::{Database, before};
-use crate::core::access::limits::{Use, read_units};
+use crate::core::access::limits::read_units;
 use crate::core::admin::shards::gone;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
-use crate::core::metrics::{Kind, failure};
 use crate::core::{fresh_index, nearest};
 
 /// What a search needs for each shard that it asks, apart from large answers.
@@ -35,62 +32,54 @@ impl Database {
         entries: TableId,
         search: &Search,
     ) -> Result<Vec<Hit>, Error> {
-        let measure = self.measure(call, Subject::Search(owner, entries, search));
-        self.check_rate(call, Use::Read)?;
-        let attempt = || async {
-            let request = self.requests.begin(Kind::Search);
-            let found = self.search_in_turn(call, owner, entries, search).await;
-            request.end(failure(&found));
-            found
-        };
-        let found = call.paid_read(attempt, |(_, bytes)| {
-            read_units(*bytes, Consistency::Eventual)
-        });
-        let (hits, bytes) = found.await?;
-        let hits = hits.ok_or_else(too_large)?;
-        measure.read(bytes);
-        Ok(hits)
+        let subject = Subject::Search(owner.value.name.as_str(), entries, search);
+        let attempt = |pass| self.try_search(owner, entries, search, pass);
+        let hits = self.account(call, subject, attempt).await?;
+        hits.ok_or_else(too_large)
     }
 
-    /// The hits, unless they are too large, and how many bytes the shards have read.
-    async fn search_in_turn(
+    /// The hits, unless they are too large.
+    async fn try_search(
         &self,
-        call: Call<'_>,
         owner: &OpenTable,
         entries: TableId,
         search: &Search,
-    ) -> Result<(Option<Vec<Hit>>, usize), Error> {
-        let turn = self
-            .turn(call, owner.value.name.as_str(), Work::Search)
-            .await?;
+        pass: Pass,
+    ) -> Attempted<Option<Vec<Hit>>> {
         let entry = self.directory.snapshot().by_id(entries).cloned();
         let index = self.directory.routes(entry.ok_or_else(gone)?);
-        let (effort, deadline) = (Mutex::default(), call.deadline);
-        let ask = |consistency, until| self.search_as(&index, search, consistency, until, &effort);
+        let effort = Mutex::default();
+        let ask = |consistency, pass| self.search_as(&index, search, consistency, pass, &effort);
         // Only the wait for the index is short. A search itself may take seconds.
-        let hits = if self.is_fed(owner, entries, before(deadline)).await
-            && let Ok(hits) = ask(Consistency::Strong, before(deadline)).await
+        let hits = if self.is_fed(owner, entries, pass.shortened()).await
+            && let Ok(hits) = ask(Consistency::Strong, pass.shortened()).await
         {
             hits
         } else {
-            ask(Consistency::Eventual, deadline).await?
+            ask(Consistency::Eventual, pass).await?
         };
         let (effort, bytes) = (effort.into_inner(), size(&hits));
-        turn.has_searched(search, effort, bytes);
         let fits = !effort.is_cut && bytes <= search.max_bytes as usize;
-        Ok((fits.then_some(hits), effort.read_bytes as usize))
+        let read = effort.read_bytes as usize;
+        let used = Used {
+            bytes: fits.then_some(read),
+            more_units: read_units(read, Consistency::Eventual),
+            more_work: effort.cost(search),
+            ..Used::read(bytes)
+        };
+        Ok((fits.then_some(hits), used))
     }
 
     /// Waits until the leaders of an index table have this router's recent writes to `owner`. False
     /// if an eventual search will do, or must do.
-    async fn is_fed(&self, owner: &OpenTable, entries: TableId, deadline: Instant) -> bool {
+    async fn is_fed(&self, owner: &OpenTable, entries: TableId, pass: Pass) -> bool {
         if !self.waits_for_indexes(owner) {
             return false;
         }
         let owner = &self.routes(owner);
-        let progress = |hash, deadline| self.progress_at(owner, hash, deadline);
+        let progress = |hash, at| self.progress_at(owner, hash, pass.until(at));
         let nothing = |_| std::future::ready(Ok(()));
-        let fed = fresh_index::read(owner, entries, progress, nothing, deadline);
+        let fed = fresh_index::read(owner, entries, progress, nothing, pass.deadline());
         fed.await.is_some()
     }
 
@@ -99,7 +88,7 @@ impl Database {
         index: &Routes,
         search: &Search,
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
         effort: &Mutex<Effort>,
     ) -> Result<Vec<Hit>, Error> {
         let ask = |hash, limit| async move {
@@ -111,7 +100,7 @@ impl Database {
                 search,
                 consistency,
             });
-            let (response, place) = self.operate_in(index, hash, read, deadline).await?;
+            let (response, place) = self.operate_in(index, hash, read, pass).await?;
             let Response::Nearest {
                 hits,
                 read_bytes,

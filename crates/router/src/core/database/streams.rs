@@ -10,17 +10,14 @@ use model::{
 };
 use tokio::time::Instant;
 
+use super::Database;
+use super::account::{Pass, Subject, Used};
 use super::call::Call;
 use super::gate::OpenTable;
-use super::measure::Subject;
 use super::route::Place;
-use super::turn::Work;
-use super::{Database, before};
-use crate::core::access::limits::{Use, read_units};
 use crate::core::admin::shards::{gone, progress_in};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
-use crate::core::metrics::{Kind, failure};
 
 impl Database {
     /// A shard's part of each stream. If the shard has split, also the first hash of its upper child.
@@ -31,7 +28,7 @@ impl Database {
         consistency: Consistency,
     ) -> Result<Option<(Progress, Option<u64>)>, Error> {
         let read = Read::Progress { consistency };
-        let attempt = || self.read_log((table, shard), &read, call.deadline);
+        let attempt = || self.read_log((table, shard), &read, Pass::free(call.deadline));
         let Some((response, place)) = call.retry_until_leader(attempt).await? else {
             return Ok(None);
         };
@@ -49,28 +46,15 @@ impl Database {
         range: (Option<u64>, u32),
         consistency: Consistency,
     ) -> Result<Option<ChangePage>, Error> {
-        let measure = self.measure(call, Subject::Changes(shard));
-        let bytes = |page: &Option<ChangePage>| page.as_ref().map_or(0, image_bytes);
-        let attempt = || async {
-            let request = self.requests.begin(Kind::ReadStream);
-            let page = async {
-                let turn = self
-                    .turn(call, shard.0.value.name.as_str(), Work::Changes)
-                    .await?;
-                let page = self
-                    .change_page(shard, stream, range, consistency, call.deadline)
-                    .await;
-                page.inspect(|page| turn.has_read(bytes(page)))
-            };
-            let page = page.await;
-            request.end(failure(&page));
-            page
+        let attempt = |pass| async move {
+            let page = self
+                .change_page(shard, stream, range, consistency, pass)
+                .await?;
+            let used = Used::read(page.as_ref().map_or(0, image_bytes));
+            Ok((page, used))
         };
-        self.check_rate(call, Use::Read)?;
-        let units = |page: &_| read_units(bytes(page), consistency);
-        call.paid_read(attempt, units)
-            .await
-            .inspect(|page| measure.read(bytes(page)))
+        let subject = Subject::Changes(shard.0.value.name.as_str(), shard.1, consistency);
+        self.account(call, subject, attempt).await
     }
 
     /// When a shard has logged the change at this position. Also `None` if it has trimmed the change.
@@ -84,7 +68,7 @@ impl Database {
     ) -> Result<Option<u64>, Error> {
         let (after, last) = (position.saturating_sub(1), position);
         let read = Read::ChangeLog { after, last };
-        let attempt = || self.read_log(shard, &read, call.deadline);
+        let attempt = || self.read_log(shard, &read, Pass::free(call.deadline));
         let page = page_in(call.retry_until_leader(attempt).await?)?;
         Ok(page.and_then(|page| Some(page.changes.first()?.1.millis)))
     }
@@ -95,30 +79,42 @@ impl Database {
         stream: u64,
         range: (Option<u64>, u32),
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<Option<ChangePage>, Error> {
-        let read = async |consistency, deadline| {
-            let found = self.read_changes((table, shard), stream, range, consistency, deadline);
+        let read = async |consistency, pass| {
+            let found = self.changes_of((table, shard), stream, range, consistency, pass);
             found.await.map(|found| found.map(|(page, _)| page))
         };
         if consistency == Consistency::Eventual
             && self.own_writes.touch(table.value.id, None)
-            && let Ok(page) = read(Consistency::Strong, before(deadline)).await
+            && let Ok(page) = read(Consistency::Strong, pass.shortened()).await
         {
             Ok(page)
         } else {
-            read(consistency, deadline).await
+            read(consistency, pass).await
         }
     }
 
-    /// Reads a page of a stream without a turn. Also returns whether the shard has split.
+    /// Reads a page of a stream for the router's own work. Also returns whether the shard has split.
     pub(crate) async fn read_changes(
+        &self,
+        shard: (&OpenTable, u32),
+        stream: u64,
+        range: (Option<u64>, u32),
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Option<(ChangePage, bool)>, Error> {
+        self.changes_of(shard, stream, range, consistency, Pass::free(deadline))
+            .await
+    }
+
+    async fn changes_of(
         &self,
         (table, shard): (&OpenTable, u32),
         stream: u64,
         (after, limit): (Option<u64>, u32),
         consistency: Consistency,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<Option<(ChangePage, bool)>, Error> {
         let read = Read::Changes {
             stream,
@@ -126,7 +122,7 @@ impl Database {
             limit,
             consistency,
         };
-        let mut answer = self.read_log((table, shard), &read, deadline).await?;
+        let mut answer = self.read_log((table, shard), &read, pass).await?;
         let has_split = answer.as_ref().map(|(_, place)| place.shard != shard);
         if let Some((Response::Changes(page), place)) = &mut answer {
             drop_foreign(page, &place.table, shard);
@@ -139,10 +135,10 @@ impl Database {
         &self,
         (table, shard): (&OpenTable, u32),
         read: &Read,
-        deadline: Instant,
+        pass: Pass,
     ) -> Result<Option<(Response, Place)>, Error> {
         let routes = self.routes(table);
-        let answer = self.follow(routes, |it| by_source(it, shard, read), deadline);
+        let answer = self.follow(routes, None, |it| by_source(it, shard, read), pass);
         match answer.await {
             Ok(Some((response, place))) => {
                 let exists = place.table.continuing(shard).is_some();

@@ -1,11 +1,12 @@
 //! An immutable state of the directory. The sync task creates a new one for each change.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use coordination::records::MemberRecord;
 use coordination::registry::Versioned;
 use model::{ClusterId, NodeId, Shard, Table, TableId};
+use rustc_hash::FxHashMap;
 
 /// A table with the version of its znode, for compare-and-set writes.
 pub(crate) type TableEntry = Versioned<Table>;
@@ -20,7 +21,7 @@ pub(crate) fn nodes_of(table: &Table) -> BTreeSet<NodeId> {
 pub(crate) struct Snapshot {
     tables: BTreeMap<TableId, Arc<TableEntry>>,
     /// Most changes keep all names, so snapshots share them.
-    names: Arc<HashMap<Arc<str>, TableId>>,
+    names: Arc<FxHashMap<Arc<str>, TableId>>,
     pub(crate) members: BTreeMap<NodeId, MemberRecord>,
     pub(crate) live: BTreeSet<NodeId>,
     /// See [`BackupIdsRecord`](coordination::records::BackupIdsRecord).

@@ -1,10 +1,8 @@
-//! `BatchGetItem` and `BatchWriteItem`: many single operations at once, with a result for each.
+//! `BatchGetItem` and `BatchWriteItem`: many items at once, with a result for each.
 //!
 //! What could not be done, for example because a shard is overloaded, is returned as unprocessed.
 //! The program must send it again. If nothing could be done, the request fails, as in DynamoDB.
 //! Otherwise a program would repeat it at once and for ever, without learning the reason.
-
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ::dynamodb::access::Right;
 use ::dynamodb::batch::{BatchGetItem, BatchWriteItem, Unprocessed};
@@ -13,18 +11,20 @@ use ::dynamodb::{Error, Exception, index, tags};
 use api::Reason;
 use futures::stream::{self, StreamExt as _};
 use items::EncodedItem;
-use model::Consistency;
+use model::limits::MAX_ITEM_BYTES;
+use model::{Consistency, Write, Written};
 
 use super::controls::traffic::{self, Access, Attempt};
 use super::error::Failure;
+use super::item::{found, written};
 use super::{Context, Service, Tables, schema_of, with_tables};
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
+use crate::core::database::{ItemRead, ItemWrite};
 
 /// The size of the items at which the response to a `BatchGetItem` is full, in bytes.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
-/// Limit on concurrent reads of one request. It bounds what is read although there is no room for
-/// it.
+/// So many reads of one request run at once, even if their items may find no room.
 const CONCURRENT_READS: usize = 16;
 
 /// The result of one part of a batch.
@@ -49,33 +49,42 @@ impl Service {
             let (table, access) = (tables.get(it.table)?, Access::Get(it.consistency));
             Some(traffic::Part::item(&table.value, &it.key, access))
         }))?;
-        let (used, tables) = (&AtomicUsize::new(0), &tables);
-        let reads = keys.iter().enumerate().map(|(position, key)| async move {
-            if context.check_part(position).is_err() {
-                return Part::Left;
+        let mut parts: Vec<_> = keys.iter().map(|_| Part::Left).collect();
+        let mut wanted = Vec::with_capacity(keys.len());
+        for (position, it) in keys.iter().enumerate() {
+            match tables.get(it.table) {
+                _ if context.check_part(position).is_err() => {}
+                Some(table) => wanted.push((position, (table, &it.key, it.consistency))),
+                None => parts[position] = Part::Failed(Error::table_not_found().into()),
             }
-            let Some(table) = tables.get(key.table) else {
-                return Part::Failed(Error::table_not_found().into());
-            };
-            if used.load(Ordering::Relaxed) >= MAX_RESPONSE_BYTES {
-                return Part::Left;
+        }
+        let (mut rest, mut used) = (&wanted[..], 0);
+        while !rest.is_empty() && used < MAX_RESPONSE_BYTES {
+            // As many as certainly fit.
+            let length = ((MAX_RESPONSE_BYTES - used) / MAX_ITEM_BYTES).max(CONCURRENT_READS);
+            let round;
+            (round, rest) = rest.split_at(length.min(rest.len()));
+            let mut reads = Vec::with_capacity(round.len());
+            for &(_, (table, key, consistency)) in round {
+                let table = table.reference();
+                reads.push(ItemRead {
+                    table,
+                    key,
+                    consistency,
+                });
             }
-            let item = match self
-                .get_one((context, position), table, &key.key, key.consistency)
-                .await
-            {
-                Ok(item) => item,
-                Err(error) => return Part::Failed(error),
-            };
-            let size = item.as_ref().map_or(0, EncodedItem::size);
-            let has_room = used.fetch_add(size, Ordering::Relaxed) + size <= MAX_RESPONSE_BYTES;
-            if has_room {
-                Part::Done(item)
-            } else {
-                Part::Left
+            let results = self.database.get_all(call, &reads).await;
+            for (&(position, read), result) in round.iter().zip(results) {
+                let item = result.map(|item| found((context, position), read, item));
+                used += item.iter().flatten().map(EncodedItem::size).sum::<usize>();
+                match item {
+                    Ok(_) if used > MAX_RESPONSE_BYTES => {}
+                    Ok(item) => parts[position] = Part::Done(item),
+                    Err(error) => parts[position] = Part::Failed(error.into()),
+                }
             }
-        });
-        let results = outcome(some_at_a_time(reads).await)?;
+        }
+        let results = outcome(parts)?;
         let is_reversed = context.attempt.is_some_and(Attempt::reverses);
         let response = || batch.response_in_order(&results, is_reversed);
         Ok(self.database.encode(call, response).await)
@@ -105,15 +114,7 @@ impl Service {
             parts.map(|(it, write)| traffic::Part::item(&it.value, &write.key, Access::Write)),
         )?;
         let costs = self.costs(call, &writes, batch.wanted, false).await;
-        let writes = writes.iter().enumerate();
-        let writes = writes.map(|(position, &(table, write))| async move {
-            if context.check_part(position).is_err() {
-                return Part::Left;
-            }
-            let written = self.write_one(context, table, write, None);
-            written.await.map_or_else(Part::Failed, Part::Done)
-        });
-        let writes = futures::future::join_all(writes);
+        let writes = self.write_parts(context, &writes);
         let parts = match batch.sync_id {
             None => writes.await,
             // A write may wait for a leader or a lock for longer than a promotion takes.
@@ -136,6 +137,37 @@ impl Service {
             (Err(_), Some(unknown)) if batch.sync_id.is_some() => Err(unknown),
             (Err(failure), _) => Err(failure),
         }
+    }
+
+    async fn write_parts(
+        &self,
+        context: &Context<'_>,
+        writes: &[(&OpenTable, &Write)],
+    ) -> Vec<Part<Option<Written>>> {
+        let mut with_old = Vec::new();
+        if context.attempt.is_some() {
+            with_old.extend(writes.iter().map(|it| Attempt::with_old(it.1)));
+        }
+        let mut positions: Vec<_> = (0..writes.len()).collect();
+        positions.retain(|&it| context.check_part(it).is_ok());
+        let item = |&position: &usize| ItemWrite {
+            table: writes[position].0.reference(),
+            write: with_old.get(position).unwrap_or(writes[position].1),
+            request: None,
+        };
+        let sent: Vec<_> = positions.iter().map(item).collect();
+        let results = self.database.write_all(context.call, &sent).await;
+        let mut parts: Vec<_> = writes.iter().map(|_| Part::Left).collect();
+        for (position, mut result) in positions.into_iter().zip(results) {
+            let (table, write) = writes[position];
+            if let Some(attempt) = context.attempt {
+                result = attempt.has_written(&table.value, write, result);
+            }
+            let result = result.map_err(Failure::from);
+            let result = result.and_then(|response| written(table, write, response));
+            parts[position] = result.map_or_else(Part::Failed, Part::Done);
+        }
+        parts
     }
 
     /// Repeats the check whenever the router's copy changes, until it fails.

@@ -6,10 +6,10 @@ use ::dynamodb::read::GetItem;
 use ::dynamodb::write::WriteItem;
 use ::dynamodb::{Error, OperationName, index};
 use items::EncodedItem;
-use model::{Consistency, Key, RequestId, Response, Write, Written};
+use model::{Consistency, Key, RequestId, Response, VersionedValue, Write, Written};
 use tokio::time::Instant;
 
-use super::controls::traffic::{Access, Part};
+use super::controls::traffic::{Access, Attempt, Part};
 use super::error::Failure;
 use super::{Context, Service};
 use crate::core::data_nodes::unexpected_response;
@@ -46,10 +46,7 @@ impl Service {
             .database
             .get(call, table.reference(), key, consistency)
             .await?;
-        Ok(match context.attempt {
-            Some(attempt) => attempt.has_read((&table.value, key, position), consistency, item),
-            None => item.map(|item| EncodedItem::from_bytes(item.value)),
-        })
+        Ok(found((context, position), (table, key, consistency), item))
     }
 
     pub(super) async fn write(
@@ -98,20 +95,23 @@ impl Service {
         mut identity: Option<RequestId>,
     ) -> Result<Option<Written>, Failure> {
         let call = context.call;
-        let asked = write.returns.is_some();
-        let database = &*self.database;
-        let mut result = if let Some(attempt) = context.attempt {
+        let mut with_old = None;
+        if let Some(attempt) = context.attempt {
             let admitted = attempt.admit_write(&table.value, write, identity);
             if let (Some(identity), Err(_)) = (identity, &admitted) {
                 self.retries.not_applied(identity);
             }
             identity = admitted?;
-            Box::pin(attempt.write((database, call), table, write, identity)).await
-        } else {
-            database
-                .write(call, table.reference(), write, identity)
-                .await
-        };
+            with_old = Some(Box::new(Attempt::with_old(write)));
+        }
+        let sent = with_old.as_deref().unwrap_or(write);
+        let mut result = self
+            .database
+            .write(call, table.reference(), sent, identity)
+            .await;
+        if let Some(attempt) = context.attempt {
+            result = attempt.has_written(&table.value, write, result);
+        }
         if let Some(identity) = identity {
             result = self.retries.settle(identity, result, Instant::now());
         }
@@ -119,21 +119,40 @@ impl Service {
         if let (Some(identity), Err(failure)) = (identity, &result) {
             self.retries.failed(identity, &failure.error);
         }
-        match result? {
-            Response::Written(written) => Ok(Some(written)),
-            // An earlier attempt was applied, and its response had no item.
-            Response::Applied { version } => Ok(asked.then_some(Written {
-                version,
-                bytes: 0,
-                image: None,
-            })),
-            Response::FailedFor(item) => {
-                Err(Error::condition_failed(Some(EncodedItem::from_bytes(item))).into())
-            }
-            Response::UpdateFailed(error) => {
-                Err(index::objection(error, &table.value.features).into())
-            }
-            _ => Err(unexpected_response("write").into()),
+        written(table, write, result?)
+    }
+}
+
+/// The item that the part of a request at this position has read, as the client gets it.
+pub(super) fn found(
+    (context, position): (&Context<'_>, usize),
+    (table, key, consistency): (&OpenTable, &Key, Consistency),
+    item: Option<VersionedValue>,
+) -> Option<EncodedItem> {
+    match context.attempt {
+        Some(attempt) => attempt.has_read((&table.value, key, position), consistency, item),
+        None => item.map(|item| EncodedItem::from_bytes(item.value)),
+    }
+}
+
+/// What a write has asked for, if anything.
+pub(super) fn written(
+    table: &OpenTable,
+    write: &Write,
+    response: Response,
+) -> Result<Option<Written>, Failure> {
+    match response {
+        Response::Written(written) => Ok(Some(written)),
+        // An earlier attempt was applied, and its response had no item.
+        Response::Applied { version } => Ok(write.returns.map(|_| Written {
+            version,
+            bytes: 0,
+            image: None,
+        })),
+        Response::FailedFor(item) => {
+            Err(Error::condition_failed(Some(EncodedItem::from_bytes(item))).into())
         }
+        Response::UpdateFailed(error) => Err(index::objection(error, &table.value.features).into()),
+        _ => Err(unexpected_response("write").into()),
     }
 }

@@ -1,21 +1,18 @@
-//! `KeyValue.BatchGet`: executes gets concurrently, with a result for each.
+//! `KeyValue.BatchGet`: reads several items, with a result for each.
 //!
 //! A response holds at most 4 MiB of values. Items beyond that get `OVERLOADED`. A caller that
 //! repeats the failed gets receives everything in the end.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
+use ::dynamodb::access::Right;
 use ::dynamodb::permission::Need;
-use api::v1::{
-    BatchGetRequest, BatchGetResponse, BatchGetResult, GetRequest, GetResponse, KeyOf,
-    batch_get_result,
-};
+use api::v1::{BatchGetRequest, BatchGetResponse, BatchGetResult, KeyOf, batch_get_result};
 use api::{Error, Reason, convert};
-use futures::stream::{self, StreamExt as _};
 use model::limits::MAX_BATCH_BYTES;
+use model::{Consistency, Key};
 
-use crate::core::database::Database;
+use super::{get, plain};
 use crate::core::database::call::Call;
+use crate::core::database::{Database, ItemRead};
 
 /// Limit on concurrent gets of one batch. It bounds the data that is read although the response has
 /// no room for it.
@@ -27,51 +24,52 @@ pub(crate) async fn batch_get(
     call: Call<'_>,
 ) -> Result<BatchGetResponse, Error> {
     convert::batch_len("keys", request.keys.len())?;
-    let needs = || Ok(request.keys.iter().filter_map(need).collect());
+    let key = |of: &KeyOf| convert::key(of.key.clone());
+    let keys: Vec<_> = request.keys.iter().map(|of| (&of.table, key(of))).collect();
+    // An invalid get fails on its own.
+    let need = |(table, key): &(&String, Result<Key, Error>)| {
+        Some(Need::of_plain_get(
+            table.parse().ok()?,
+            key.as_ref().ok()?,
+            false,
+        ))
+    };
+    let needs = || Ok(keys.iter().filter_map(need).collect());
     database.judge(call, needs).await?;
-    let used = AtomicUsize::new(0);
-    let mut gets = Vec::with_capacity(request.keys.len());
-    for of in request.keys {
-        let get = GetRequest {
-            table: of.table,
-            key: of.key,
-            consistent: request.consistent,
-        };
-        gets.push(get_if_room(database, get, call, &used));
+    let consistency = Consistency::strong_if(request.consistent);
+    let (mut results, mut used) = (Vec::with_capacity(keys.len()), 0);
+    for round in keys.chunks(CONCURRENT_GETS) {
+        let (mut reads, mut refusals) = (Vec::with_capacity(round.len()), Vec::new());
+        for (table, key) in round {
+            let read = match key {
+                _ if used >= MAX_BATCH_BYTES => Err(full()),
+                Err(error) => Err(error.clone()),
+                Ok(key) => plain::open(database, call, table, Right::Read).map(|table| ItemRead {
+                    table,
+                    key,
+                    consistency,
+                }),
+            };
+            refusals.push(read.map(|it| reads.push(it)).err());
+        }
+        let items = database.get_all(call, &reads).await;
+        let items = reads.iter().zip(items).map(|(read, item)| {
+            let item = get::response(read.key, item?)?;
+            used += item.value.len();
+            if used > MAX_BATCH_BYTES {
+                Err(full())
+            } else {
+                Ok(item)
+            }
+        });
+        results.extend(plain::merge(refusals, items).map(|result| BatchGetResult {
+            result: Some(match result {
+                Ok(item) => batch_get_result::Result::Item(item),
+                Err(error) => batch_get_result::Result::Error(error.into()),
+            }),
+        }));
     }
-    let gets = stream::iter(gets).buffered(CONCURRENT_GETS);
-    let results = gets.map(|result| BatchGetResult {
-        result: Some(match result {
-            Ok(item) => batch_get_result::Result::Item(item),
-            Err(error) => batch_get_result::Result::Error(error.into()),
-        }),
-    });
-    Ok(BatchGetResponse {
-        results: results.collect().await,
-    })
-}
-
-/// `None` for an invalid get, which fails on its own.
-fn need(of: &KeyOf) -> Option<Need> {
-    let key = convert::key(of.key.clone()).ok()?;
-    Some(Need::of_plain_get(of.table.parse().ok()?, &key, false))
-}
-
-async fn get_if_room(
-    database: &Database,
-    get: GetRequest,
-    call: Call<'_>,
-    used: &AtomicUsize,
-) -> Result<GetResponse, Error> {
-    if used.load(Ordering::Relaxed) >= MAX_BATCH_BYTES {
-        return Err(full());
-    }
-    let item = super::get::get(database, get, call).await?;
-    let before = used.fetch_add(item.value.len(), Ordering::Relaxed);
-    if before + item.value.len() > MAX_BATCH_BYTES {
-        return Err(full());
-    }
-    Ok(item)
+    Ok(BatchGetResponse { results })
 }
 
 fn full() -> Error {

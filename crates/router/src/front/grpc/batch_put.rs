@@ -1,14 +1,14 @@
-//! `KeyValue.BatchPut`: executes puts concurrently, with a result for each. Not atomic.
+//! `KeyValue.BatchPut`: writes several items, with a result for each. Not atomic.
 
 use ::dynamodb::permission::Need;
 use api::v1::{BatchPutRequest, BatchPutResponse, BatchPutResult, PutRequest, batch_put_result};
 use api::{Error, convert};
-use futures::future::join_all;
+use model::Write;
 use model::limits::MAX_BATCH_BYTES;
 
-use super::plain;
-use crate::core::database::Database;
+use super::{plain, put};
 use crate::core::database::call::Call;
+use crate::core::database::{Database, ItemWrite};
 
 /// Writes up to 100 items with at most 4 MiB together.
 pub(crate) async fn batch_put(
@@ -18,31 +18,48 @@ pub(crate) async fn batch_put(
 ) -> Result<BatchPutResponse, Error> {
     convert::batch_len("items", request.items.len())?;
     check_bytes(&request.items)?;
-    let needs = || Ok(request.items.iter().filter_map(need).collect());
+    let puts = &request.items;
+    let writes: Vec<_> = puts.iter().map(write).collect();
+    // An invalid put fails on its own.
+    let need = |(put, write): (&PutRequest, &Result<Write, Error>)| {
+        let table = put.table.parse().ok()?;
+        Some(Need::of_plain_write(table, write.as_ref().ok()?, false))
+    };
+    let needs = || Ok(puts.iter().zip(&writes).filter_map(need).collect());
     database.judge(call, needs).await?;
-    let puts = request
-        .items
-        .into_iter()
-        .map(|item| super::put::put(database, item, call));
-    let results = join_all(puts).await.into_iter().map(|result| {
-        let result = match result {
+    let (mut items, mut refusals) = (Vec::with_capacity(puts.len()), Vec::new());
+    for (put, write) in puts.iter().zip(&writes) {
+        let item = async {
+            let write = write.as_ref().map_err(Clone::clone)?;
+            let table = put::open(database, call, &put.table, put.expires).await?;
+            let request = put.request_id.map(Into::into);
+            Ok(ItemWrite {
+                table,
+                write,
+                request,
+            })
+        };
+        refusals.push(item.await.map(|it| items.push(it)).err());
+    }
+    let written = database.write_all(call, &items).await;
+    let results = plain::merge(refusals, written).map(|result| BatchPutResult {
+        result: Some(match result.and_then(put::response) {
             Ok(item) => batch_put_result::Result::Item(item),
             Err(error) => batch_put_result::Result::Error(error.into()),
-        };
-        BatchPutResult {
-            result: Some(result),
-        }
+        }),
     });
     Ok(BatchPutResponse {
         results: results.collect(),
     })
 }
 
-/// `None` for an invalid put, which fails on its own.
-fn need(put: &PutRequest) -> Option<Need> {
-    let (key, condition) = (put.key.clone(), put.condition.as_ref());
-    let write = plain::put(key, &put.value, put.expires, condition).ok()?;
-    Some(Need::of_plain_write(put.table.parse().ok()?, &write, false))
+fn write(put: &PutRequest) -> Result<Write, Error> {
+    plain::put(
+        put.key.clone(),
+        &put.value,
+        put.expires,
+        put.condition.as_ref(),
+    )
 }
 
 fn check_bytes(items: &[PutRequest]) -> Result<(), Error> {

@@ -45,6 +45,17 @@ pub(super) fn open<'a>(
     database.open_as(call, name, &SCHEMA, right)
 }
 
+/// The results of a batch. Each item that has no refusal gets the next of `results`.
+pub(super) fn merge<T>(
+    refusals: Vec<Option<Error>>,
+    results: impl IntoIterator<Item = Result<T, Error>>,
+) -> impl Iterator<Item = Result<T, Error>> {
+    let mut results = results.into_iter();
+    refusals
+        .into_iter()
+        .filter_map(move |it| it.map(Err).or_else(|| results.next()))
+}
+
 /// The write of a put.
 pub(super) fn put(
     key: Bytes,

@@ -10,6 +10,7 @@ use super::plain;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
+use crate::core::database::gate::TableRef;
 
 pub(crate) async fn put(
     database: &Database,
@@ -24,21 +25,34 @@ pub(crate) async fn put(
     )?;
     let need = |table| Need::of_plain_write(table, &write, false);
     plain::judge(database, call, &request.table, need).await?;
-    if request.expires > 0 {
-        let table = database.open(call, &request.table, Right::Write).await?;
+    let table = open(database, call, &request.table, request.expires).await?;
+    let id = request.request_id.map(Into::into);
+    response(database.write(call, table, &write, id).await?)
+}
+
+/// Opens a table for a put, which may have a time to expire.
+pub(super) async fn open<'a>(
+    database: &Database,
+    call: Call<'_>,
+    name: &'a str,
+    expires: u64,
+) -> Result<TableRef<'a>, Error> {
+    if expires > 0 {
+        let table = database.open(call, name, Right::Write).await?;
         if table.value.features.expiry.as_deref() != Some(plain::EXPIRES) {
             let message = format!(
-                "items of table {} don't expire: switch that on for the attribute `{}`, with \
+                "items of table {name} don't expire: switch that on for the attribute `{}`, with \
                  UpdateTimeToLive of DynamoDB's protocol",
-                request.table,
                 plain::EXPIRES
             );
             return Err(Error::invalid(plain::EXPIRES, message));
         }
     }
-    let id = request.request_id.map(Into::into);
-    let table = plain::open(database, call, &request.table, Right::Write)?;
-    match database.write(call, table, &write, id).await? {
+    plain::open(database, call, name, Right::Write)
+}
+
+pub(super) fn response(response: Response) -> Result<PutResponse, Error> {
+    match response {
         Response::Applied { version } => Ok(PutResponse { version }),
         Response::UpdateFailed(error) => Err(Error::invalid("value", error)),
         _ => Err(unexpected_response("put")),

@@ -289,7 +289,7 @@ impl Hands {
         let sealed = self
             .database
             .data_nodes
-            .run_within(limits, request, destroyed);
+            .run_within(limits, None, request, destroyed);
         match sealed.await {
             End::Answer(Ok(_)) => true,
             // The children serve. Once they are listed, the deletion begins again and seals them.

@@ -280,25 +280,25 @@ impl Attempt<'_> {
         Ok(identity.filter(|_| self.state.lock().plan.loss.is_none()))
     }
 
-    /// Like [`Database::write`]. The shard returns the old item, from which all else follows.
-    pub(crate) async fn write(
-        &self,
-        (database, call): (&Database, Call<'_>),
-        table: &OpenTable,
-        write: &Write,
-        identity: Option<RequestId>,
-    ) -> Result<Response, api::Error> {
-        let with_old = Write {
+    /// What to send in place of a write. The shard returns the old item, from which all else follows.
+    pub(crate) fn with_old(write: &Write) -> Write {
+        Write {
             returns: Some(Returns {
                 image: Image::Old,
                 ..write.returns.unwrap_or_default()
             }),
             ..write.clone()
-        };
-        let result = database
-            .write(call, table.reference(), &with_old, identity)
-            .await;
-        let (table, mut state) = (&table.value, self.state.lock());
+        }
+    }
+
+    /// Turns the result of [`Self::with_old`] into that of the write itself.
+    pub(crate) fn has_written(
+        &self,
+        table: &Table,
+        write: &Write,
+        result: Result<Response, api::Error>,
+    ) -> Result<Response, api::Error> {
+        let mut state = self.state.lock();
         let (version, bytes, old) = match &result {
             Ok(Response::Written(it)) => (it.version, it.bytes, it.image.clone()),
             // The repeat of a write that found no item.

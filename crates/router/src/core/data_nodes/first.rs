@@ -1,0 +1,227 @@
+//! The first attempt of operations on one shard.
+//!
+//! Nearly all operations succeed at the first replica that is asked. So they go there together, and
+//! wait under one timer. This module decides nothing else: an operation without a success
+//! [resumes](DataNodes::resume) under its own [policy](super::policy), which takes this attempt for
+//! its first one.
+
+use model::{NodeId, Operation, Response, ShardId};
+use rpc::{Answer, Few, NotSent, Outcome, Standing, Waiting};
+use smallvec::SmallVec;
+use tokio::time::{Instant, timeout_at};
+
+use super::DataNodes;
+
+/// The replicas of a shard, most preferred first.
+pub(crate) type Order = SmallVec<[Standing; 5]>;
+
+/// What the first attempt has achieved for an operation.
+pub(crate) enum First {
+    Answered(Response),
+    /// `None` if no attempt was made.
+    Open(Option<Box<Begun>>),
+}
+
+/// A first attempt that has not succeeded, or not yet. Dropping it cancels the attempt.
+pub(crate) struct Begun {
+    pub(super) at: Instant,
+    /// The attempt has gone to the first of these.
+    pub(super) order: Order,
+    pub(super) attempt: Attempt,
+}
+
+pub(super) enum Attempt {
+    Running(Waiting),
+    Ended(Outcome),
+}
+
+impl From<Result<Waiting, NotSent>> for Attempt {
+    fn from(submitted: Result<Waiting, NotSent>) -> Self {
+        submitted.map_or_else(|it| Self::Ended(Outcome::NotSent(it)), Self::Running)
+    }
+}
+
+impl DataNodes {
+    /// Sends operations of the same [kind](super::policy::Kind) to the most preferred replica. Waits
+    /// until all have succeeded, one has not, or a policy would ask the next replica.
+    pub(crate) async fn try_first(
+        &self,
+        shard: ShardId,
+        replicas: &[NodeId],
+        operations: &[Operation],
+        deadline: Instant,
+    ) -> Few<First> {
+        let (at, Some(sample)) = (Instant::now(), operations.first()) else {
+            return Few::new();
+        };
+        let order = self.in_order(shard, replicas, sample, at);
+        let hopeful = order.first().filter(|it| !it.is_suspect && at < deadline);
+        let Some(&Standing { node, .. }) = hopeful else {
+            return operations.iter().map(|_| First::Open(None)).collect();
+        };
+        let messages = operations.iter().map(|it| self.message(shard, it));
+        let submitted = self.pool.submit_all(node, messages.collect(), deadline);
+        let mut until = Some(deadline.min(at + self.attempt_timeout(sample)));
+        let mut firsts = Few::with_capacity(operations.len());
+        for submitted in submitted {
+            let mut attempt = Attempt::from(submitted);
+            // The timer only starts if the answer is not there yet.
+            if let (Attempt::Running(waiting), Some(until)) = (&mut attempt, until)
+                && let Ok(outcome) = timeout_at(until, waiting).await
+            {
+                attempt = Attempt::Ended(outcome);
+            }
+            firsts.push(match attempt {
+                Attempt::Ended(Outcome::Answer(Answer {
+                    result: Ok(response),
+                    leader,
+                    demand,
+                })) if !matches!(response, Response::Refused(_)) => {
+                    self.learn_from_response(shard, replicas, leader, demand);
+                    First::Answered(response)
+                }
+                _ if mutant!(FirstAttemptForgotten) => First::Open(None),
+                attempt => {
+                    until = None;
+                    let order = order.clone();
+                    First::Open(Some(Box::new(Begun { at, order, attempt })))
+                }
+            });
+        }
+        firsts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use api::internal::PeerFrame;
+    use api::{Error, Reason, convert};
+    use environment::{Environment, Scheduler};
+    use model::Command;
+    use parking_lot::Mutex;
+    use rpc::ConnectionPool;
+    use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
+
+    use super::*;
+    use crate::core::data_nodes::policy::AfterSplit;
+    use crate::core::data_nodes::run::{End, Request, Reread};
+    use crate::core::options::Timing;
+
+    const NODE: NodeId = NodeId(1);
+
+    /// The answers to give, with `None` for silence, and the number of operations in each frame.
+    type Script = (VecDeque<Option<Result<Response, Error>>>, Vec<usize>);
+
+    struct Node(Arc<Mutex<Script>>);
+
+    impl LocalNode for Node {
+        fn operate(&self, answers: Answers) -> Operations {
+            let script = Arc::clone(&self.0);
+            Arc::new(move |frame| {
+                let (results, frames) = &mut *script.lock();
+                frames.extend(Some(frame.operations.len()).filter(|it| *it > 0));
+                for operation in frame.operations {
+                    if let Some(result) = results.pop_front().unwrap() {
+                        answers(convert::result_message(operation.correlation, None, result));
+                    }
+                }
+            })
+        }
+
+        fn raft(&self, _: PeerFrame) {}
+    }
+
+    /// Sends three writes together, and lets the open ones resume. Returns their results, and the
+    /// sizes of the frames.
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn write_three(
+        answers: Vec<Option<Result<Response, Error>>>,
+    ) -> (Vec<Result<Response, Reason>>, Vec<usize>) {
+        let (local, script) = (
+            LocalNodes::default(),
+            Arc::new(Mutex::new((answers.into(), Vec::new()))),
+        );
+        let _offer = local.offer(
+            NODE,
+            "here:1".to_owned(),
+            Arc::new(Node(Arc::clone(&script))),
+        );
+        let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
+        let pool = pool.with_local(local);
+        pool.set_members([(NODE, "here:1")].into_iter());
+        while !(pool.standings(&[NODE], Instant::now(), Duration::MAX)).all(|it| it.is_local) {
+            tokio::task::yield_now().await;
+        }
+        let nodes = DataNodes::new(pool, Scheduler::default(), &Timing::default());
+        let (shard, deadline) = (ShardId::new(1, 0), Instant::now() + Duration::from_secs(5));
+        let write = |key: &'static str| {
+            let key = model::Key::new(key.into()).unwrap();
+            let write = model::Write::new(key, model::Action::Delete, model::Condition::Always);
+            let request = model::RequestId {
+                issued_millis: 1,
+                client: 1,
+                sequence: 1,
+            };
+            Operation::from(Command::Write { request, write })
+        };
+        let (writes, mut results) = (["a", "b", "c"].map(write), Vec::new());
+        let firsts = nodes.try_first(shard, &[NODE], &writes, deadline).await;
+        for (first, operation) in firsts.into_iter().zip(writes) {
+            let request = Request {
+                shard,
+                replicas: &[NODE],
+                operation,
+                deadline,
+                split: AfterSplit::default(),
+            };
+            let end = match first {
+                First::Answered(response) => End::Answer(Ok(response)),
+                First::Open(begun) => nodes.resume(begun, request, async || Reread::Same).await,
+            };
+            let End::Answer(result) = end else {
+                panic!("{end:?}")
+            };
+            results.push(result.map_err(|error| error.reason));
+        }
+        let frames = script.lock().1.clone();
+        (results, frames)
+    }
+
+    fn applied(version: u64) -> Response {
+        Response::Applied { version }
+    }
+
+    #[test]
+    fn writes_share_a_frame_and_only_those_without_a_success_are_sent_again() {
+        let no_leader = Error::new(Reason::NoLeader, "why");
+        for second in [None, Some(Err(no_leader))] {
+            let done = |version| Some(Ok(applied(version)));
+            let (results, frames) = write_three(vec![done(1), second, done(3), done(2)]);
+            assert_eq!(results, [1, 2, 3].map(|it| Ok(applied(it))));
+            assert_eq!(frames, [3, 1]);
+        }
+    }
+
+    #[test]
+    fn a_write_that_continues_alone_remembers_that_it_may_have_been_applied() {
+        let done = |version| Some(Ok(applied(version)));
+        for first in [None, Some(Err(Error::outcome_unknown("why")))] {
+            let refusal = Some(Err(Error::invalid("key", "why")));
+            let (results, _) = write_three(vec![done(1), done(2), first, refusal]);
+            assert_eq!(results[2], Err(Reason::OutcomeUnknown));
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn a_forgotten_attempt_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::FirstAttemptForgotten,
+            a_write_that_continues_alone_remembers_that_it_may_have_been_applied
+        ));
+    }
+}

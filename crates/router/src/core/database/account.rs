@@ -1,0 +1,269 @@
+//! The one step of accounting that each operation on items passes.
+//!
+//! | when | what happens |
+//! |---|---|
+//! | first | refuses the operation while its key is in debt. Otherwise charges the key the least cost, so that a client does not escape by cancelling |
+//! | for each attempt | counts it for the metrics, and waits for its [`turn`] |
+//! | after a success | charges the key and the turn the whole cost |
+//! | at the end, also if the client has left | [`measure`]s it for its table and its key |
+//!
+//! Only this module can do any of these. An attempt gets a [`Pass`], without which nothing can be
+//! sent to a shard.
+//!
+//! A batch passes the step once. It is divided into *parts*, each with items of one shard. A part
+//! shares a turn and an attempt. The queue combines the parts of many batches by shard, which fills
+//! the entries of that shard's log.
+
+mod measure;
+mod subject;
+mod turn;
+
+use std::sync::Arc;
+
+use api::Error;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use rpc::Few;
+use tokio::time::{Instant, sleep};
+
+pub(super) use self::subject::{Subject, Used};
+pub(super) use self::turn::Effort;
+use super::Database;
+use super::call::{Call, PAUSE};
+use crate::core::data_nodes::unexpected_response;
+use crate::core::directory::TableEntry;
+
+/// Lets an operation be sent to its shard, until the deadline.
+#[derive(Clone, Copy)]
+pub(super) struct Pass {
+    deadline: Instant,
+}
+
+impl Pass {
+    /// For small reads that cost the client nothing, and for the router's own work.
+    pub(super) fn free(deadline: Instant) -> Self {
+        Self { deadline }
+    }
+
+    pub(super) fn deadline(self) -> Instant {
+        self.deadline
+    }
+
+    pub(super) fn until(self, deadline: Instant) -> Self {
+        let deadline = deadline.min(self.deadline);
+        Self { deadline }
+    }
+
+    /// For a consistent read in place of an eventual one. If the shard has no leader, there must be
+    /// time left for the eventual answer.
+    pub(super) fn shortened(self) -> Self {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        self.until(self.deadline - left / 5)
+    }
+}
+
+/// The result of an attempt.
+pub(super) type Attempted<T> = Result<(T, Used), Error>;
+
+/// The operations of one request. Dropping it measures them.
+struct Bill<'a, T> {
+    database: &'a Database,
+    call: Call<'a>,
+    begun: Instant,
+    lines: Few<Line<'a, T>>,
+}
+
+/// One operation of a request.
+struct Line<'a, T> {
+    position: usize,
+    subject: Subject<'a>,
+    /// The number of its shard, in a batch.
+    shard: u32,
+    result: Option<Result<T, Error>>,
+    ended: Option<Instant>,
+    /// `None` unless it has succeeded.
+    bytes: Option<usize>,
+}
+
+impl Database {
+    /// Executes one operation. See the [module](self).
+    pub(super) async fn account<T, F: Future<Output = Attempted<T>>>(
+        &self,
+        call: Call<'_>,
+        subject: Subject<'_>,
+        attempt: impl Fn(Pass) -> F,
+    ) -> Result<T, Error> {
+        let attempt = &attempt;
+        let attempt = |pass, _| async move { Few::from_buf([attempt(pass).await]) };
+        only(
+            self.account_all(call, Few::from_buf([subject]), attempt)
+                .await,
+        )
+    }
+
+    /// Executes several gets, or several writes. An attempt gets the positions of a part's
+    /// operations, and returns a result for each.
+    pub(super) async fn account_all<'a, T, F: Future<Output = Few<Attempted<T>>>>(
+        &'a self,
+        call: Call<'a>,
+        subjects: Few<Subject<'a>>,
+        attempt: impl Fn(Pass, Few<usize>) -> F,
+    ) -> Few<Result<T, Error>> {
+        let mut bill = Bill::open(self, call, subjects);
+        let begun = bill.begun;
+        if bill.lines.len() == 1 {
+            self.run_part(call, begun, &mut bill.lines, &attempt).await;
+        } else {
+            let mut parts = FuturesUnordered::new();
+            for part in self.divide(&mut bill.lines) {
+                parts.push(self.run_part(call, begun, part, &attempt));
+            }
+            while parts.next().await.is_some() {}
+        }
+        bill.close()
+    }
+
+    /// Sorts the lines into parts. Writes of one item keep their order.
+    fn divide<'l, 'a, T>(&self, mut lines: &'l mut [Line<'a, T>]) -> Vec<&'l mut [Line<'a, T>]> {
+        let mut table: Option<Arc<TableEntry>> = None;
+        for line in &mut *lines {
+            let name = line.subject.table();
+            if table
+                .as_ref()
+                .is_none_or(|it| it.value.name.as_str() != name)
+            {
+                table = self.directory.available(name);
+            }
+            let shard = table
+                .as_ref()
+                .and_then(|it| line.subject.shard_in(&it.value));
+            line.shard = shard.unwrap_or_default();
+        }
+        lines.sort_by_key(Line::group);
+        let mut parts = Vec::new();
+        while let Some(group) = lines.first().map(Line::group) {
+            let same = lines.iter().take_while(|it| it.group() == group);
+            let length = turn::part_length(same.map(|it| it.subject));
+            let (part, rest) = lines.split_at_mut(length);
+            parts.push(part);
+            lines = rest;
+        }
+        parts
+    }
+
+    /// Makes attempts until each line has its result.
+    async fn run_part<T, F: Future<Output = Few<Attempted<T>>>>(
+        &self,
+        call: Call<'_>,
+        begun: Instant,
+        lines: &mut [Line<'_, T>],
+        attempt: &impl Fn(Pass, Few<usize>) -> F,
+    ) {
+        let (mut now, pass) = (begun, Pass::free(call.deadline));
+        while lines.iter().any(Line::is_open) {
+            let (mut subjects, mut positions, mut counted) = (Few::new(), Few::new(), Few::new());
+            for line in lines.iter().filter(|it| it.is_open()) {
+                subjects.push(line.subject);
+                positions.push(line.position);
+                counted.push(self.requests.begin_at(line.subject.kind(), now));
+            }
+            let results = match self.turn(call, &subjects).await {
+                Ok(turn) => {
+                    let results = attempt(pass, positions).await;
+                    turn.end(&subjects, &results);
+                    results
+                }
+                Err(error) => subjects.iter().map(|_| Err(error.clone())).collect(),
+            };
+            now = Instant::now();
+            let mut results = results.into_iter();
+            for (line, counted) in lines.iter_mut().filter(|it| it.is_open()).zip(counted) {
+                let result = results.next().unwrap_or_else(missing);
+                let failure = result
+                    .as_ref()
+                    .map_or_else(|it| Some(it.reason), |it| it.1.failure);
+                counted.end_at(failure, now);
+                if !result.as_ref().is_err_and(|it| call.repeats(it, begun)) {
+                    line.end(call, result, now);
+                }
+            }
+            if lines.iter().any(Line::is_open) {
+                Box::pin(sleep(PAUSE)).await;
+                now = Instant::now();
+            }
+        }
+    }
+}
+
+impl<'a, T> Bill<'a, T> {
+    fn open(database: &'a Database, call: Call<'a>, subjects: Few<Subject<'a>>) -> Self {
+        let line = |(position, subject): (usize, Subject<'a>)| {
+            let admitted = subject.check();
+            let admitted = admitted.and_then(|()| database.check_rate(call, subject.uses()));
+            if admitted.is_ok() {
+                charge(call, subject, || subject.least_units());
+            }
+            Line {
+                position,
+                subject,
+                shard: 0,
+                result: admitted.err().map(Err),
+                ended: None,
+                bytes: None,
+            }
+        };
+        Self {
+            database,
+            call,
+            begun: Instant::now(),
+            lines: subjects.into_iter().enumerate().map(line).collect(),
+        }
+    }
+
+    /// The results in the order of the request.
+    fn close(&mut self) -> Few<Result<T, Error>> {
+        self.lines.sort_unstable_by_key(|it| it.position);
+        let results = self.lines.iter_mut().map(|it| it.result.take());
+        results.map(|it| it.unwrap_or_else(missing)).collect()
+    }
+}
+
+impl<'a, T> Line<'a, T> {
+    fn is_open(&self) -> bool {
+        self.result.is_none()
+    }
+
+    /// Lines of one group can share a part.
+    fn group(&self) -> (&'a str, u32, bool) {
+        let needs_leader = self.subject.needs_leader();
+        (self.subject.table(), self.shard, needs_leader)
+    }
+
+    fn end(&mut self, call: Call<'_>, result: Attempted<T>, now: Instant) {
+        let subject = self.subject;
+        if let Ok((_, used)) = &result {
+            charge(call, subject, || {
+                subject.units(used) - subject.least_units()
+            });
+            self.bytes = used.bytes;
+        }
+        (self.result, self.ended) = (Some(result.map(|(value, _)| value)), Some(now));
+    }
+}
+
+/// Charges the caller's key, if it has a limit.
+fn charge(call: Call<'_>, subject: Subject<'_>, units: impl FnOnce() -> f64) {
+    let visit = call.caller.visit();
+    if let Some(bucket) = visit.and_then(|it| it.bucket(subject.uses())) {
+        bucket.charge(units());
+    }
+}
+
+/// The result of a single operation.
+pub(super) fn only<T>(mut results: Few<Result<T, Error>>) -> Result<T, Error> {
+    results.pop().unwrap_or_else(missing)
+}
+
+fn missing<T>() -> Result<T, Error> {
+    Err(unexpected_response("request"))
+}

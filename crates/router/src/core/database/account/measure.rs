@@ -1,0 +1,87 @@
+//! Reports each operation of a client to the router's [activity](crate::core::activity).
+
+use std::time::Duration;
+
+use model::{Key, KeyHash, Scan, Write};
+use tokio::time::Instant;
+
+use super::{Bill, Subject};
+use crate::core::access::limits::{Use, sent_bytes};
+use crate::core::activity::load::Load;
+use crate::core::activity::{Counter, Part, Target};
+
+impl<T> Drop for Bill<'_, T> {
+    /// An operation without a success counts as failed.
+    fn drop(&mut self) {
+        let Some(visit) = self.call.caller.visit() else {
+            return;
+        };
+        let ends = self.lines.iter().map(|it| it.ended);
+        let last = ends.reduce(|a, b| Some(a?.max(b?))).flatten();
+        let now = last.unwrap_or_else(Instant::now);
+        let mut counter = self.database.activity.counter(visit.key_id(), now);
+        for line in &self.lines {
+            let ended = line.ended.unwrap_or(now);
+            count(&mut counter, line.subject, line.bytes, ended - self.begun);
+            if let Some(trace) = &visit.trace {
+                let table = || counter.shared_name(line.subject.table());
+                trace.step(table, self.begun, ended, line.bytes.is_some());
+            }
+        }
+    }
+}
+
+fn count(counter: &mut Counter<'_>, subject: Subject<'_>, read: Option<usize>, took: Duration) {
+    let table = subject.table();
+    let written = |write: &Write| Load::of(Use::Write, read.map(|_| sent_bytes(write)), took);
+    let (entries, part) = match subject {
+        Subject::Get(_, key, _) => (None, Part::PartitionKey(&key.partition)),
+        Subject::Page(_, entries, scan, _) => (entries, start(scan)),
+        Subject::Search(_, entries, search) => {
+            // A search of all shards counts for a random one, so each gets its part of the load.
+            let any = || Part::Hash(KeyHash(rand::random()));
+            let partition = search.partition.as_deref();
+            (
+                Some(entries),
+                partition.map_or_else(any, Part::PartitionKey),
+            )
+        }
+        Subject::Changes(_, shard, _) => (None, Part::Shard(shard)),
+        Subject::Write(_, write) => return counter.count(item(table, &write.key), written(write)),
+        Subject::TransactGet(keys) => {
+            for (table, key) in keys {
+                let share = read.map(|bytes| bytes / keys.len());
+                counter.count(item(table.name(), key), Load::of(Use::Read, share, took));
+            }
+            return;
+        }
+        Subject::TransactWrite(writes, _) => {
+            for (table, write) in writes {
+                counter.count(item(table.name(), &write.key), written(write));
+            }
+            return;
+        }
+    };
+    let target = Target {
+        table,
+        entries,
+        part,
+    };
+    counter.count(target, Load::of(Use::Read, read, took));
+}
+
+fn item<'a>(table: &'a str, key: &'a Key) -> Target<'a> {
+    Target {
+        table,
+        entries: None,
+        part: Part::PartitionKey(&key.partition),
+    }
+}
+
+fn start(scan: &Scan) -> Part<'_> {
+    match (&scan.partition, &scan.after) {
+        (Some(partition), _) => Part::PartitionKey(&partition.key),
+        (None, Some(after)) => Part::Hash(after.hash()),
+        (None, None) => Part::Hash(KeyHash(scan.hashes.first)),
+    }
+}

@@ -1,0 +1,144 @@
+//! What is accounted: an operation, and what it has used.
+
+use api::{Error, Reason};
+use model::{Consistency, Key, Response, Scan, Search, Table, TableId, Write};
+
+use crate::core::access::limits::{Use, read_units, sent_bytes, write_units, write_units_of};
+use crate::core::database::gate::TableRef;
+use crate::core::metrics::Kind;
+
+/// An operation, with what it reads or writes.
+#[derive(Clone, Copy)]
+pub(crate) enum Subject<'a> {
+    Get(TableRef<'a>, &'a Key, Consistency),
+    Write(TableRef<'a>, &'a Write),
+    /// For an index, with the table that has its entries.
+    Page(&'a str, Option<TableId>, &'a Scan, Consistency),
+    Search(&'a str, TableId, &'a Search),
+    /// With the number of the stream's shard.
+    Changes(&'a str, u32, Consistency),
+    TransactGet(&'a [(TableRef<'a>, Key)]),
+    /// With the client and its token.
+    TransactWrite(&'a [(TableRef<'a>, Write)], (&'a str, &'a str)),
+}
+
+/// What an attempt has used, as far as its [`Subject`] does not tell.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Used {
+    /// What the shards have read for it. `None`: it counts as failed for its table.
+    pub(crate) bytes: Option<usize>,
+    /// The size of a read's answer, or of the written item if the response tells it.
+    pub(crate) item_bytes: Option<usize>,
+    /// The key's units beyond those that the bytes explain.
+    pub(crate) more_units: f64,
+    /// The same for the turn's cost.
+    pub(crate) more_work: u64,
+    /// Why the shards have refused it.
+    pub(crate) failure: Option<Reason>,
+}
+
+impl Used {
+    pub(crate) fn read(bytes: usize) -> Self {
+        Self {
+            bytes: Some(bytes),
+            item_bytes: Some(bytes),
+            ..Self::default()
+        }
+    }
+
+    /// Some writes report a failure in their response.
+    pub(crate) fn written(response: &Response) -> Self {
+        let (item_bytes, failure) = match response {
+            Response::Written(written) => (Some(written.bytes as usize), None),
+            Response::FailedFor(item) => (Some(item.len()), Some(Reason::ConditionFailed)),
+            Response::UpdateFailed(_) => (None, Some(Reason::InvalidRequest)),
+            _ => (None, None),
+        };
+        Self {
+            bytes: failure.is_none().then_some(0),
+            item_bytes,
+            failure,
+            ..Self::default()
+        }
+    }
+}
+
+impl<'a> Subject<'a> {
+    /// A transaction queues with the requests of its first table, and is logged with it.
+    pub(super) fn table(self) -> &'a str {
+        match self {
+            Self::Get(table, ..) | Self::Write(table, _) => table.name(),
+            Self::Page(table, ..) | Self::Search(table, ..) | Self::Changes(table, ..) => table,
+            Self::TransactGet(keys) => keys.first().map_or("", |it| it.0.name()),
+            Self::TransactWrite(writes, _) => writes.first().map_or("", |it| it.0.name()),
+        }
+    }
+
+    /// The number of its shard, if it is about one item.
+    pub(super) fn shard_in(self, table: &Table) -> Option<u32> {
+        let (Self::Get(_, key, _) | Self::Write(_, Write { key, .. })) = self else {
+            return None;
+        };
+        Some(table.shard_of(key.hash())?.1.number)
+    }
+
+    pub(super) fn needs_leader(self) -> bool {
+        !matches!(self, Self::Get(_, _, it) if it != Consistency::Strong)
+    }
+
+    /// Refuses writes that their tables don't allow.
+    pub(super) fn check(self) -> Result<(), Error> {
+        match self {
+            Self::Write(table, write) => {
+                table.check_writable()?;
+                table.check_indexes(write)
+            }
+            Self::TransactWrite(writes, _) => {
+                writes.iter().try_for_each(|it| it.0.check_writable())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn kind(self) -> Kind {
+        match self {
+            Self::Get(..) => Kind::Get,
+            Self::Write(_, write) => Kind::of(&write.action),
+            Self::Page(_, _, scan, _) => Kind::of_page(scan),
+            Self::Search(..) => Kind::Search,
+            Self::Changes(..) => Kind::ReadStream,
+            Self::TransactGet(_) => Kind::TransactGet,
+            Self::TransactWrite(..) => Kind::TransactWrite,
+        }
+    }
+
+    pub(super) fn uses(self) -> Use {
+        match self {
+            Self::Write(..) | Self::TransactWrite(..) => Use::Write,
+            _ => Use::Read,
+        }
+    }
+
+    /// What the key pays before the result is known.
+    pub(super) fn least_units(self) -> f64 {
+        match self {
+            Self::Write(_, write) => write_units(write, None),
+            Self::TransactWrite(writes, _) => {
+                writes.iter().map(|it| 2.0 * write_units(&it.1, None)).sum()
+            }
+            _ => read_units(0, Consistency::Eventual),
+        }
+    }
+
+    /// What the key pays in all.
+    pub(super) fn units(self, used: &Used) -> f64 {
+        let bytes = used.item_bytes.unwrap_or(0);
+        let explained = match self {
+            Self::Get(.., it) | Self::Page(.., it) | Self::Changes(.., it) => read_units(bytes, it),
+            Self::Write(_, write) => write_units_of(sent_bytes(write).max(bytes)),
+            Self::TransactWrite(..) => self.least_units(),
+            Self::Search(..) | Self::TransactGet(_) => 0.0,
+        };
+        explained + used.more_units
+    }
+}

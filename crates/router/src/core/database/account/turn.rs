@@ -1,0 +1,257 @@
+//! Lets the requests of clients wait for their turn, and says what each one costs.
+//!
+//! Only operations on items wait. Administration, `status` and the later steps of a transaction
+//! never do. Costs are rough microseconds of CPU time in the router and three replicas.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use api::{Error, Reason};
+use environment::{Cost, Flow, Lane, Scheduler, Turn};
+use futures::FutureExt as _;
+use model::Search;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::{Attempted, Subject};
+use crate::core::access::limits::{Use, sent_bytes};
+use crate::core::access::visit::{Operation, Visit};
+use crate::core::database::Database;
+use crate::core::database::call::Call;
+
+/// A request or an answer of more bytes is not translated on the runtime's threads.
+const LARGE_BYTES: usize = 32 << 10;
+
+const GET: u64 = 70;
+const GET_IN_BATCH: u64 = 20;
+const PAGE: u64 = 100;
+const WRITE: u64 = 150;
+const WRITE_IN_BATCH: u64 = 60;
+const READ_BYTES_PER_UNIT: u64 = 64;
+const WRITTEN_BYTES_PER_UNIT: u64 = 32;
+/// A transaction holds only the cost of its items, because it mostly waits. It is charged this
+/// many times as much.
+const TRANSACTION_FACTOR: u64 = 4;
+/// The most that a part of a batch may cost, so that a large batch makes room for others.
+const PART: u64 = 2000;
+/// A read's cost shows only afterwards.
+const READS_IN_PART: u64 = 8;
+/// The guess for the first pages of a scan.
+const FIRST_SCAN: u64 = 4000;
+/// The guess for the first searches.
+const FIRST_SEARCH: u64 = 1000;
+/// The numbers of a vector that the router parses, or that a shard prepares for its scan.
+const PREPARED_NUMBERS_PER_UNIT: u64 = 16;
+/// The dimensions of codes that a shard scans.
+const SCANNED_NUMBERS_PER_UNIT: u64 = 150_000;
+/// The entries that a shard reads to rank them.
+const RANKED_BYTES_PER_UNIT: u64 = 512;
+
+/// What all shards have done for one search.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Effort {
+    pub(crate) answers: u64,
+    /// A number of vectors.
+    pub(crate) scanned: u64,
+    pub(crate) read_bytes: u64,
+    /// A shard has stopped because its hits were too large.
+    pub(crate) is_cut: bool,
+}
+
+impl Effort {
+    pub(crate) fn cost(self, search: &Search) -> u64 {
+        let dimensions = (search.vector.len() / size_of::<f32>()) as u64;
+        self.answers * GET_IN_BATCH
+            + (1 + self.answers) * dimensions / PREPARED_NUMBERS_PER_UNIT
+            + self.scanned * dimensions / SCANNED_NUMBERS_PER_UNIT
+            + self.read_bytes / RANKED_BYTES_PER_UNIT
+    }
+}
+
+fn lane(subject: Subject<'_>, in_batch: bool) -> Lane {
+    match subject {
+        Subject::Get(..) if !in_batch => Lane::Get,
+        Subject::Get(..) | Subject::TransactGet(_) => Lane::BatchGet,
+        Subject::Write(_, write) if in_batch || sent_bytes(write) > LARGE_BYTES => Lane::BulkWrite,
+        Subject::Write(..) => Lane::Write,
+        Subject::Page(_, _, scan, _) if scan.partition.is_some() => Lane::Query,
+        Subject::Page(..) => Lane::Scan,
+        Subject::Search(..) => Lane::Search,
+        Subject::Changes(..) => Lane::Stream,
+        Subject::TransactWrite(..) => Lane::Transaction,
+    }
+}
+
+/// The cost of a write, or the first guess for a read.
+fn estimate(subject: Subject<'_>, in_batch: bool) -> u64 {
+    let written = |base, write| base + sent_bytes(write) as u64 / WRITTEN_BYTES_PER_UNIT;
+    match subject {
+        Subject::Get(..) if in_batch => GET_IN_BATCH,
+        Subject::Get(..) => GET,
+        Subject::Write(_, write) => written(if in_batch { WRITE_IN_BATCH } else { WRITE }, write),
+        Subject::Page(_, _, scan, _) if scan.partition.is_none() => FIRST_SCAN,
+        Subject::Page(..) | Subject::Changes(..) | Subject::TransactGet(_) => PAGE,
+        Subject::Search(..) => FIRST_SEARCH,
+        Subject::TransactWrite(writes, _) => {
+            writes.iter().map(|it| written(WRITE_IN_BATCH, &it.1)).sum()
+        }
+    }
+}
+
+/// How many of a batch's operations on one shard share the next turn. At least one does.
+pub(super) fn part_length<'a>(subjects: impl Iterator<Item = Subject<'a>>) -> usize {
+    let mut cost = 0;
+    let fitting = subjects.take_while(|&subject| {
+        cost += match subject.uses() {
+            Use::Read => PART / READS_IN_PART,
+            Use::Write => estimate(subject, true),
+        };
+        cost <= PART
+    });
+    fitting.count().max(1)
+}
+
+/// Operations that have their turn. The router's own need none.
+pub(super) struct Admitted<'a>(Option<(&'a Visit, Lane, Turn)>);
+
+impl Admitted<'_> {
+    /// Charges what the operations have really cost. A large read keeps its turn while its answer is
+    /// encoded.
+    pub(super) fn end<T>(self, subjects: &[Subject<'_>], results: &[Attempted<T>]) {
+        let Some((visit, lane, mut turn)) = self.0 else {
+            return;
+        };
+        let in_batch = visit.operation.is_batch();
+        let read = match lane {
+            Lane::Get if !matches!(visit.operation, Operation::Streamed(_)) => GET,
+            Lane::Get | Lane::BatchGet => GET_IN_BATCH,
+            _ => PAGE,
+        };
+        let (mut cost, mut read_bytes, mut is_known) = (0, 0, false);
+        for (&subject, result) in subjects.iter().zip(results) {
+            let used = result.as_ref().ok().map(|(_, used)| used);
+            let sized = used.filter(|it| it.failure.is_none());
+            let sized = sized.and_then(|it| Some((it.item_bytes?, it.more_work)));
+            is_known |= sized.is_some();
+            cost += match (subject, sized) {
+                (_, None) => estimate(subject, in_batch),
+                // Only some responses tell the size of an updated item.
+                (Subject::Write(..), Some((bytes, _))) => {
+                    WRITE + bytes as u64 / WRITTEN_BYTES_PER_UNIT
+                }
+                (_, Some((bytes, work))) => {
+                    read_bytes += bytes;
+                    read + work + bytes as u64 / READ_BYTES_PER_UNIT
+                }
+            };
+        }
+        if is_known {
+            turn.charge(cost);
+        }
+        if read_bytes > 0 {
+            let mut reads = visit.reads.lock();
+            reads.bytes += read_bytes;
+            // The other reads of a batch would wait for it.
+            if read_bytes > LARGE_BYTES && lane != Lane::BatchGet {
+                reads.turn = Some(turn);
+            }
+        }
+    }
+}
+
+impl Database {
+    pub(crate) fn scheduler(&self) -> &Scheduler {
+        &self.options.environment.scheduler
+    }
+
+    /// Executes a request with a body of so many bytes, which it decodes before it first waits.
+    pub(crate) async fn decoding<F: Future>(
+        &self,
+        bytes: usize,
+        mut request: Pin<&mut F>,
+    ) -> F::Output {
+        if bytes > LARGE_BYTES {
+            let begin = self.scheduler().compute(|| request.as_mut().now_or_never());
+            if let Some(output) = Box::pin(begin).await {
+                return output;
+            }
+        }
+        request.await
+    }
+
+    /// Encodes an answer from what the call has read.
+    pub(crate) async fn encode<T>(&self, call: Call<'_>, encode: impl FnOnce() -> T) -> T {
+        let visit = call.caller.visit();
+        if visit.is_none_or(|visit| visit.reads.lock().bytes <= LARGE_BYTES) {
+            return encode();
+        }
+        Box::pin(self.scheduler().compute(encode)).await
+    }
+
+    /// Waits until the operations of a part may run. Fails with `OVERLOADED` if that takes seconds.
+    pub(super) async fn turn<'a>(
+        &self,
+        call: Call<'a>,
+        subjects: &[Subject<'_>],
+    ) -> Result<Admitted<'a>, Error> {
+        let (Some(visit), Some(&first)) = (call.caller.visit(), subjects.first()) else {
+            return Ok(Admitted(None));
+        };
+        visit.reads.lock().turn = None;
+        let (table, in_batch) = (first.table(), visit.operation.is_batch());
+        let sum = subjects.iter().map(|&it| estimate(it, in_batch)).sum();
+        let cost = match first.uses() {
+            Use::Read => Cost::Usual(sum),
+            Use::Write => Cost::Known(sum),
+        };
+        let key = visit.key_id().map_or(0, |id| xxh3_64(id.as_bytes()));
+        let tenant = xxh3_64_with_seed(table.as_bytes(), key);
+        let lane = lane(first, in_batch);
+        let (scheduler, flow) = (self.scheduler(), Flow { tenant, lane });
+        let mut turn = scheduler.try_turn(flow, cost);
+        if turn.is_none() {
+            // The wait must leave the time that a transaction needs.
+            let least = self.options.timing.transactions.least;
+            let earlier = call.deadline.checked_sub(least);
+            let deadline = earlier
+                .filter(|_| lane == Lane::Transaction)
+                .unwrap_or(call.deadline);
+            let (begun, place) = (Instant::now(), self.place(first).unwrap_or(0));
+            turn = Box::pin(scheduler.turn(flow, cost, place, deadline)).await;
+            visit.queued(begun.elapsed() * subjects.len() as u32);
+        }
+        let Some(mut turn) = turn else {
+            return match first {
+                // A refusal would deny a transaction that an earlier attempt has committed.
+                Subject::TransactWrite(_, (client, token))
+                    if self.transactions.knows_token(client, token) =>
+                {
+                    Ok(Admitted(None))
+                }
+                _ => Err(too_many(table)),
+            };
+        };
+        if lane == Lane::Transaction {
+            turn.charge(TRANSACTION_FACTOR * sum);
+        }
+        Ok(Admitted(Some((visit, lane, turn))))
+    }
+
+    /// A number for the shard of an item. The shards of one leader have neighbouring numbers.
+    fn place(&self, subject: Subject<'_>) -> Option<u64> {
+        let snapshot = self.directory.snapshot();
+        let table = &snapshot.by_name(subject.table())?.value;
+        let number = subject.shard_in(table)?;
+        let leader = self.data_nodes.leaders.get(model::ShardId {
+            table: table.id,
+            number,
+        });
+        Some(leader.map_or(0, |node| node.0 << 32) | u64::from(number))
+    }
+}
+
+fn too_many(table: &str) -> Error {
+    let message = "too many requests of this kind wait for this table: send fewer at a time";
+    let error = Error::new(Reason::Overloaded, message).with("table", table);
+    error.retry_after(Duration::from_millis(100))
+}
