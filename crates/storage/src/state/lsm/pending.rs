@@ -93,8 +93,9 @@ impl Shared {
     pub(super) fn trim_pending(&self, cursor: &mut Bytes) {
         let most = self.options.pending_keys;
         while self.pending.0.read().len() > most {
-            let last = self.move_pending((Included(cursor), Unbounded), most / SLICE_PART + 1);
-            *cursor = last.unwrap_or_default();
+            *cursor = self
+                .move_slice((Included(cursor), Unbounded))
+                .unwrap_or_default();
         }
     }
 
@@ -103,13 +104,21 @@ impl Shared {
         let bounds: Bounds<'_> = (Included(&range.start), Excluded(&range.end));
         // Most scans find none, and need not wait for a move in progress.
         let has_any = (self.pending.0.read().range::<[u8], _>(bounds).next()).is_some();
-        if has_any && !mutant!(ScanMissesPending) {
-            self.move_pending(bounds, usize::MAX);
+        let mut start = (has_any && !mutant!(ScanMissesPending))
+            .then(|| Included(Bytes::copy_from_slice(&range.start)));
+        // Writes go on between the slices.
+        while let Some(from) = start {
+            let from = from.as_ref().map(|it| &it[..]);
+            start = self.move_slice((from, bounds.1)).map(Excluded);
         }
     }
 
     pub(super) fn move_all_pending(&self) {
         self.move_pending((Unbounded, Unbounded), usize::MAX);
+    }
+
+    fn move_slice(&self, bounds: Bounds<'_>) -> Option<Bytes> {
+        self.move_pending(bounds, self.options.pending_keys / SLICE_PART + 1)
     }
 
     /// Moves the first operations of a range to the tree, while gets go on. Returns the last key.
