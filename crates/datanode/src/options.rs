@@ -31,7 +31,7 @@ pub struct Options {
     /// the disk, at most 10 GiB.
     pub min_free_bytes: Option<u64>,
     /// All nodes of the cluster use this disk. Another node would be no better place for a new
-    /// replica, so this one takes it as long as it takes puts.
+    /// replica, so this one takes it until space is short.
     pub shares_disk: bool,
     /// Sizes of the log. A small disk reduces them.
     pub log: LogOptions,

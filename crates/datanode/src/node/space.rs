@@ -139,7 +139,7 @@ pub(super) fn prepare(mut options: Options) -> io::Result<(Options, Limits)> {
     }
     let mut limits = Limits::new(total, log.segment_bytes, options.min_free_bytes);
     if options.shares_disk {
-        limits.replicas = limits.streams;
+        limits.replicas = limits.replicas.min(limits.streams);
     }
     if free < limits.growth {
         log.segment_bytes /= SEGMENT_TO_SMALL;

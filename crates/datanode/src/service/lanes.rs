@@ -15,6 +15,8 @@ const MOST_THREADS: usize = 32;
 
 /// So many short reads may wait for each other.
 const MOST_GATHERED: usize = 8;
+/// With this many threads at work, reads are not short.
+const BUSY_THREADS: usize = 4;
 
 type Work = Box<dyn FnOnce() + Send>;
 
@@ -47,7 +49,8 @@ impl Lanes {
     /// read, so it joins others whose thread has not begun yet.
     pub(super) fn run_short(&self, work: Work) {
         let mut state = self.state.lock();
-        if let Some(group) = state.gathering.upgrade()
+        if state.threads < BUSY_THREADS
+            && let Some(group) = state.gathering.upgrade()
             && let Some(group) = group.lock().as_mut().filter(|it| it.len() < MOST_GATHERED)
         {
             return group.push(work);
@@ -57,9 +60,7 @@ impl Lanes {
         drop(state);
         self.run(Box::new(move || {
             let group = group.lock().take();
-            for work in group.into_iter().flatten() {
-                work();
-            }
+            group.into_iter().flatten().for_each(guarded);
         }));
     }
 
@@ -75,14 +76,18 @@ impl Lanes {
         self.offload.spawn(&self.runtime, move || {
             let mut next = Some(work);
             while let Some(work) = next {
-                // Work that panics answers when it is dropped, and must not cost the thread's place.
-                let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
+                guarded(work);
                 let mut state = state.lock();
                 next = state.waiting.pop_front();
                 state.threads -= usize::from(next.is_none());
             }
         });
     }
+}
+
+/// Work that panics answers when it is dropped. It must cost neither other work nor the thread's place.
+fn guarded(work: Work) {
+    let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
 }
 
 #[cfg(test)]
@@ -92,26 +97,31 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn short_reads_share_a_thread_only_until_it_begins() {
-        let lanes = Lanes::new(Offload::Threads);
-        let (done, mut results) = mpsc::unbounded_channel();
+    #[test]
+    fn short_reads_share_a_thread_that_has_not_begun_unless_many_are_at_work() {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.max_blocking_threads(1).build().unwrap();
+        let (release, held) = std::sync::mpsc::channel::<()>();
+        runtime.spawn_blocking(move || held.recv());
+        let lanes = runtime.block_on(async { Lanes::new(Offload::Threads) });
+        let (done, results) = std::sync::mpsc::channel();
         let read = |number| {
             let done = done.clone();
             lanes.run_short(Box::new(move || done.send(number).unwrap()));
+            lanes.state.lock().threads
         };
-        lanes.state.lock().threads = MOST_THREADS;
-        (0..=MOST_GATHERED).for_each(read);
-        let waiting = std::mem::take(&mut lanes.state.lock().waiting);
-        assert_eq!(waiting.len(), 2);
-        for group in waiting {
-            group();
+        let gathered = (BUSY_THREADS - 1) * MOST_GATHERED;
+        for number in 0..gathered {
+            assert_eq!(read(number), 1 + number / MOST_GATHERED);
         }
-        lanes.state.lock().threads = 0;
-        read(MOST_GATHERED + 1);
-        for number in 0..MOST_GATHERED + 2 {
-            assert_eq!(results.recv().await, Some(number));
-        }
+        assert_eq!(
+            [gathered, gathered + 1].map(read),
+            [BUSY_THREADS, BUSY_THREADS + 1]
+        );
+        drop(release);
+        assert!(results.iter().take(gathered + 2).eq(0..gathered + 2));
+        read(0);
+        assert_eq!(results.recv(), Ok(0));
     }
 
     #[tokio::test]
