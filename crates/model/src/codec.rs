@@ -20,6 +20,11 @@ thread_local! {
 #[error("can't be decoded: {0}")]
 pub struct Malformed(pub String);
 
+/// The encoding of a value, in one allocation of its size.
+pub fn encode(value: &impl Serialize) -> Bytes {
+    encode_to(value, Vec::with_capacity(encoded_len(value))).into()
+}
+
 /// Appends the encoding of a value.
 pub fn encode_to(value: &impl Serialize, buffer: Vec<u8>) -> Vec<u8> {
     // Serialising plain structs into a growing vector can't fail.

@@ -135,10 +135,7 @@ impl Features {
             .collect();
         let mut sections = self.sections.clone();
         if !indexes.is_empty() {
-            sections.insert(
-                Level::VECTORS,
-                codec::encode_to(&indexes, Vec::new()).into(),
-            );
+            sections.insert(Level::VECTORS, codec::encode(&indexes));
         }
         sections
     }

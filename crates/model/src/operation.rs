@@ -533,7 +533,7 @@ impl Scan {
 impl Read {
     /// Encodes it for another process.
     pub fn encode(&self) -> Bytes {
-        codec::encode_to(self, Vec::new()).into()
+        codec::encode(self)
     }
 
     /// The inverse of [`Read::encode`]. Checks all limits.
@@ -762,7 +762,7 @@ impl EncodedCommand {
 
 impl From<Command> for EncodedCommand {
     fn from(command: Command) -> Self {
-        let bytes = codec::encode_to(&command, Vec::new()).into();
+        let bytes = codec::encode(&command);
         Self { command, bytes }
     }
 }

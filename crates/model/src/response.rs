@@ -216,7 +216,7 @@ impl Response {
 
     /// Encodes it for another process.
     pub fn encode(&self) -> Bytes {
-        codec::encode_to(self, Vec::new()).into()
+        codec::encode(self)
     }
 
     /// The inverse of [`Response::encode`]. Values are slices of `bytes`.
