@@ -122,6 +122,11 @@ impl Scheduler {
         ticket.map(|ticket| self.turn_for(ticket))
     }
 
+    /// What a recent request of this flow has cost.
+    pub fn usual_cost(&self, flow: Flow) -> Option<u64> {
+        self.0.state.lock().queues.usual(flow)
+    }
+
     /// Waits for a turn, after [`Self::try_turn`] has given none. Requests with the same `place` are
     /// cheaper if they run together. Returns `None` after seconds, or shortly before the deadline.
     pub async fn turn(
@@ -315,6 +320,11 @@ impl Turn {
     /// Says what the request has really cost.
     pub fn charge(&mut self, cost: u64) {
         self.ticket.charged = cost;
+    }
+
+    /// Says that several requests share this turn and its cost.
+    pub fn share_among(&mut self, count: u64) {
+        self.ticket.count = count.max(1);
     }
 }
 

@@ -65,6 +65,8 @@ pub(super) struct Ticket {
     way: Way,
     period: u64,
     pub(super) charged: u64,
+    /// The number of requests that share it.
+    pub(super) count: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -314,6 +316,7 @@ impl<W: Waiter> Queues<W> {
             way,
             period: self.period,
             charged: cost,
+            count: 1,
         }
     }
 
@@ -336,7 +339,8 @@ impl<W: Waiter> Queues<W> {
         let extra = ticket.charged.saturating_sub(ticket.held);
         queue.under_way -= ticket.held;
         queue.asked += extra;
-        queue.usual = Some((3 * queue.usual.unwrap_or(ticket.charged) + ticket.charged) / 4);
+        let each = ticket.charged / ticket.count;
+        queue.usual = Some((3 * queue.usual.unwrap_or(each) + each) / 4);
         if ticket.way == Way::Queue {
             queue.debt += extra;
         }
@@ -379,6 +383,10 @@ impl<W: Waiter> Queues<W> {
         let resting = self.resting.drain(..);
         self.order
             .extend(resting.map(|(start, flow)| (start.max(self.clock), flow)));
+    }
+
+    pub(super) fn usual(&self, flow: Flow) -> Option<u64> {
+        self.flows.get(&distinct(flow))?.usual
     }
 
     pub(super) fn take_peak(&mut self) -> u64 {

@@ -285,3 +285,14 @@ async fn other_tasks_run_during_a_computation() {
     });
     assert_eq!(computing.await.unwrap(), Ok(7));
 }
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_share_a_turn_divide_its_cost() {
+    let scheduler = Rig::new().scheduler;
+    let mut shared = turn(&scheduler, 1, 10, 0).await.unwrap();
+    shared.share_among(4);
+    shared.charge(800);
+    assert_eq!(scheduler.usual_cost(flow(1)), None);
+    drop(shared);
+    assert_eq!(scheduler.usual_cost(flow(1)), Some(200));
+}

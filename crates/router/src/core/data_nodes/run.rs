@@ -93,8 +93,8 @@ impl DataNodes {
                 None => {}
             }
         }
-        let begin = begun.as_ref().map_or_else(Instant::now, |it| it.at);
-        let limits = self.limits(&request, begin);
+        let start = begun.as_ref().map_or_else(Instant::now, |it| it.at);
+        let limits = self.limits(&request, start);
         Box::pin(self.run_within(limits, begun, request, reread)).await
     }
 
@@ -109,7 +109,7 @@ impl DataNodes {
     where
         F: Future<Output = Reread>,
     {
-        let (begin, order, mut first) = if let Some(begun) = begun {
+        let (start, order, mut first) = if let Some(begun) = begun {
             (begun.at, begun.order, Some(begun.attempt))
         } else {
             let now = Instant::now();
@@ -120,7 +120,7 @@ impl DataNodes {
         let mut policy = Policy::new(request.kind(), limits, replicas);
         policy.continue_after(request.split);
         let mut attempts = FuturesUnordered::new();
-        let alarm = sleep_until(begin);
+        let alarm = sleep_until(start);
         tokio::pin!(alarm);
         let mut event = Event::Begin;
         let mut asked = None;
@@ -130,7 +130,7 @@ impl DataNodes {
             let now = if is_first {
                 Duration::ZERO
             } else {
-                begin.elapsed()
+                start.elapsed()
             };
             let step = policy.step(now, event);
             let even_if_behind = matches!(step, Step::SendEvenIfBehind(..));
@@ -151,7 +151,7 @@ impl DataNodes {
                         Attempt::Running(outcome) => {
                             asked = Some(node);
                             attempts.push(async move { (node, outcome.await) });
-                            alarm.as_mut().reset(begin + until);
+                            alarm.as_mut().reset(start + until);
                         }
                         Attempt::Ended(outcome) => {
                             self.learn(&request, node, &outcome);
@@ -160,7 +160,7 @@ impl DataNodes {
                         }
                     }
                 }
-                Step::Wait(until) => alarm.as_mut().reset(begin + until),
+                Step::Wait(until) => alarm.as_mut().reset(start + until),
             }
             event = tokio::select! {
                 biased;

@@ -115,7 +115,7 @@ impl Database {
             self.run_part(call, begun, &mut bill.lines, &attempt).await;
         } else {
             let mut parts = FuturesUnordered::new();
-            for part in self.divide(&mut bill.lines) {
+            for part in self.divide(call, &mut bill.lines) {
                 parts.push(self.run_part(call, begun, part, &attempt));
             }
             while parts.next().await.is_some() {}
@@ -124,7 +124,11 @@ impl Database {
     }
 
     /// Sorts the lines into parts. Writes of one item keep their order.
-    fn divide<'l, 'a, T>(&self, mut lines: &'l mut [Line<'a, T>]) -> Vec<&'l mut [Line<'a, T>]> {
+    fn divide<'l, 'a, T>(
+        &self,
+        call: Call<'_>,
+        mut lines: &'l mut [Line<'a, T>],
+    ) -> Vec<&'l mut [Line<'a, T>]> {
         let mut table: Option<Arc<TableEntry>> = None;
         for line in &mut *lines {
             let name = line.subject.table();
@@ -143,7 +147,7 @@ impl Database {
         let mut parts = Vec::new();
         while let Some(group) = lines.first().map(Line::group) {
             let same = lines.iter().take_while(|it| it.group() == group);
-            let length = turn::part_length(same.map(|it| it.subject));
+            let length = self.part_length(call, same.map(|it| it.subject));
             let (part, rest) = lines.split_at_mut(length);
             parts.push(part);
             lines = rest;
@@ -197,6 +201,7 @@ impl Database {
 
 impl<'a, T> Bill<'a, T> {
     fn open(database: &'a Database, call: Call<'a>, subjects: Few<Subject<'a>>) -> Self {
+        let begun = Instant::now();
         let line = |(position, subject): (usize, Subject<'a>)| {
             let admitted = subject.check();
             let admitted = admitted.and_then(|()| database.check_rate(call, subject.uses()));
@@ -207,15 +212,15 @@ impl<'a, T> Bill<'a, T> {
                 position,
                 subject,
                 shard: 0,
+                ended: admitted.is_err().then_some(begun),
                 result: admitted.err().map(Err),
-                ended: None,
                 bytes: None,
             }
         };
         Self {
             database,
             call,
-            begun: Instant::now(),
+            begun,
             lines: subjects.into_iter().enumerate().map(line).collect(),
         }
     }

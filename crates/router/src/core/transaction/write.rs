@@ -92,7 +92,6 @@ pub(crate) async fn write(
         if is_spread && Instant::now() + least > deadline {
             return Err(last_failure.unwrap_or_else(|| too_short(least).into()));
         }
-        let participants = &plan.participants;
         let work = Work {
             token,
             writes: Arc::clone(&writes),
@@ -108,7 +107,7 @@ pub(crate) async fn write(
                 if let Some(token) = token {
                     transactions.has_committed(client, token);
                 }
-                has_written(transactions, &writes, participants, &mut versions);
+                has_written(transactions, &writes, &plan.participants, &mut versions);
                 counters.committed();
                 return Ok(versions);
             }
@@ -134,15 +133,15 @@ pub(crate) async fn write(
             TransactionResult::Moved => last_failure = Some(split_too_late(token).into()),
             TransactionResult::NotBegun(error) => return Err(error.into()),
             TransactionResult::TokenUsed(TokenUse::Committed(first)) => {
-                let plan = transactions.plan("items", &keys, deadline).await?;
-                let is_applied = transactions.apply_committed(first, &plan, deadline);
+                let latest = transactions.plan("items", &keys, deadline).await?;
+                let is_applied = transactions.apply_committed(first, &latest, deadline);
                 if is_spread && !is_applied.await {
                     return Err(unknown(true).into());
                 }
                 // The versions are not known, so any answer of a replica may be outdated.
                 let mut versions = vec![u64::MAX; writes.len()];
                 if !mutant!(RepeatNotAnOwnWrite) {
-                    has_written(transactions, &writes, participants, &mut versions);
+                    has_written(transactions, &writes, &plan.participants, &mut versions);
                 }
                 return Ok(Vec::new());
             }

@@ -18,6 +18,7 @@ use super::controls::traffic::{self, Access, Attempt};
 use super::error::Failure;
 use super::item::{found, written};
 use super::{Context, Service, Tables, schema_of, with_tables};
+use crate::core::access::limits::Use;
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 use crate::core::database::{ItemRead, ItemWrite};
@@ -58,10 +59,16 @@ impl Service {
                 None => parts[position] = Part::Failed(Error::table_not_found().into()),
             }
         }
+        let has_limit = (call.caller.visit()).is_some_and(|it| it.bucket(Use::Read).is_some());
         let (mut rest, mut used) = (&wanted[..], 0);
         while !rest.is_empty() && used < MAX_RESPONSE_BYTES {
-            // As many as certainly fit.
-            let length = ((MAX_RESPONSE_BYTES - used) / MAX_ITEM_BYTES).max(CONCURRENT_READS);
+            // A key with a limit pays after each round, so long rounds would take it far into debt.
+            let room = if has_limit {
+                0
+            } else {
+                MAX_RESPONSE_BYTES - used
+            };
+            let length = (room / MAX_ITEM_BYTES).max(CONCURRENT_READS);
             let round;
             (round, rest) = rest.split_at(length.min(rest.len()));
             let mut reads = Vec::with_capacity(round.len());

@@ -1,7 +1,7 @@
 //! The answer to calls for AWS's other services. `AWS_ENDPOINT_URL` sends them all here.
 
 use ::dynamodb::{Error, Exception};
-use http::header::CONTENT_TYPE;
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, Method, StatusCode};
 
 use super::server::TARGET;
@@ -24,9 +24,9 @@ pub(super) struct Answer {
 
 /// The service that the request's signature names.
 pub(super) fn signed_for(headers: &HeaderMap) -> Option<&str> {
-    let authorization = headers.get("authorization")?.to_str().ok()?;
-    let (scope, _) = authorization.split_once("/aws4_request")?;
-    scope.rsplit('/').next()
+    let parts = headers.get(AUTHORIZATION)?.to_str().ok()?.split('/');
+    let mut pairs = parts.clone().zip(parts.skip(1));
+    Some(pairs.find(|it| it.1.starts_with("aws4_request"))?.0)
 }
 
 /// The answer, if the request's target or else its signature names another service.

@@ -44,13 +44,20 @@ pub(crate) async fn batch_get(
             let read = match key {
                 _ if used >= MAX_BATCH_BYTES => Err(full()),
                 Err(error) => Err(error.clone()),
+                // Policies were not asked about it.
+                Ok(_)
+                    if call.caller.has_policies()
+                        && let Err(error) = convert::table_name("table", table) =>
+                {
+                    Err(error)
+                }
                 Ok(key) => plain::open(database, call, table, Right::Read).map(|table| ItemRead {
                     table,
                     key,
                     consistency,
                 }),
             };
-            refusals.push(read.map(|it| reads.push(it)).err());
+            refusals.push(read.map(|it| reads.push(it)).err().map(Err));
         }
         let items = database.get_all(call, &reads).await;
         let items = reads.iter().zip(items).map(|(read, item)| {

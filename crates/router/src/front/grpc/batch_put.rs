@@ -3,6 +3,8 @@
 use ::dynamodb::permission::Need;
 use api::v1::{BatchPutRequest, BatchPutResponse, BatchPutResult, PutRequest, batch_put_result};
 use api::{Error, convert};
+use futures::FutureExt as _;
+use futures::future::{join, join_all};
 use model::Write;
 use model::limits::MAX_BATCH_BYTES;
 
@@ -27,23 +29,28 @@ pub(crate) async fn batch_put(
     };
     let needs = || Ok(puts.iter().zip(&writes).filter_map(need).collect());
     database.judge(call, needs).await?;
-    let (mut items, mut refusals) = (Vec::with_capacity(puts.len()), Vec::new());
-    for (put, write) in puts.iter().zip(&writes) {
-        let item = async {
-            let write = write.as_ref().map_err(Clone::clone)?;
-            let table = put::open(database, call, &put.table, put.expires).await?;
-            let request = put.request_id.map(Into::into);
-            Ok(ItemWrite {
+    let (mut items, mut alone) = (Vec::with_capacity(puts.len()), Vec::new());
+    let mut settled: Vec<_> = puts.iter().map(|_| None).collect();
+    for ((put, write), result) in puts.iter().zip(&writes).zip(&mut settled) {
+        // Looking a table up may take until the deadline, and must not hold up the other puts.
+        let (Ok(write), Some(_)) = (write, database.directory.available(&put.table)) else {
+            alone.push(put::put(database, put.clone(), call).map(|it| *result = Some(it)));
+            continue;
+        };
+        let request = put.request_id.map(Into::into);
+        match put::open(database, call, &put.table, put.expires).await {
+            Ok(table) => items.push(ItemWrite {
                 table,
                 write,
                 request,
-            })
-        };
-        refusals.push(item.await.map(|it| items.push(it)).err());
+            }),
+            Err(error) => *result = Some(Err(error)),
+        }
     }
-    let written = database.write_all(call, &items).await;
-    let results = plain::merge(refusals, written).map(|result| BatchPutResult {
-        result: Some(match result.and_then(put::response) {
+    let (written, _) = join(database.write_all(call, &items), join_all(alone)).await;
+    let written = written.into_iter().map(|it| put::response(&it?));
+    let results = plain::merge(settled, written).map(|result| BatchPutResult {
+        result: Some(match result {
             Ok(item) => batch_put_result::Result::Item(item),
             Err(error) => batch_put_result::Result::Error(error.into()),
         }),

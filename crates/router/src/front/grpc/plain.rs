@@ -45,15 +45,14 @@ pub(super) fn open<'a>(
     database.open_as(call, name, &SCHEMA, right)
 }
 
-/// The results of a batch. Each item that has no refusal gets the next of `results`.
+/// The results of a batch. Each item that is not `settled` gets the next of `results`.
 pub(super) fn merge<T>(
-    refusals: Vec<Option<Error>>,
-    results: impl IntoIterator<Item = Result<T, Error>>,
-) -> impl Iterator<Item = Result<T, Error>> {
-    let mut results = results.into_iter();
-    refusals
+    settled: Vec<Option<T>>,
+    mut results: impl Iterator<Item = T>,
+) -> impl Iterator<Item = T> {
+    settled
         .into_iter()
-        .filter_map(move |it| it.map(Err).or_else(|| results.next()))
+        .filter_map(move |it| it.or_else(|| results.next()))
 }
 
 /// The write of a put.

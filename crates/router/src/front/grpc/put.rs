@@ -27,7 +27,7 @@ pub(crate) async fn put(
     plain::judge(database, call, &request.table, need).await?;
     let table = open(database, call, &request.table, request.expires).await?;
     let id = request.request_id.map(Into::into);
-    response(database.write(call, table, &write, id).await?)
+    response(&database.write(call, table, &write, id).await?)
 }
 
 /// Opens a table for a put, which may have a time to expire.
@@ -51,10 +51,10 @@ pub(super) async fn open<'a>(
     plain::open(database, call, name, Right::Write)
 }
 
-pub(super) fn response(response: Response) -> Result<PutResponse, Error> {
-    match response {
+pub(super) fn response(response: &Response) -> Result<PutResponse, Error> {
+    match *response {
         Response::Applied { version } => Ok(PutResponse { version }),
-        Response::UpdateFailed(error) => Err(Error::invalid("value", error)),
+        Response::UpdateFailed(ref error) => Err(Error::invalid("value", error)),
         _ => Err(unexpected_response("put")),
     }
 }

@@ -34,7 +34,7 @@ const WRITTEN_BYTES_PER_UNIT: u64 = 32;
 const TRANSACTION_FACTOR: u64 = 4;
 /// The most that a part of a batch may cost, so that a large batch makes room for others.
 const PART: u64 = 2000;
-/// A read's cost shows only afterwards.
+/// A read's cost shows only afterwards, so even reads that were cheap so far have this limit.
 const READS_IN_PART: u64 = 8;
 /// The guess for the first pages of a scan.
 const FIRST_SCAN: u64 = 4000;
@@ -98,17 +98,12 @@ fn estimate(subject: Subject<'_>, in_batch: bool) -> u64 {
     }
 }
 
-/// How many of a batch's operations on one shard share the next turn. At least one does.
-pub(super) fn part_length<'a>(subjects: impl Iterator<Item = Subject<'a>>) -> usize {
-    let mut cost = 0;
-    let fitting = subjects.take_while(|&subject| {
-        cost += match subject.uses() {
-            Use::Read => PART / READS_IN_PART,
-            Use::Write => estimate(subject, true),
-        };
-        cost <= PART
-    });
-    fitting.count().max(1)
+fn flow(visit: &Visit, subject: Subject<'_>) -> Flow {
+    let key = visit.key_id().map_or(0, |id| xxh3_64(id.as_bytes()));
+    Flow {
+        tenant: xxh3_64_with_seed(subject.table().as_bytes(), key),
+        lane: lane(subject, visit.operation.is_batch()),
+    }
 }
 
 /// Operations that have their turn. The router's own need none.
@@ -188,6 +183,27 @@ impl Database {
         Box::pin(self.scheduler().compute(encode)).await
     }
 
+    /// How many of a batch's operations on one shard share the next turn. At least one does.
+    pub(super) fn part_length<'a>(
+        &self,
+        call: Call<'_>,
+        subjects: impl Iterator<Item = Subject<'a>>,
+    ) -> usize {
+        let (mut cost, mut read) = (0, None);
+        let fitting = subjects.take_while(|&subject| {
+            cost += match subject.uses() {
+                Use::Read => *read.get_or_insert_with(|| {
+                    let visit = call.caller.visit();
+                    let usual = visit.and_then(|it| self.scheduler().usual_cost(flow(it, subject)));
+                    usual.unwrap_or(0).max(PART / READS_IN_PART)
+                }),
+                Use::Write => estimate(subject, true),
+            };
+            cost <= PART
+        });
+        fitting.count().max(1)
+    }
+
     /// Waits until the operations of a part may run. Fails with `OVERLOADED` if that takes seconds.
     pub(super) async fn turn<'a>(
         &self,
@@ -200,14 +216,13 @@ impl Database {
         visit.reads.lock().turn = None;
         let (table, in_batch) = (first.table(), visit.operation.is_batch());
         let sum = subjects.iter().map(|&it| estimate(it, in_batch)).sum();
+        let (scheduler, flow) = (self.scheduler(), flow(visit, first));
+        let (lane, count) = (flow.lane, subjects.len() as u64);
         let cost = match first.uses() {
-            Use::Read => Cost::Usual(sum),
+            Use::Read if count == 1 => Cost::Usual(sum),
+            Use::Read => Cost::Known(scheduler.usual_cost(flow).map_or(sum, |it| it * count)),
             Use::Write => Cost::Known(sum),
         };
-        let key = visit.key_id().map_or(0, |id| xxh3_64(id.as_bytes()));
-        let tenant = xxh3_64_with_seed(table.as_bytes(), key);
-        let lane = lane(first, in_batch);
-        let (scheduler, flow) = (self.scheduler(), Flow { tenant, lane });
         let mut turn = scheduler.try_turn(flow, cost);
         if turn.is_none() {
             // The wait must leave the time that a transaction needs.
@@ -233,6 +248,8 @@ impl Database {
         };
         if lane == Lane::Transaction {
             turn.charge(TRANSACTION_FACTOR * sum);
+        } else if lane == Lane::BatchGet {
+            turn.share_among(count);
         }
         Ok(Admitted(Some((visit, lane, turn))))
     }
