@@ -23,6 +23,20 @@ local function batch_of(nth_item)
   return ('{"RequestItems":{"%s":[%s]}}'):format(table_name, table.concat(writes, ","))
 end
 
+-- The kinds "known …" all use the keys from 1 to this, as bench/requests does.
+local KNOWN_KEYS = 100000
+
+local function known_items(count)
+  local before = math.random(0, KNOWN_KEYS - count)
+  return function(number) return item(before + number, TEXT_BYTES) end
+end
+
+local function transaction()
+  local nth_item, puts = known_items(3), {}
+  for number = 1, 3 do puts[number] = '{"Put":' .. on_table('"Item":' .. nth_item(number)) .. '}' end
+  return '{"TransactItems":[' .. table.concat(puts, ",") .. ']}'
+end
+
 -- A record is an item that compresses like real data: random text, and attributes that all records share. Each KB
 -- beyond the first adds both, so that all sizes compress about equally well.
 local FIRST_TEXT_BYTES, FURTHER_TEXT_BYTES, RECORD_KEYS = 569, 730, 1e9
@@ -72,6 +86,10 @@ local KINDS = {
   ["gets"] = { "GetItem", get },
   ["large puts"] = { "PutItem", function() return on_table('"Item":' .. item(math.random(FIXED_KEYS), LARGE_BYTES)) end },
   ["large gets"] = { "GetItem", get },
+  ["known gets"] = { "GetItem", function() return on_table(('"Key":{"id":{"S":"%d"}}'):format(math.random(KNOWN_KEYS))) end },
+  ["known puts"] = { "PutItem", function() return on_table('"Item":' .. known_items(1)(1)) end },
+  ["known batches"] = { "BatchWriteItem", function() return batch_of(known_items(25)) end },
+  ["known transactions"] = { "TransactWriteItems", transaction },
   ["searches"] = { "SearchVectors", function() return prepared[math.random(#prepared)] end },
   ["record batches"] = { "BatchWriteItem", record_batch },
   ["record puts"] = { "PutItem", function() return on_table('"Item":' .. record(math.random(RECORD_KEYS))) end },
