@@ -168,7 +168,8 @@ impl Rough {
 
 fn hash(part: &Part<'_>) -> u64 {
     let key = part.key.map_or(0, model::Key::whole_hash);
-    let is_write = u64::from(part.access == Access::Write);
+    // A change in the lowest bits of the seed can make up for one in a short name.
+    let is_write = u64::from(part.access == Access::Write) << 63;
     xxh3_64_with_seed(part.table.name.as_str().as_bytes(), key ^ is_write)
 }
 
