@@ -7,6 +7,11 @@
 {{- end }}
 
 {{- with .Values.access }}
+{{- range $file, $content := .files }}
+{{- if and (kindIs "map" $content) (regexMatch `[{,]"(true|false)":` (toJson $content)) }}
+{{- fail (printf "%s in access.files has a name that YAML reads as true or false, such as n or y: quote that name, or give the file as a text of JSON" $file) }}
+{{- end }}
+{{- end }}
 {{- $named := list }}
 {{- range .roles }}
 {{- $named = append (concat $named (.policies | default list)) .trust }}

@@ -128,6 +128,13 @@ def test_servers_get_a_token_only_to_fetch_the_keys_of_kubernetes(issuer, expect
     assert ("serviceAccountToken" in json.dumps(server(render(values={"access": access})))) == expected
 
 
+def test_a_name_that_yaml_has_read_as_a_boolean_is_refused(tmp_path):
+    values = tmp_path / "values.yaml"
+    values.write_text("access: {files: {jwks.json: {keys: [{kty: RSA, n: AQAB, e: AQAB}]}}}")
+    with pytest.raises(Refused, match="quote that name"):
+        render(f"--values={values}")
+
+
 def test_a_further_policy_restarts_no_pod():
     more = render(EVERYTHING, "--set=access.files.more\\.json.Version=2012-10-17")
     assert "more.json" in more["ConfigMap", "minidynamo-access"]["data"]

@@ -238,7 +238,13 @@ impl<'a> Loader<'a> {
 
     fn issuer(&mut self, entry: IssuerEntry) -> Result<Issuer, String> {
         let is_key_set = |text: &str| {
-            serde_json::from_str(text).is_ok_and(|set: serde_json::Value| set["keys"].is_array())
+            let set: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+            let is_whole = |key: &serde_json::Value| match key["kty"].as_str() {
+                Some("RSA") => key["n"].is_string() && key["e"].is_string(),
+                Some("EC") => key["x"].is_string() && key["y"].is_string(),
+                _ => true,
+            };
+            (set["keys"].as_array()).is_some_and(|keys| keys.iter().all(is_whole))
         };
         let keys = match entry.keys {
             None => IssuerKeys::Discovery,
@@ -246,8 +252,8 @@ impl<'a> Loader<'a> {
             Some(path) => match self.text(&path)? {
                 Some(text) if !is_key_set(text) => {
                     return Err(format!(
-                        "{path} is no JSON Web Key Set: save the issuer's document with the list \
-                         \"keys\" there"
+                        "{path} is no JSON Web Key Set, or a key lacks a part: save the issuer's \
+                         document with the list \"keys\" there"
                     ));
                 }
                 text => IssuerKeys::Text(text.unwrap_or_default().to_owned()),

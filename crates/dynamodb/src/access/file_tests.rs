@@ -233,3 +233,19 @@ fn each_caller_has_its_own_identities() {
     assert_eq!(BTreeSet::from(identities).len(), identities.len());
     assert_eq!(session("a", "a", "a").own(b"1"), identities[0]);
 }
+
+#[test]
+fn a_key_set_with_half_a_key_is_refused() {
+    for key in [
+        r#"{"kty": "RSA", "false": "AQAB", "e": "AQAB"}"#,
+        r#"{"kty": "EC", "x": "AQAB", "true": "AQAB"}"#,
+    ] {
+        let open = |name: &str| match name {
+            "jwks.json" => Ok(format!(r#"{{"keys": [{key}]}}"#)),
+            _ => open(name),
+        };
+        let files = KeyFiles::read(FILE.to_owned(), open).unwrap();
+        let error = AccessKeys::load(&files).unwrap_err().to_string();
+        assert!(error.contains("a key lacks a part"), "{error}");
+    }
+}
