@@ -1,6 +1,7 @@
 //! The connection to one data node. A task connects at once, and reconnects with back-off.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::multiplexer::Multiplexer;
@@ -31,6 +32,9 @@ pub(crate) struct Connection {
     direct: ArcSwapOption<Direct>,
     /// Counts the memory of the values in the node's answers.
     memory: Option<Arc<Memory>>,
+    /// A stream has ended, and the node has accepted none since. A new connection proves nothing,
+    /// because the kernel also accepts it for a process that hangs.
+    is_in_doubt: AtomicBool,
     address: watch::Sender<String>,
     client: Mutex<Option<Client>>,
     stop: CancellationToken,
@@ -62,6 +66,7 @@ impl Connection {
             local,
             direct: ArcSwapOption::empty(),
             memory,
+            is_in_doubt: AtomicBool::new(false),
             address: watch::Sender::new(address),
             client: Mutex::new(None),
             stop: CancellationToken::new(),
@@ -73,6 +78,10 @@ impl Connection {
 
     pub(crate) fn is_direct(&self) -> bool {
         self.direct.load().is_some()
+    }
+
+    pub(crate) fn is_suspect(&self, now: Instant, patience: Duration) -> bool {
+        self.is_in_doubt.load(Ordering::Relaxed) || self.multiplexer.is_suspect(now, patience)
     }
 
     pub(crate) fn submit(
@@ -138,6 +147,7 @@ impl Connection {
                 failure = carry => failure,
             };
             drop(local);
+            self.is_in_doubt.store(true, Ordering::Relaxed);
             self.direct.store(None);
             *self.client.lock() = None;
             self.multiplexer.close();
@@ -195,6 +205,7 @@ impl Connection {
             multiplexer.complete(results);
         }));
         let mut outgoing = self.multiplexer.outgoing();
+        self.is_in_doubt.store(false, Ordering::Relaxed);
         self.direct
             .store(Some(Arc::new(Direct(Arc::clone(&operations)))));
         while let Some(frame) = outgoing.next().await {
@@ -214,6 +225,7 @@ impl Connection {
             Ok(answers) => answers,
             Err(status) => return Some(status.message().to_owned()),
         };
+        self.is_in_doubt.store(false, Ordering::Relaxed);
         let mut answers = answers.into_inner();
         loop {
             match answers.message().await {

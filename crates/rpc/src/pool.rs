@@ -141,8 +141,8 @@ impl ConnectionPool {
             .sum()
     }
 
-    /// Whether the node is known to be unreachable, or owes answers and has sent none for
-    /// `patience`.
+    /// Whether the node is known to be unreachable, has not accepted a stream since the last one
+    /// ended, or owes answers and has sent none for `patience`.
     pub fn is_suspect(&self, node: NodeId, patience: Duration) -> bool {
         self.standings(&[node], Instant::now(), patience)
             .all(|it| it.is_suspect)
@@ -160,7 +160,7 @@ impl ConnectionPool {
             let connection = connections.get(&node);
             Standing {
                 node,
-                is_suspect: connection.is_none_or(|it| it.multiplexer.is_suspect(now, patience)),
+                is_suspect: connection.is_none_or(|it| it.is_suspect(now, patience)),
                 is_local: connection.is_some_and(|it| it.is_direct()),
             }
         })

@@ -28,6 +28,8 @@ enum Manner {
     EndsTheStream,
     /// Connections to the node are never established.
     IsOutOfReach,
+    /// It takes connections, but no stream.
+    Hangs,
     /// New connections reach another node.
     HasMoved,
 }
@@ -74,6 +76,9 @@ impl DataNode for Echo {
         &self,
         request: Request<Streaming<OperationBatch>>,
     ) -> Results<Self::OperateStream> {
+        while *self.manner.lock() == Manner::Hangs {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
         let node = self.clone();
         let answers = request.into_inner().filter_map(move |batch| {
             let operations = batch.map(|batch| batch.operations).unwrap_or_default();
@@ -86,7 +91,7 @@ impl DataNode for Echo {
                 Manner::Answers | Manner::HasMoved => Some(Ok(ResultBatch {
                     results: operations.iter().map(answer).collect(),
                 })),
-                Manner::IsSilent | Manner::IsOutOfReach => None,
+                Manner::IsSilent | Manner::IsOutOfReach | Manner::Hangs => None,
                 Manner::EndsTheStream => Some(Err(Status::unavailable("as told"))),
             };
             std::future::ready(answers)
@@ -253,6 +258,19 @@ async fn what_no_connection_comes_about_for_was_certainly_not_sent_and_the_node_
     // The node is known to be unreachable, so the pool refuses without waiting.
     assert_eq!(submit(&nodes).map(drop), Err(NotSent::Unreachable));
     until(async || node.connected.lock().len() > 1).await;
+}
+
+#[tokio::test]
+async fn after_a_stream_has_ended_a_node_is_suspect_until_it_accepts_the_next() {
+    let node = Echo::default();
+    let nodes = nodes(node.clone());
+    assert!(is_answered(&nodes).await);
+    *node.manner.lock() = Manner::Hangs;
+    nodes.set_members([(NODE, "there:2")].into_iter());
+    until(async || node.connected.lock().len() > 1 && submit(&nodes).is_ok()).await;
+    assert!(nodes.is_suspect(NODE, Duration::MAX));
+    *node.manner.lock() = Manner::Answers;
+    until(async || !nodes.is_suspect(NODE, Duration::MAX)).await;
 }
 
 #[tokio::test]
