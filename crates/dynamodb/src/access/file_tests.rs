@@ -244,8 +244,7 @@ fn a_key_set_with_half_a_key_is_refused() {
             "jwks.json" => Ok(format!(r#"{{"keys": [{key}]}}"#)),
             _ => open(name),
         };
-        let files = KeyFiles::read(FILE.to_owned(), open).unwrap();
-        let error = AccessKeys::load(&files).unwrap_err().to_string();
+        let error = KeyFiles::read(FILE.to_owned(), open).unwrap_err();
         assert!(error.contains("a key lacks a part"), "{error}");
     }
 }
