@@ -170,7 +170,9 @@ impl<'a> Run<'a> {
         // Clients of indexes and triggers wait for them to catch up.
         let work = &self.scenario.workload;
         let patience = CLIENTS_END * (1 + (work.thing_writers + work.counter_writers).min(1));
-        self.wait("clients-end", patience, |run| run.phase() >= DONE)?;
+        // A client of backups may sleep before it notices the end.
+        let asleep = work.backups.map_or(0, |it| 1000 * it.longest_rest_millis());
+        self.wait("clients-end", patience + asleep, |run| run.phase() >= DONE)?;
         let at_rest = |run: &mut Self| rest::is_at_rest(&run.cluster);
         let left = (healed + RESTS + future).saturating_sub(self.cluster.now_micros());
         let rested = self.wait("comes-to-rest", left, at_rest);

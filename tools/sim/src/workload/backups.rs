@@ -30,6 +30,8 @@ use crate::archives::{Auditor, Calls, RECOVERY_DAYS, Twin};
 /// The most shards that the tables of these clients have at a time.
 pub const SHARDS: u64 = 30;
 const TELLERS: u64 = 3;
+/// The longest average rest of a client, in pauses. A rest lasts at most three times its average.
+const TENANT_PAUSES: u64 = 40;
 
 /// The work of these clients.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +40,12 @@ pub struct Backups {
     /// for multiples of it.
     pub pause_millis: u64,
     pub focus: Focus,
+}
+
+impl Backups {
+    pub fn longest_rest_millis(self) -> u64 {
+        3 * TENANT_PAUSES * self.pause_millis
+    }
 }
 
 /// Which of these clients work.
@@ -115,7 +123,7 @@ impl Users {
                     owner.own(),
                     keeper.keep(),
                     restorer.restore(),
-                    tenant.rent(40, 0.3),
+                    tenant.rent(TENANT_PAUSES, 0.3),
                     audit
                 );
             }
