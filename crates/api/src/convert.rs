@@ -99,6 +99,12 @@ pub fn transaction_bytes(id: TransactionId) -> Bytes {
 
 impl From<Operation> for internal::operation::Kind {
     fn from(operation: Operation) -> Self {
+        Self::from(&operation)
+    }
+}
+
+impl From<&Operation> for internal::operation::Kind {
+    fn from(operation: &Operation) -> Self {
         match operation {
             Operation::Read(read) => Self::Read(read.encode()),
             Operation::Command(command) => Self::Command(command.bytes().clone()),

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
 use super::{AccessKey, AccessKeys, Issuer, IssuerKeys, Right, Role, fields, order};
+use crate::sts::KeySet;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -237,20 +238,11 @@ impl<'a> Loader<'a> {
     }
 
     fn issuer(&mut self, entry: IssuerEntry) -> Result<Issuer, String> {
-        let is_key_set = |text: &str| {
-            let set: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
-            let is_whole = |key: &serde_json::Value| match key["kty"].as_str() {
-                Some("RSA") => key["n"].is_string() && key["e"].is_string(),
-                Some("EC") => key["x"].is_string() && key["y"].is_string(),
-                _ => true,
-            };
-            (set["keys"].as_array()).is_some_and(|keys| keys.iter().all(is_whole))
-        };
         let keys = match entry.keys {
             None => IssuerKeys::Discovery,
             Some(url) if fields::is_url(&url) => IssuerKeys::Url(url),
             Some(path) => match self.text(&path)? {
-                Some(text) if !is_key_set(text) => {
+                Some(text) if !KeySet::is_whole(text) => {
                     return Err(format!(
                         "{path} is no JSON Web Key Set, or a key lacks a part: save the issuer's \
                          document with the list \"keys\" there"

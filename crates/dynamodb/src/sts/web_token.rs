@@ -106,6 +106,17 @@ impl KeySet {
         }
         Ok(Self(keys))
     }
+
+    /// Whether this is a JWK set in which no key lacks a part. [`Self::parse`] skips such a key.
+    pub(crate) fn is_whole(text: &str) -> bool {
+        let set: Value = serde_json::from_str(text).unwrap_or_default();
+        let has_its_parts = |key: &Value| match key["kty"].as_str() {
+            Some("RSA") => key["n"].is_string() && key["e"].is_string(),
+            Some("EC") => key["x"].is_string() && key["y"].is_string(),
+            _ => true,
+        };
+        (set["keys"].as_array()).is_some_and(|keys| keys.iter().all(has_its_parts))
+    }
 }
 
 impl PublicKey {

@@ -7,7 +7,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use model::{Action, Consistency, Response, Write};
+use model::{Action, Consistency, Write};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -32,15 +32,9 @@ pub(crate) fn read_units(bytes: usize, consistency: Consistency) -> f64 {
     }
 }
 
-/// The units of a write. The router knows the size of an updated or deleted item only if the
-/// response has it.
-pub(crate) fn write_units(write: &Write, response: Option<&Response>) -> f64 {
-    let stored = match response {
-        Some(Response::Written(written)) => written.bytes as usize,
-        Some(Response::FailedFor(item)) => item.len(),
-        _ => 0,
-    };
-    write_units_of(sent_bytes(write).max(stored))
+/// The least units of a write. Only its response shows the size of an updated or deleted item.
+pub(crate) fn write_units(write: &Write) -> f64 {
+    write_units_of(sent_bytes(write))
 }
 
 /// The size of a write's item or update.

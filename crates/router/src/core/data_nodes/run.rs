@@ -234,15 +234,11 @@ impl DataNodes {
     }
 
     pub(super) fn message(&self, shard: ShardId, operation: &Operation) -> internal::Operation {
-        use internal::operation::Kind::{Command, Read};
         internal::Operation {
             table: shard.table.0,
             shard: shard.number,
             demand: self.scheduler.demand_for_nodes().0,
-            kind: Some(match operation {
-                Operation::Read(read) => Read(read.encode()),
-                Operation::Command(command) => Command(command.bytes().clone()),
-            }),
+            kind: Some(operation.into()),
             ..internal::Operation::default()
         }
     }

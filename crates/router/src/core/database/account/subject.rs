@@ -122,9 +122,9 @@ impl<'a> Subject<'a> {
     /// What the key pays before the result is known.
     pub(super) fn least_units(self) -> f64 {
         match self {
-            Self::Write(_, write) => write_units(write, None),
+            Self::Write(_, write) => write_units(write),
             Self::TransactWrite(writes, _) => {
-                writes.iter().map(|it| 2.0 * write_units(&it.1, None)).sum()
+                writes.iter().map(|it| 2.0 * write_units(&it.1)).sum()
             }
             _ => read_units(0, Consistency::Eventual),
         }

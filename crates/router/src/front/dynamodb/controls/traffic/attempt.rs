@@ -306,7 +306,7 @@ impl Attempt<'_> {
             Err(error) if error.reason != Reason::ConditionFailed => return result,
             _ => {
                 let resource = Part::item(table, &write.key, Access::Write).resource();
-                state.spend(resource, write_units(write, None));
+                state.spend(resource, write_units(write));
                 return result;
             }
         };
