@@ -5,10 +5,12 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use environment::Offload;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 /// Enough to keep a fast disk busy.
 const MOST_THREADS: usize = 32;
@@ -17,10 +19,13 @@ const MOST_THREADS: usize = 32;
 const MOST_GATHERED: usize = 8;
 /// With this many threads at work, reads are not short.
 const BUSY_THREADS: usize = 4;
+/// A longer read has waited for the disk, and the others of its group probably will.
+const LONGEST_SHORT: Duration = Duration::from_micros(200);
 
 type Work = Box<dyn FnOnce() + Send>;
 
 /// The queue needs no limit, because the node's operations in flight have one.
+#[derive(Clone)]
 pub(super) struct Lanes {
     offload: Offload,
     runtime: Handle,
@@ -58,10 +63,24 @@ impl Lanes {
         let group = Arc::new(Mutex::new(Some(vec![work])));
         state.gathering = Arc::downgrade(&group);
         drop(state);
+        let lanes = self.clone();
         self.run(Box::new(move || {
             let group = group.lock().take();
-            group.into_iter().flatten().for_each(guarded);
+            lanes.run_group(group.unwrap_or_default());
         }));
+    }
+
+    /// Runs one read after the other while they are short. The rest then get their own threads.
+    fn run_group(&self, group: Vec<Work>) {
+        let mut rest = group.into_iter();
+        for work in rest.by_ref() {
+            let begun = Instant::now();
+            guarded(work);
+            if begun.elapsed() > LONGEST_SHORT {
+                break;
+            }
+        }
+        rest.for_each(|work| self.run(work));
     }
 
     pub(super) fn run(&self, work: Work) {
@@ -119,9 +138,26 @@ mod tests {
             [BUSY_THREADS, BUSY_THREADS + 1]
         );
         drop(release);
-        assert!(results.iter().take(gathered + 2).eq(0..gathered + 2));
+        let mut all: Vec<_> = results.iter().take(gathered + 2).collect();
+        all.sort_unstable();
+        assert!(all.into_iter().eq(0..gathered + 2));
         read(0);
         assert_eq!(results.recv(), Ok(0));
+    }
+
+    #[tokio::test]
+    async fn after_a_slow_read_the_others_of_its_group_do_not_wait_for_each_other() {
+        let (from_last, heard) = std::sync::mpsc::channel();
+        let (done, mut results) = mpsc::unbounded_channel();
+        Lanes::new(Offload::Threads).run_group(vec![
+            Box::new(|| std::thread::sleep(2 * LONGEST_SHORT)),
+            Box::new(move || {
+                let heard = heard.recv_timeout(Duration::from_secs(60));
+                done.send(heard).unwrap();
+            }),
+            Box::new(move || from_last.send(()).unwrap()),
+        ]);
+        assert_eq!(results.recv().await, Some(Ok(())));
     }
 
     #[tokio::test]
