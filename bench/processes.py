@@ -8,9 +8,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from pathlib import Path
+from statistics import median
 from typing import Any, cast
 
 ZOOKEEPER_JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
@@ -32,6 +33,12 @@ INDEX = {
 
 def report(line: str) -> None:
     print(line, flush=True)
+
+
+def spread(rounds: Iterable[float], digits: int = 0) -> str:
+    """The median, with the lowest and the highest value."""
+    values = sorted(rounds)
+    return f"{median(values):,.{digits}f} ({values[0]:,.{digits}f} to {values[-1]:,.{digits}f})"
 
 
 def headers(operation: str, service: str = "DynamoDB") -> dict[str, str]:

@@ -26,13 +26,13 @@ from statistics import mean, median
 from typing import NamedTuple
 
 from clients import OPERATIONS, Flood, flooding, light_client, percentile
-from processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report
+from processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report, spread
 from vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
 from vector_plot import Curves, draw
 from vector_systems import TABLE, Connect, Table, code_bytes, dynoxide, flat_index, one_node, postgres, search_body
 
 ROOT = Path(__file__).resolve().parent.parent
-CLIENTS = 8
+CLIENTS, ROUNDS = 8, 3
 RECALL = 0.99
 EF_SEARCH = (10, 14, 20, 28, 40, 56, 80, 112, 160, 224, 320, 450, 640, 1000)
 # Against pgvector, by filter. The picture has these filters.
@@ -56,22 +56,31 @@ class Point(NamedTuple):
     """What one client sees."""
 
     recall: float
-    per_second: float
-    p50_millis: float
+    # Searches per second, and the p50 in milliseconds, of each round.
+    rates: list[float]
+    p50s: list[float]
+
+    @property
+    def per_second(self) -> float:
+        return median(self.rates)
 
     def __str__(self) -> str:
-        return f"recall {self.recall:.4f}, p50 {self.p50_millis:.2f} ms, {self.per_second:.1f} per second"
+        return f"recall {self.recall:.4f}, p50 {spread(self.p50s, 2)} ms, {spread(self.rates, 1)} per second"
 
 
 class Ours(NamedTuple):
     load_seconds: float
     # Both by filter.
     points: dict[str | None, Point]
-    rates: dict[str | None, float]
+    rates: dict[str | None, list[float]]
 
 
 def filter_name(by: str | None) -> str:
     return f"filter of {100 / FILTERS[by]:g} %" if by else "no filter"
+
+
+def times(dividends: list[float], divisors: list[float]) -> str:
+    return spread((one / other for one, other in zip(dividends, divisors, strict=True)), 2) + " x"
 
 
 def one_client(data: Data, by: str | None, connect: Connect, drawn_as: str | None) -> Point:
@@ -91,14 +100,15 @@ def one_client(data: Data, by: str | None, connect: Connect, drawn_as: str | Non
             found = search(number)
             seconds.append(time.monotonic() - begun)
             recalls.append(len(right.intersection(found)) / len(right))
-    point = Point(mean(recalls), 1 / mean(seconds), 1000 * median(seconds))
+    rounds = [seconds[len(seconds) * it // ROUNDS : len(seconds) * (it + 1) // ROUNDS] for it in range(ROUNDS)]
+    point = Point(mean(recalls), [1 / mean(it) for it in rounds], [1000 * median(it) for it in rounds])
     if drawn_as and by in AIMS:
         PANELS[f"{data}, {filter_name(by)}"][drawn_as].append((point.recall, point.per_second))
     return point
 
 
-def rate(data: Data, connect: Connect) -> float:
-    """Searches per second of several clients, after a round that warms up."""
+def rate(data: Data, connect: Connect, rounds: int = ROUNDS) -> list[float]:
+    """Searches per second of several clients in each round, after one that warms up."""
 
     def ask(client: int) -> int:
         count, queries = 0, len(data.queries)
@@ -109,10 +119,11 @@ def rate(data: Data, connect: Connect) -> float:
 
     with ExitStack() as connections, ThreadPoolExecutor(CLIENTS) as threads:
         searches = [connections.enter_context(connect(it)) for it in range(CLIENTS)]
-        for _ in range(2):
+        rates = []
+        for _ in range(1 + rounds):
             begun = time.monotonic()
-            count = sum(threads.map(ask, range(CLIENTS)))
-        return count / (time.monotonic() - begun)
+            rates.append(sum(threads.map(ask, range(CLIENTS))) / (time.monotonic() - begun))
+        return rates[1:]
 
 
 def load_and_search(data: Data, system: str, addresses: list[str]) -> Ours:
@@ -122,12 +133,12 @@ def load_and_search(data: Data, system: str, addresses: list[str]) -> Ours:
     report(f"{data}, {system}: all can be searched after {ours.load_seconds:.1f} s")
     # Lets each replica build its codes, and the stores finish their compactions.
     for _ in addresses:
-        rate(data, table.searches(None))
+        rate(data, table.searches(None), 1)
     for by in (None, *FILTERS):
         connect = table.searches(by)
         ours.rates[by] = rate(data, connect)
         ours.points[by] = one_client(data, by, connect, "Mini-DynamoDB" if is_small and len(addresses) == 1 else None)
-        figures = f"{ours.points[by]}; {ours.rates[by]:.0f} with {CLIENTS} clients"
+        figures = f"{ours.points[by]}; {spread(ours.rates[by])} with {CLIENTS} clients"
         report(f"{data.name}, {filter_name(by)}, {system}: {figures} (aim: recall {RECALL})")
     return ours
 
@@ -153,14 +164,14 @@ def against_plans(data: Data, by: str | None, plans: dict[str, tuple[Point, Conn
     for name, labels in chosen.items():
         point, connect = plans[name]
         row, together = f"{data.name}, {filter_name(by)}, pgvector for {' and '.join(labels)}", rate(data, connect)
-        report(f"{row}: {name}, {point}; {together:.0f} with {CLIENTS} clients")
-        ratios = f"{ours.points[by].per_second / point.per_second:.2f} x; {ours.rates[by] / together:.2f} x"
+        report(f"{row}: {name}, {point}; {spread(together)} with {CLIENTS} clients")
+        ratios = f"{times(ours.points[by].rates, point.rates)}; {times(ours.rates[by], together)}"
         report(f"{row}: one node has {ratios} with {CLIENTS} clients" + (f" (aim: {AIMS[by]})" if by in AIMS else ""))
 
 
 def against_peers(data: Data) -> None:
     ours, flat = node(data), one_client(data, None, flat_index(data), "faiss, flat")
-    report(f"{data.name}, faiss: {flat}; one node has {ours.points[None].per_second / flat.per_second:.1f} x (aim: 5)")
+    report(f"{data.name}, faiss: {flat}; one node has {times(ours.points[None].rates, flat.rates)} (aim: 5)")
     with postgres(data) as server:
         seconds = server.load()
         ratio = f"one node takes {ours.load_seconds / seconds:.2f} x (aim: at most 0.5)"
@@ -189,8 +200,8 @@ def against_dynoxide(data: Data) -> None:
         report(f"{data}, {version}: all can be searched after {table.load(probes=1):.1f} s")
         for by in AIMS:
             point = one_client(data, by, table.searches(by), None)
-            ratio = ours.points[by].per_second / point.per_second
-            report(f"{data.name}, {filter_name(by)}, {version}: {point}; one node has {ratio:.0f} x")
+            ratio = times(ours.points[by].rates, point.rates)
+            report(f"{data.name}, {filter_name(by)}, {version}: {point}; one node has {ratio}")
 
 
 def beside_flood(flood: Flood) -> None:
@@ -202,11 +213,12 @@ def beside_flood(flood: Flood) -> None:
         time.sleep(3 * WINDOW)
     with light_client("light") as samples, flooding(flood) as served:
         connected = time.monotonic() + WINDOW
-        time.sleep(6 * WINDOW)
-    beside = [it for it in samples if connected <= it.due < connected + 5 * WINDOW]
+        time.sleep((1 + 5 * ROUNDS) * WINDOW)
+    rounds = [[it for it in samples if (it.due - connected) // (5 * WINDOW) == number] for number in range(ROUNDS)]
     for operation in OPERATIONS:
-        p99, usual = percentile(beside, operation, 99), percentile(alone, operation, 99)
-        figures = f"{p99:.1f} ms = {p99 / usual:.1f} x (median {percentile(beside, operation, 50):.1f})"
+        p50, p99 = ([percentile(it, operation, percent) for it in rounds] for percent in (50, 99))
+        usual = percentile(alone, operation, 99)
+        figures = f"{spread(p99, 1)} ms = {median(p99) / usual:.1f} x (median {median(p50):.1f})"
         report(f"{flood}: p99 of a light client's {operation} {figures} (aim: 4 x)")
     failed = f"{served.failed} searches and {sum(it.failed for it in samples)} light requests fail"
     report(f"{flood}: the flood keeps {served.per_second:.0f} of {undisturbed.per_second:.0f} per second; {failed}")
@@ -223,8 +235,8 @@ def three(data: Data) -> None:
 
 
 def million(data: Data) -> None:
-    few, many = (node(it).points[None].p50_millis for it in (data, tenfold(data)))
-    report(f"million: p50 is {many / few:.1f} x that of {len(data.vectors):,} vectors (aim: at most 5)")
+    few, many = (node(it).points[None].p50s for it in (data, tenfold(data)))
+    report(f"million: p50 is {times(many, few)} that of {len(data.vectors):,} vectors (aim: at most 5)")
 
 
 def main() -> None:
