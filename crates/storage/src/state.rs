@@ -35,6 +35,7 @@ mod delete;
 mod error;
 pub mod lsm;
 mod memory;
+mod soundness;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -47,6 +48,7 @@ pub use delete::{DELETE_CHUNK, RangeDeletion, delete_range};
 pub use error::StoreError;
 pub use lsm::{LsmOptions, LsmStore};
 pub use memory::MemoryStore;
+pub use soundness::{Finding, Soundness};
 
 use crate::keys::KeyRange;
 
@@ -121,6 +123,38 @@ pub trait StateStore: Send + Sync + 'static {
     /// Cheap, and never waits. It contains each batch completely or not at all.
     fn view(&self) -> Arc<dyn StateView>;
 
+    /// Removes all keys of these ranges, also unreadable ones, and then applies a batch. Together
+    /// they are one [write](StateStore::write). Nobody else may write to the ranges meanwhile.
+    ///
+    /// It needs little time and space however large the ranges are, and never waits for compaction.
+    /// Their space comes back in the background. If there is nothing to do, it writes nothing.
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
+        let mut deletions = Batch::new();
+        for entry in ranges.iter().flat_map(|range| self.view().scan(range)) {
+            deletions.delete(entry?.0);
+        }
+        self.write_all(vec![deletions, batch])
+    }
+
+    /// [`write_over`](StateStore::write_over) without a batch.
+    fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<(), StoreError> {
+        self.write_over(ranges, Batch::new())
+    }
+
+    /// The damage that checks have confirmed. A failed read starts a check of its file. Cheap, and
+    /// never waits for the disk.
+    fn soundness(&self) -> Soundness {
+        Soundness::default()
+    }
+
+    /// Reads the files that this range needs from the disk, past all caches. Returns the damaged
+    /// ones, which [`soundness`](StateStore::soundness) then has too.
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
+        let mut findings = self.soundness().findings;
+        findings.retain(|it| it.has_hole_in(range));
+        Ok(findings)
+    }
+
     /// Frees the space of a range, as far as that needs no additional space. Which of the range's
     /// keys still exist afterwards, or after a crash, is undefined. So use it only for keys that
     /// are never written again, and remove the rest with [`delete_range`].
@@ -164,6 +198,12 @@ pub trait StateView: Send + Sync {
 
     /// The same in the opposite order.
     fn scan_back(&self, range: &KeyRange) -> Scan;
+
+    /// The first key of a range, as far as damage lets it be read. If a deletion is unreadable, this
+    /// may be the deleted key.
+    fn first_readable_key(&self, range: &KeyRange) -> Result<Option<Bytes>, StoreError> {
+        Ok(self.scan(range).next().transpose()?.map(|(key, _)| key))
+    }
 }
 
 /// Keys and values, in the order of their keys or in the opposite order.

@@ -22,6 +22,8 @@ pub struct Activity {
     pub compacted_bytes: u64,
     /// The present size of all tables.
     pub table_bytes: u64,
+    /// An estimate of the bytes in tables that are deleted or replaced.
+    pub dead_bytes: u64,
     /// The present size of the memtables.
     pub memtable_bytes: u64,
     /// The present size of the flushed tables that are due for compaction, or are being compacted.

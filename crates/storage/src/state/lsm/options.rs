@@ -33,6 +33,8 @@ pub struct LsmOptions {
     /// If a step of a scan takes this long, the store looks for a shortcut over the deleted keys and
     /// old versions that it has passed. The default is the time for about 200 of them.
     pub slow_step: Duration,
+    /// How often all files are checked for damage. Zero means never.
+    pub check_every: Duration,
 }
 
 impl Default for LsmOptions {
@@ -47,6 +49,7 @@ impl Default for LsmOptions {
             open_files: 256,
             keep_free_bytes: 0,
             slow_step: Duration::from_micros(50),
+            check_every: Duration::from_hours(7 * 24),
         }
     }
 }

@@ -1,0 +1,49 @@
+//! What a store knows of damage in its files.
+
+use serde::{Deserialize, Serialize};
+
+use crate::keys::KeyRange;
+
+/// The results of a store's checks. Times are seconds since 1970.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Soundness {
+    /// When the last check of all files ended.
+    pub checked_at: Option<u64>,
+    /// How many damaged files the store has ever found.
+    pub found: u64,
+    /// All findings that await their repair, and the latest repaired ones. The oldest is first.
+    pub findings: Vec<Finding>,
+}
+
+/// A damaged file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// Its path below the store's directory.
+    pub file: String,
+    /// What is wrong with it.
+    pub detail: String,
+    /// The keys that it spans. Empty for a file without items, such as the list of files.
+    pub keys: KeyRange,
+    /// The ranges in which reads may fail. Without any, the store repairs the file by itself.
+    /// Only [`write_over`](super::StateStore::write_over) makes a hole smaller.
+    pub holes: Vec<KeyRange>,
+    /// When the damage was confirmed.
+    pub found_at: u64,
+    /// Since when the store does not need the damaged file.
+    pub repaired_at: Option<u64>,
+}
+
+impl Finding {
+    /// Whether reads in this range may fail.
+    pub fn has_hole_in(&self, range: &KeyRange) -> bool {
+        let overlaps = |it: &KeyRange| it.start < range.end && range.start < it.end;
+        !range.is_empty() && self.holes.iter().any(overlaps)
+    }
+}
+
+impl Soundness {
+    /// The oldest finding that has a hole in this range.
+    pub fn hole_in(&self, range: &KeyRange) -> Option<&Finding> {
+        self.findings.iter().find(|it| it.has_hole_in(range))
+    }
+}
