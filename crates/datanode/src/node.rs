@@ -44,13 +44,13 @@ use environment::{Offload, Panicked};
 use model::{NodeId, ShardId};
 use storage::Fault;
 use storage::log::{Log, LogOptions};
-use storage::state::{DELETE_CHUNK, StateStore, StoreError, delete_range};
+use storage::state::{StateStore, StoreError};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::data_dir::DataDir;
-use self::leftovers::Leftover;
+use self::leftovers::Leftovers;
 use self::reconciler::LastKnown;
 use self::recovery::Obstacle;
 use self::space::Limits;
@@ -210,7 +210,7 @@ struct Opened {
     log: Log,
     store: Arc<dyn StateStore>,
     found: BTreeMap<ShardId, recovery::Found>,
-    leftovers: Vec<Leftover>,
+    leftovers: Leftovers,
     failed: Failed,
     limits: Limits,
 }
@@ -253,7 +253,7 @@ fn open(
         &failed,
     )
     .map_err(unusable)?;
-    let leftovers = discard_leftovers(&*store, &found).map_err(|error| unusable(error.into()))?;
+    let leftovers = leftovers::find(&*store, &found).map_err(|error| unusable(error.into()))?;
     Ok(Opened {
         options,
         data_dir,
@@ -264,21 +264,6 @@ fn open(
         failed,
         limits,
     })
-}
-
-/// Frees the space that needs no writes. Returns what the node must delete after its start.
-fn discard_leftovers(
-    store: &dyn StateStore,
-    replicas: &BTreeMap<ShardId, recovery::Found>,
-) -> Result<Vec<Leftover>, StoreError> {
-    let found = leftovers::find(&*store.view(), replicas)?;
-    for leftover in &found {
-        leftover.discard(store)?;
-        if mutant!(CopyRemovedBeforeStart) {
-            delete_range(store, leftover.keys(), DELETE_CHUNK)?;
-        }
-    }
-    Ok(found)
 }
 
 impl Instance {

@@ -29,7 +29,7 @@ pub(crate) struct Splits {
     pub(crate) halvings: Mutex<BTreeMap<ShardId, Halving>>,
     /// The shard that refuses new prepares, and until when on the monotonic clock.
     pub(crate) draining: RwLock<Option<(ShardId, u64)>>,
-    /// Held while a whole replica is destroyed or seeded. Children could not start meanwhile.
+    /// Held while a whole replica is seeded. Children could not start meanwhile.
     pub(crate) bulk_work: tokio::sync::Mutex<()>,
     /// The rows of the replicas when they were created.
     extents: RwLock<BTreeMap<ShardId, Extent>>,

@@ -112,7 +112,7 @@ pub use error::Broken;
 pub use outcome::Applied;
 pub use read::{Expiring, IndexSum, Items, ReadError, ReadHandle};
 pub use search::{CodeMemory, Searcher, Searching, Ticket};
-pub use split::{CopyRecords, CopyStep, Halving, Lineage, Retired, copy_generation};
+pub use split::{CopyRecords, CopyStep, Halving, Lineage, Retired};
 pub use summary::Summaries;
 pub use window::{RequestWindow, WindowBounds};
 pub use work::Work;

@@ -25,7 +25,7 @@ use storage::meta::ShardMeta;
 use storage::state::{Batch, StateView, StoreError};
 
 pub(crate) use self::copy::SplitCopy;
-pub use self::copy::{CopyRecords, CopyStep, copy_generation};
+pub use self::copy::{CopyRecords, CopyStep};
 pub use self::halving::Halving;
 use crate::apply::{APPLIED, Step};
 use crate::configured::{Configured, decode, encode};

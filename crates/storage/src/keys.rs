@@ -42,8 +42,8 @@ use model::{KeyHash, ShardId, TableId, TransactionId};
 pub use derived::Derived;
 pub(crate) use range::generations_from;
 pub use range::{
-    KeyRange, Ordered, changes, commits, contents, generation, items, prepared, replicas, requests,
-    responses, settings, shard, tokens,
+    KeyRange, Ordered, changes, commits, contents, generation, items, other_generations, pointer,
+    prepared, replicas, requests, responses, settings, shard, tokens,
 };
 
 /// Tag of [`Key::Replica`] after the node's prefix.

@@ -24,6 +24,9 @@
 //! generation is complete in both. After the next start the node removes all others. The old generation
 //! is removed only after the pointer to the new one is durable.
 //!
+//! The new generation, the pointer and the other generations are each dropped on the way. Together
+//! they are the shard's whole range, so a snapshot leaves no [hole](crate::state::Finding::holes).
+//!
 //! # Format
 //!
 //! A [`SnapshotHeader`] comes first, then [`SnapshotChunk`]s in order. They contain pairs of key
@@ -48,8 +51,9 @@ mod verify;
 
 pub use chunk::{SnapshotChunk, SnapshotHeader, SnapshotTotals};
 pub use generation::{
-    clean_generations, copy_shard, create_shard, current_generation, destroy_shard, generations,
-    load_meta, meta_of, select_generation, stored_shards, switch_generation,
+    FIRST_GENERATION, clean_generations, copy_shard, create_shard, current_generation,
+    destroy_shard, generations, load_meta, meta_of, select_generation, stored_shards,
+    switch_generation,
 };
 pub use sink::{Received, SnapshotSink};
 pub use source::SnapshotSource;

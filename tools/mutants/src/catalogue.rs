@@ -520,6 +520,30 @@ catalogue! {
         caught_by: Test("storage"),
         seen_in: "TiKV #11746",
     }
+    GenerationKeepsHole "generation-keeps-hole" {
+        mistake: "A snapshot does not drop the range of its generation first.",
+        violates: "a snapshot repairs a damaged replica",
+        needs: "a hole beyond the current generation",
+        caught_by: Test("storage"),
+    }
+    SwitchKeepsHole "switch-keeps-hole" {
+        mistake: "The switch of generations does not drop the pointer's range.",
+        violates: "a snapshot repairs a damaged replica",
+        needs: "a hole beside the pointer",
+        caught_by: Test("storage"),
+    }
+    SnapshotDropsUsedState "snapshot-drops-used-state" {
+        mistake: "A snapshot drops the state of a running replica whose pointer is damaged.",
+        violates: "a replica applies entries only to its whole state",
+        needs: "a hole over the pointer of a replica that lags",
+        caught_by: Test("storage"),
+    }
+    IdentityNotChecked "identity-not-checked" {
+        mistake: "A node ignores the checksum of its identity file.",
+        violates: "a flipped bit gives the right answer or an error",
+        needs: "a flipped bit in that file",
+        caught_by: Test("datanode"),
+    }
     OldGenerationRead "old-generation-read" {
         mistake: "Readers stay with the generation of keys that a snapshot has replaced and that is removed.",
         violates: "linearizability: items are absent that were written; eventual reads never catch up",
@@ -1851,15 +1875,15 @@ catalogue! {
         caught_by: Ci("split-space", "cut-only-when-short"),
     }
     CopyRemovedBeforeStart "copy-removed-before-start" {
-        mistake: "A node removes the copy of a split key by key before it starts.",
+        mistake: "A node removes the copy of a split before it starts.",
         violates: "a node starts on a full disk",
         needs: "a restart on a full disk during a split",
         caught_by: Ci("split-space", "starts-on-full-disk"),
     }
-    CopyKeepsGeneration "copy-keeps-generation" {
-        mistake: "Each attempt to copy a shard uses the same generation.",
+    CopyKeepsOldKeys "copy-keeps-old-keys" {
+        mistake: "The copy for a split does not drop the children's ranges first.",
         violates: "the children hold what their parent held",
-        needs: "keys of a discarded copy that are not removed yet",
+        needs: "keys of an earlier copy that are not removed yet",
         caught_by: Test("shard"),
     }
     SplitCopyStays "split-copy-stays" {

@@ -17,7 +17,6 @@ use tokio::sync::{mpsc, watch};
 
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
-use super::leftovers::{Leftover, Sweeper};
 use super::reconciler::{LastKnown, Reconciler};
 use super::replicas::{Hands, Replicas, SharedReplicas};
 use super::sampler::Sampler;
@@ -110,16 +109,14 @@ impl Opened {
         let replicas = SharedReplicas::new(replicas.into());
         let watcher = common.watcher(self.limits);
         let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
-        for leftover in &self.leftovers {
-            leftover.announce(&service.receiver, &metrics.board);
-        }
+        *metrics.board.lost_copies.lock() = self.leftovers.lost_copies;
         let offer = local.offer(node, common.advertised.clone(), service.clone());
         common.start_background(
             watcher,
             &runtime,
             &service,
             replicas.clone(),
-            self.leftovers,
+            self.leftovers.shards,
         );
 
         let reconciler = common.reconciler(self.data_dir, replicas, last_known, requests);
@@ -292,7 +289,7 @@ impl Common {
         runtime: &Runtime,
         service: &Service,
         replicas: SharedReplicas,
-        leftovers: Vec<Leftover>,
+        leftovers: BTreeSet<ShardId>,
     ) {
         let links = service.links.clone();
         let clock_check = ClockCheck {
@@ -304,16 +301,6 @@ impl Common {
             readers: self.readers.clone(),
         };
         let (found, unneeded) = watch::channel(BTreeSet::new());
-        let (given_up, copies) = mpsc::unbounded_channel();
-        let sweeper = Sweeper {
-            links: links.clone(),
-            store: self.store.clone(),
-            storage: self.options.storage.clone(),
-            dir: self.dir.clone(),
-            least_free_bytes: watcher.limits.beyond_reserve(),
-            snapshots: service.receiver.clone(),
-            failed: self.failed.clone(),
-        };
         let splitter = Splitter {
             links: links.clone(),
             replicas: replicas.clone(),
@@ -322,7 +309,8 @@ impl Common {
             disk: watcher.disk.subscribe(),
             failed: self.failed.clone(),
             unneeded,
-            given_up,
+            leftovers,
+            snapshots: service.receiver.clone(),
             resting: BTreeMap::new(),
         };
         let sampler = Sampler {
@@ -343,7 +331,6 @@ impl Common {
                 never = clock_check.run() => match never {},
                 never = parents::run(links, replicas, found) => match never {},
                 never = splitter.run() => match never {},
-                never = sweeper.run(leftovers, copies) => match never {},
                 never = sweeping => match never {},
                 never = sampler.run() => match never {},
             }

@@ -1,78 +1,75 @@
 //! Removes keys that no replica uses: given-up copies for splits, and what a crash has left.
 //!
-//! Deleting a key writes a tombstone, which takes space until a compaction. So a node never does
-//! that before it starts, nor on a full disk. It first discards whole files, which needs no space.
-//! It deletes the remaining keys as background work.
+//! A drop is a small write, and a start must not depend on writes. So a start only finds the
+//! leftovers, and the splitter drops them. On a full disk, the deleted reserve makes room for that.
 
-use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
-use environment::Priority;
 use model::ShardId;
-use storage::keys::{self, Key, KeyRange};
+use storage::keys::{self, Key};
 use storage::meta::{ReplicaRecord, ReplicaState};
-use storage::snapshot::{current_generation, generations, stored_shards};
-use storage::state::{DELETE_CHUNK, RangeDeletion, StateStore, StateView, StoreError};
-use tokio::sync::mpsc;
-use tokio::time::sleep;
+use storage::snapshot::{
+    clean_generations, current_generation, destroy_shard, generations, stored_shards,
+};
+use storage::state::{StateStore, StoreError};
 
 use super::recovery::Found;
-use crate::device::Storage;
-use crate::failure::Failed;
-use crate::snapshot::Receiver;
-use crate::upkeep::Links;
-use crate::upkeep::board::Board;
-
-/// The pause while the disk is full, or a snapshot arrives.
-const RETRY: Duration = Duration::from_millis(500);
-/// A slice of background work deletes one batch of keys for each so many of its bytes.
-const BATCH_BYTES: usize = 16 << 10;
-const SLICE_BYTES: usize = 256 << 10;
-
-/// Keys that no replica uses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Leftover {
-    /// The generation of a child that a copy has written. No later copy uses it.
-    Copy(ShardId, u32),
-    /// Another generation of a running replica. Snapshots [avoid](Receiver::avoid) its number.
-    Generation(ShardId, u32),
-    /// All keys of a replica that is destroyed, or waits for its first snapshot.
-    Replica(ShardId),
-}
 
 /// What an earlier process has left.
+#[derive(Default)]
+pub(super) struct Leftovers {
+    /// The shards that may have unused keys or holes.
+    pub(super) shards: BTreeSet<ShardId>,
+    /// The parents of those that are copies for a split.
+    pub(super) lost_copies: Vec<ShardId>,
+}
+
 pub(super) fn find(
-    view: &dyn StateView,
+    store: &dyn StateStore,
     replicas: &BTreeMap<ShardId, Found>,
-) -> Result<Vec<Leftover>, StoreError> {
-    let mut found = Vec::new();
-    for shard in stored_shards(view)? {
+) -> Result<Leftovers, StoreError> {
+    let (view, soundness) = (store.view(), store.soundness());
+    let has_hole = |shard: &ShardId| soundness.hole_in(&keys::shard(*shard)).is_some();
+    // A hole may hide all keys of a shard.
+    let known = replicas.keys().flat_map(|&it| it.children().chain([it]));
+    let mut shards: BTreeSet<_> = known.clone().filter(has_hole).collect();
+    // A shard that can't be read must not keep the others from starting.
+    shards.extend(stored_shards(&*view).unwrap_or_else(|_| known.collect()));
+    let mut found = Leftovers::default();
+    for shard in shards {
         let replica = replicas.get(&shard);
         let is_unbuilt = replica.is_none_or(|it| it.record.state == ReplicaState::Building);
-        let kind = match replica {
-            Some(it) if has_no_state(&it.record) => {
-                found.push(Leftover::Replica(shard));
-                continue;
+        let copy_of = shard.parent().filter(|_| is_unbuilt);
+        // A stopped replica keeps everything, because its pointer may be what is damaged.
+        let runs = replica.is_some_and(|it| matches!(it.replica, Some(Ok(_))));
+        let has_others = || match (
+            current_generation(&*view, shard),
+            generations(&*view, shard),
+        ) {
+            (Ok(current), Ok(all)) => all != current.as_slice() || has_hole(&shard),
+            _ => true,
+        };
+        if replica.is_some_and(|it| has_no_state(&it.record))
+            || (runs || copy_of.is_some()) && has_others() && !mutant!(SplitCopyStays)
+        {
+            found.shards.insert(shard);
+            found.lost_copies.extend(copy_of);
+            if mutant!(CopyRemovedBeforeStart) {
+                remove(store, shard)?;
             }
-            // A stopped replica keeps everything, because its pointer may be what is damaged.
-            Some(it) if matches!(it.replica, Some(Ok(_))) => Leftover::Generation,
-            _ if is_unbuilt && shard.parent().is_some() => Leftover::Copy,
-            _ => continue,
-        };
-        // A shard that can't be read must not keep the others from starting.
-        let (Ok(current), Ok(all)) = (current_generation(view, shard), generations(view, shard))
-        else {
-            tracing::warn!(%shard, "can't look for unused state of a replica");
-            continue;
-        };
-        let others = all.into_iter();
-        let others = others.filter(|it| Some(*it) != current && !mutant!(SplitCopyStays));
-        found.extend(others.map(|generation| kind(shard, generation)));
+        }
     }
     Ok(found)
+}
+
+/// Drops the keys of a shard that are not in use now. Nothing may create a state of it meanwhile.
+pub(super) fn remove(store: &dyn StateStore, shard: ShardId) -> Result<(), StoreError> {
+    let record = store.get(&Key::Replica(shard).encode())?;
+    if record.is_none_or(|it| ReplicaRecord::decode(&it).is_ok_and(|it| has_no_state(&it))) {
+        destroy_shard(store, shard)
+    } else {
+        clean_generations(store, shard)
+    }
 }
 
 /// An expected replica keeps the state of its stopped predecessor for `recover-shard`.
@@ -84,142 +81,10 @@ fn has_no_state(record: &ReplicaRecord) -> bool {
     }
 }
 
-impl Leftover {
-    fn shard(self) -> ShardId {
-        let (Self::Copy(shard, _) | Self::Generation(shard, _) | Self::Replica(shard)) = self;
-        shard
-    }
-
-    /// Tells the parts of a starting node what they must know of this leftover.
-    pub(super) fn announce(self, snapshots: &Receiver, board: &Board) {
-        match self {
-            Self::Copy(child, _) => board.lost_copies.lock().extend(child.parent()),
-            Self::Generation(shard, number) => snapshots.avoid(shard, number),
-            Self::Replica(_) => {}
-        }
-    }
-
-    pub(super) fn keys(self) -> KeyRange {
-        match self {
-            Self::Copy(shard, number) | Self::Generation(shard, number) => {
-                keys::generation(shard, number)
-            }
-            Self::Replica(shard) => keys::shard(shard),
-        }
-    }
-
-    /// Whether a snapshot or a child has put the keys to use since they were found.
-    fn is_in_use(self, view: &dyn StateView) -> Result<bool, StoreError> {
-        Ok(match self {
-            Self::Copy(shard, number) | Self::Generation(shard, number) => {
-                current_generation(view, shard)? == Some(number)
-            }
-            Self::Replica(shard) => {
-                let record = view.get(&Key::Replica(shard).encode())?;
-                let record = record.and_then(|it| ReplicaRecord::decode(&it).ok());
-                !record.is_some_and(|it| has_no_state(&it))
-            }
-        })
-    }
-
-    /// Frees the files that have no other keys. Discarded keys may return after a crash.
-    pub(super) fn discard(self, store: &dyn StateStore) -> Result<(), StoreError> {
-        if self.is_in_use(&*store.view())? {
-            return Ok(());
-        }
-        store.discard(&self.keys())
-    }
-}
-
-/// Deletes the keys of leftovers whose files are discarded.
-pub(super) struct Sweeper {
-    pub(super) links: Arc<Links>,
-    pub(super) store: Arc<dyn StateStore>,
-    pub(super) storage: Arc<dyn Storage>,
-    pub(super) dir: PathBuf,
-    /// It waits while fewer bytes are free.
-    pub(super) least_free_bytes: u64,
-    pub(super) snapshots: Receiver,
-    pub(super) failed: Failed,
-}
-
-impl Sweeper {
-    pub(super) async fn run(
-        self,
-        mut left: Vec<Leftover>,
-        mut more: mpsc::UnboundedReceiver<Leftover>,
-    ) -> Infallible {
-        loop {
-            for leftover in std::mem::take(&mut left) {
-                match self.delete(leftover).await {
-                    Ok(true) => {}
-                    Ok(false) => left.push(leftover),
-                    Err(error) => {
-                        let shard = leftover.shard();
-                        tracing::warn!(%shard, error, "can't remove unused state; the next start tries again");
-                    }
-                }
-            }
-            if left.is_empty()
-                && let Some(next) = more.recv().await
-            {
-                left.push(next);
-            } else {
-                sleep(RETRY).await;
-            }
-            left.extend(std::iter::from_fn(|| more.try_recv().ok()));
-        }
-    }
-
-    /// Returns false if it must be tried again.
-    async fn delete(&self, leftover: Leftover) -> Result<bool, String> {
-        let Some(_no_snapshot) = self.snapshots.turn(leftover.shard()) else {
-            return Ok(false);
-        };
-        let is_in_use = self.blocking(move |store| leftover.is_in_use(&*store.view()));
-        if is_in_use.await? {
-            return Ok(true);
-        }
-        let mut rest = Some(RangeDeletion::new(leftover.keys(), DELETE_CHUNK));
-        while let Some(mut deletion) = rest {
-            if !self.has_space().await {
-                return Ok(false);
-            }
-            let slice = self.links.scheduler.background(Priority::Repair).await;
-            let batches = slice.bytes(SLICE_BYTES).div_ceil(BATCH_BYTES);
-            let step = self.blocking(move |store| {
-                let mut goes_on = true;
-                for _ in 0..batches {
-                    goes_on = deletion.step(store)?;
-                }
-                Ok(goes_on.then_some(deletion))
-            });
-            rest = step.await?;
-        }
-        Ok(true)
-    }
-
-    /// If the free space is unknown, it assumes that there is enough.
-    async fn has_space(&self) -> bool {
-        let (storage, dir) = (Arc::clone(&self.storage), self.dir.clone());
-        let space = self.links.offload.run(move || storage.space(&dir)).await;
-        !matches!(space, Ok(Ok(it)) if it.free < self.least_free_bytes)
-    }
-
-    async fn blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&dyn StateStore) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, String> {
-        let store = Arc::clone(&self.store);
-        let done = self.links.offload.run(move || work(&*store)).await;
-        let done = done.map_err(|error| error.to_string())?;
-        done.inspect_err(|error| self.failed.note(error))
-            .map_err(|error| error.to_string())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use model::NodeId;
     use shard::StateMachine;
     use storage::snapshot::select_generation;
@@ -251,21 +116,23 @@ mod tests {
         }
         StateMachine::create(Arc::new(store.clone()), shard(2), vec![NodeId(1)]).unwrap();
         store.write(batch).unwrap();
-        let found = find(&*store.view(), &replicas).unwrap();
-        let expected = [
-            Leftover::Replica(shard(0)),
-            Leftover::Replica(shard(1)),
-            Leftover::Copy(shard(4096), 7),
-            Leftover::Copy(shard(4097), 7),
-        ];
-        assert_eq!(found, expected);
+        let found = find(&store, &replicas).unwrap();
+        let expected = [0, 1, 4096, 4097].map(shard);
+        assert_eq!(found.shards, expected.into());
 
         let mut batch = Batch::new();
-        batch.put(Key::Replica(shard(1)).encode(), record(Hosted).encode());
-        select_generation(&mut batch, shard(4096), 7);
-        select_generation(&mut batch, shard(4097), 8);
+        for (number, generation) in [(1, 7), (4096, 7), (4097, 8)] {
+            batch.put(
+                Key::Replica(shard(number)).encode(),
+                record(Hosted).encode(),
+            );
+            select_generation(&mut batch, shard(number), generation);
+        }
         store.write(batch).unwrap();
-        let in_use = expected.map(|it| it.is_in_use(&*store.view()).unwrap());
+        let in_use = expected.map(|it| {
+            remove(&store, it).unwrap();
+            generations(&*store.view(), it).unwrap().contains(&7)
+        });
         assert_eq!(in_use, [false, true, true, false]);
     }
 }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use environment::{Clock, Offload};
 use model::{NodeId, ShardId, Table, TableId};
 use raft::{HardState, Index, Replica, ReplicaId, Restored, Term};
-use storage::keys::Key;
+use storage::keys::{self, Key};
 use storage::log::{LogReader, Record};
 use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
 use storage::snapshot::{destroy_shard, meta_of, select_generation};
@@ -512,9 +512,10 @@ impl Replicas {
         Ok(Some(index))
     }
 
-    /// Puts the states of new replicas into use, all in one batch, and starts them.
+    /// Puts the states of new replicas into use, all in one batch, and starts them. The same write
+    /// drops what their predecessors have left, so no crash lets them inherit a hole.
     async fn host(&mut self, mut new: BTreeMap<ShardId, Complete>) -> Result<(), String> {
-        let (mut log, mut batch) = (Vec::new(), Batch::new());
+        let (mut log, mut old, mut batch) = (Vec::new(), Vec::new(), Batch::new());
         for (&group, it) in &mut new {
             it.term = it.term.max(Term(it.meta.applied_term));
             log.extend([
@@ -532,13 +533,15 @@ impl Replicas {
                 },
             ]);
             (it.record.state, it.record.condemned) = (ReplicaState::Hosted, None);
+            old.push(keys::pointer(group));
+            old.extend(keys::other_generations(group, it.generation));
             select_generation(&mut batch, group, it.generation);
             batch.put(Key::Replica(group).encode(), it.record.encode());
         }
         self.hands.runtime.write_log(log).await?;
         let shards: Vec<_> = new.keys().copied().collect();
         let machines = self.blocking(move |store| {
-            store.write(batch)?;
+            store.write_over(&old, batch)?;
             if shards.len() == 1 || !mutant!(ChildRunsBeforeDurable) {
                 store.persist()?;
             }
@@ -625,16 +628,9 @@ impl Replicas {
         if !mutant!(LogNotForgotten) {
             self.hands.runtime.write_log(forgotten.collect()).await?;
         }
-        let gone: Vec<_> = records.keys().copied().collect();
-        let splits = Arc::clone(self.hands.readers.splits());
-        let _busy = splits.bulk_work.lock().await;
-        self.blocking(move |store| {
-            for shard in gone {
-                destroy_shard(&*store, shard)?;
-            }
-            Ok(())
-        })
-        .await?;
+        let gone: Vec<_> = records.keys().copied().map(keys::shard).collect();
+        self.blocking(move |store| Ok(store.drop_ranges(&gone)?))
+            .await?;
         for record in records.values_mut() {
             record.state = ReplicaState::Destroyed;
         }

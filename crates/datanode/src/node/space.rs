@@ -104,7 +104,7 @@ impl Limits {
     }
 
     /// With this much free space, the node can create its reserve, and the store can compact.
-    pub(super) fn beyond_reserve(&self) -> u64 {
+    fn beyond_reserve(&self) -> u64 {
         2 * self.reserve
     }
 

@@ -2,6 +2,8 @@
 //!
 //! The splitter does one thing at a time, and never waits for the coordination store. A retired
 //! replica comes before a requested copy, because its children may lack a majority.
+//!
+//! It also removes [`leftovers`], because it knows when no copy writes to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -12,15 +14,17 @@ use std::time::Duration;
 use api::internal::Disk;
 use environment::Priority;
 use model::{Cut, ShardId};
-use shard::{StateMachine, copy_generation};
+use shard::StateMachine;
+use storage::snapshot::FIRST_GENERATION;
 use storage::state::StateStore;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::leftovers::Leftover;
+use super::leftovers;
 use super::replicas::SharedReplicas;
 use crate::failure::Failed;
 use crate::runtime::Workers;
+use crate::snapshot::Receiver;
 use crate::splits::Copying;
 use crate::upkeep::Links;
 
@@ -29,6 +33,8 @@ const POLL: Duration = Duration::from_millis(500);
 /// A retired replica whose copy has failed waits this long. If the copy has filled the disk, it
 /// also waits ten times as long as that took.
 const RETRY: Duration = Duration::from_secs(1);
+/// Leftovers stay while fewer bytes are free, because a write that does not fit fails the store.
+const DROP_BYTES: u64 = 16 << 10;
 
 /// See the [module](self).
 pub(super) struct Splitter {
@@ -40,8 +46,9 @@ pub(super) struct Splitter {
     pub(super) failed: Failed,
     /// The parents that no node needs any more.
     pub(super) unneeded: watch::Receiver<BTreeSet<ShardId>>,
-    /// Takes the copies that were given up.
-    pub(super) given_up: mpsc::UnboundedSender<Leftover>,
+    /// The shards that may have unused keys.
+    pub(super) leftovers: BTreeSet<ShardId>,
+    pub(super) snapshots: Receiver,
     /// Retired replicas that rest until this time.
     pub(super) resting: BTreeMap<ShardId, Instant>,
 }
@@ -49,7 +56,9 @@ pub(super) struct Splitter {
 impl Splitter {
     pub(super) async fn run(mut self) -> Infallible {
         let splits = Arc::clone(self.links.readers.splits());
+        drop(timeout(POLL, self.disk.changed()).await);
         loop {
+            self.remove_leftovers().await;
             if let Some(retired) = self.lacking_children().await {
                 splits.copy.send_replace(Some(retired));
             } else {
@@ -111,9 +120,7 @@ impl Splitter {
     async fn split(&mut self, shard: ShardId, cut: Cut) {
         let begun = Instant::now();
         let children = self.replicas.lock().await.claim_children(shard);
-        let generation = copy_generation(rand::random());
-        let is_built =
-            children != [None; 2] && self.build(shard, cut, children, generation).await.is_some();
+        let is_built = children != [None; 2] && self.build(shard, cut, children).await.is_some();
         self.links.readers.splits().end_copy(shard, cut);
         if !is_built {
             tracing::info!(%shard, "the copy for a split was given up");
@@ -131,7 +138,7 @@ impl Splitter {
                 );
             }
             self.workers.call(shard, StateMachine::end_copy).await;
-            self.discard(children, generation).await;
+            self.leftovers.extend(children.into_iter().flatten());
         }
         self.replicas.lock().await.release_children();
     }
@@ -142,10 +149,9 @@ impl Splitter {
         shard: ShardId,
         cut: Cut,
         children: [Option<ShardId>; 2],
-        generation: u32,
     ) -> Option<()> {
         self.workers
-            .call(shard, move |it| it.begin_copy(cut, children, generation))
+            .with_machine(shard, move |it| it.begin_copy(cut, children))
             .await?;
         self.copy(shard, cut).await?;
         while self.links.readers.retired(shard).is_none() {
@@ -179,7 +185,7 @@ impl Splitter {
             .replicas
             .lock()
             .await
-            .start_children(shard, cut, generation, built)
+            .start_children(shard, cut, FIRST_GENERATION, built)
             .await;
         started
             .inspect_err(
@@ -229,15 +235,26 @@ impl Splitter {
             .then_some(())
     }
 
-    /// Frees a copy's files, and leaves its other keys to the sweeper.
-    async fn discard(&self, children: [Option<ShardId>; 2], generation: u32) {
-        for child in children.into_iter().flatten() {
-            let (store, copy) = (Arc::clone(&self.store), Leftover::Copy(child, generation));
-            if let Ok(Err(error)) = self.links.offload.run(move || copy.discard(&*store)).await {
+    async fn remove_leftovers(&mut self) {
+        if self
+            .disk
+            .borrow()
+            .is_some_and(|it| it.free_bytes < DROP_BYTES)
+        {
+            return;
+        }
+        for shard in self.leftovers.clone() {
+            let _no_creation = self.replicas.lock().await;
+            let Some(_no_snapshot) = self.snapshots.turn(shard) else {
+                continue;
+            };
+            let store = Arc::clone(&self.store);
+            let remove = move || leftovers::remove(&*store, shard);
+            if let Ok(Err(error)) = self.links.offload.run(remove).await {
                 self.failed.note(&error);
+                tracing::warn!(%shard, %error, "can't remove unused state; the next start tries again");
             }
-            // The sweeper ends only together with the splitter.
-            let _ = self.given_up.send(copy);
+            self.leftovers.remove(&shard);
         }
     }
 }

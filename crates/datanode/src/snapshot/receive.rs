@@ -1,7 +1,7 @@
 //! Receives snapshots. The data goes to a new generation of keys that is not in use, and the
 //! replica switches to it once it is complete and durable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -33,8 +33,6 @@ pub struct Receiver {
     workers: Workers,
     tasks: Tasks,
     receiving: Arc<Mutex<BTreeSet<ShardId>>>,
-    /// The highest generation of a shard whose files were discarded at the start.
-    discarded: Arc<Mutex<BTreeMap<ShardId, u32>>>,
     offload: Offload,
     scheduler: Scheduler,
     failed: Failed,
@@ -75,16 +73,7 @@ impl Receiver {
             failed,
             has_room,
             receiving: Arc::default(),
-            discarded: Arc::default(),
         }
-    }
-
-    /// Lets the shard's snapshots use only higher generations. The discarded keys may return at the
-    /// next start, which then finds the generation again.
-    pub(crate) fn avoid(&self, shard: ShardId, generation: u32) {
-        let mut discarded = self.discarded.lock();
-        let highest = discarded.entry(shard).or_default();
-        *highest = generation.max(*highest);
     }
 
     /// Receives a whole snapshot. The answer contains the replica's index after that, or 0 if the
@@ -121,11 +110,10 @@ impl Receiver {
         if first.is_none() && !self.offer(shard, replica, &start).await {
             return Ok(unwanted);
         }
-        let discarded = self.discarded.lock().get(&shard).copied().unwrap_or(0);
-        let first_generation = first
-            .map_or(1, first_generation)
-            .max(discarded.saturating_add(1));
-        let generation = match self.take_in(&start, first_generation, frames).await {
+        let generation = match self
+            .take_in(&start, first.map(first_generation), frames)
+            .await
+        {
             Ok(generation) => generation,
             Err(status) => {
                 self.workers.send(shard, Input::SnapshotAbandoned { shard });
@@ -195,7 +183,7 @@ impl Receiver {
     async fn take_in<S>(
         &self,
         start: &SnapshotStart,
-        first_generation: u32,
+        first_generation: Option<u32>,
         mut frames: S,
     ) -> Result<u32, Status>
     where
@@ -262,8 +250,8 @@ impl Receiver {
     }
 }
 
-/// The first generation of a new replica. The store may bring back keys of an earlier replica that
-/// was destroyed, so the new one must not use them.
+/// The first generation of a new replica. Readers of an earlier replica that was destroyed may
+/// still look at its generations, so the new one must not use them.
 fn first_generation(version: u64) -> u32 {
     const FOR_EACH: u32 = 1 << 12;
     (version as u32).wrapping_mul(FOR_EACH).max(1)

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use model::{Cut, ShardId};
 use storage::keys::{self, KeyRange};
 use storage::meta::ShardMeta;
+use storage::snapshot::FIRST_GENERATION;
 use storage::state::{Batch, Scan, StoreError};
 
 use super::children::Children;
@@ -23,19 +24,6 @@ use crate::{Broken, StateMachine};
 
 /// The most that a step reads in addition, to outrun the writers.
 const MAX_EXTRA_BYTES: usize = 32 << 20;
-
-/// The generation for an attempt to copy. Keys of earlier attempts may still exist, or return after
-/// a crash, so each has its own. A counter would have to be stored, also on a full disk. The range
-/// is above the first generations of snapshots, and leaves room for later ones.
-pub fn copy_generation(random: u32) -> u32 {
-    const FIRST: u32 = 1 << 30;
-    FIRST
-        + if mutant!(CopyKeepsGeneration) {
-            0
-        } else {
-            random % FIRST
-        }
-}
 
 pub(crate) struct SplitCopy {
     children: Children,
@@ -79,15 +67,20 @@ impl CopyStep {
 }
 
 impl StateMachine {
-    /// Begins a copy into the lower and the upper child, or into one of them. The generation must
-    /// be a [new one](copy_generation). A snapshot or a new index ends the copy.
-    pub fn begin_copy(&mut self, cut: Cut, children: [Option<ShardId>; 2], generation: u32) {
+    /// Begins a copy into the lower and the upper child, or into one of them. It first drops all
+    /// their keys. A snapshot or a new index ends the copy.
+    pub fn begin_copy(&mut self, cut: Cut, children: [Option<ShardId>; 2]) -> Result<(), Broken> {
+        let ranges: Vec<_> = children.into_iter().flatten().map(keys::shard).collect();
+        if !mutant!(CopyKeepsOldKeys) {
+            self.store.drop_ranges(&ranges)?;
+        }
         self.copy = Some(Box::new(SplitCopy {
-            children: Children::new(self, cut, children, generation),
+            children: Children::new(self, cut, children, FIRST_GENERATION),
             rest: keys::contents(self.shard, self.generation),
             noted: BTreeSet::new(),
             noted_bytes: 0,
         }));
+        Ok(())
     }
 
     /// Ends the copy. The caller must remove its keys.

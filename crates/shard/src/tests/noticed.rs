@@ -207,7 +207,7 @@ fn each_of_these_tests_fails_with_its_mutant() {
 fn each_test_of_splits_fails_with_its_mutants() {
     let cases: &[(Mutant, fn())] = &[
         (
-            Mutant::CopyKeepsGeneration,
+            Mutant::CopyKeepsOldKeys,
             splits::the_keys_of_an_earlier_copy_do_not_enter_the_children,
         ),
         (

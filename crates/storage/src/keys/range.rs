@@ -51,6 +51,17 @@ pub fn generation(shard: ShardId, generation: u32) -> KeyRange {
     start..end
 }
 
+/// The part of a shard's range before its generations. Its only key is the pointer.
+pub fn pointer(shard_id: ShardId) -> KeyRange {
+    shard(shard_id).start..generation(shard_id, 0).start
+}
+
+/// A shard's range without the [`pointer()`] and one generation.
+pub fn other_generations(shard_id: ShardId, kept: u32) -> [KeyRange; 2] {
+    let (all, kept) = (generations_from(shard_id, 0), generation(shard_id, kept));
+    [all.start..kept.start, kept.end..all.end]
+}
+
 /// All keys of a shard's generations from this one on.
 pub(crate) fn generations_from(shard_id: ShardId, generation: u32) -> KeyRange {
     generation_prefix(shard_id, generation).to_vec()..shard(shard_id).end

@@ -5,10 +5,10 @@ use model::ShardId;
 use super::SnapshotError;
 use crate::keys::{self, Key};
 use crate::meta::ShardMeta;
-use crate::state::{Batch, DELETE_CHUNK, StateStore, StateView, StoreError, delete_range};
+use crate::state::{Batch, StateStore, StateView, StoreError};
 
-/// The number of keys per batch when a generation is removed.
-pub(super) const CLEAN_CHUNK: usize = DELETE_CHUNK;
+/// The generation of a new shard.
+pub const FIRST_GENERATION: u32 = 1;
 
 /// Adds a new, empty shard with its first generation to a batch, and returns that generation's
 /// number.
@@ -16,7 +16,7 @@ pub(super) const CLEAN_CHUNK: usize = DELETE_CHUNK;
 /// The store must not contain anything of this shard. A shard without items is complete: it can be
 /// read, and a snapshot of it can be taken.
 pub fn create_shard(batch: &mut Batch, shard: ShardId, meta: &ShardMeta) -> u32 {
-    let generation = 1;
+    let generation = FIRST_GENERATION;
     select_generation(batch, shard, generation);
     batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
     generation
@@ -39,8 +39,8 @@ pub fn copy_shard(store: &dyn StateStore, from: ShardId, to: ShardId) -> Result<
     };
     let entries = view.scan(&keys::generation(from, generation));
     drop(view);
-    delete_range(store, keys::shard(to), CLEAN_CHUNK)?;
-    let prefix = keys::generation(to, 1).start;
+    destroy_shard(store, to)?;
+    let prefix = keys::generation(to, FIRST_GENERATION).start;
     let (mut batch, mut bytes) = (Batch::new(), 0);
     for entry in entries {
         let (key, value) = entry?;
@@ -51,7 +51,7 @@ pub fn copy_shard(store: &dyn StateStore, from: ShardId, to: ShardId) -> Result<
             bytes = 0;
         }
     }
-    select_generation(&mut batch, to, 1);
+    select_generation(&mut batch, to, FIRST_GENERATION);
     store.write(batch)?;
     Ok(true)
 }
@@ -117,56 +117,41 @@ pub fn switch_generation(
         meta_of(&*store.view(), shard, generation)?.ok_or(SnapshotError::NoSuchShard(shard))?;
     let mut batch = Batch::new();
     select_generation(&mut batch, shard, generation);
-    store.write(batch)?;
+    let pointer = (!mutant!(SwitchKeepsHole)).then(|| keys::pointer(shard));
+    store.write_over(pointer.as_slice(), batch)?;
     if !mutant!(SnapshotSwitchNotDurable) {
         store.persist()?;
     }
     Ok(meta)
 }
 
-/// Removes all generations of a shard except the current one, in batches of limited size. Returns
-/// the number of removed keys.
+/// Removes all generations of a shard except the current one. It reads only the pointer.
 ///
 /// Call it after a switch, and after a snapshot was given up. Don't call it while a snapshot is
 /// being received. A shard without a current generation loses all its keys. The call can be
 /// repeated after a crash.
-pub fn clean_generations(store: &dyn StateStore, shard: ShardId) -> Result<u64, StoreError> {
-    let view = store.view();
-    let current = current_generation(&*view, shard)?;
-    let others = generations(&*view, shard)?;
-    // Release the view before deleting, because it would keep the deleted data alive.
-    drop(view);
-    let mut deleted = 0;
-    for generation in others.into_iter().filter(|g| Some(*g) != current) {
-        deleted += delete_range(store, keys::generation(shard, generation), CLEAN_CHUNK)?;
+pub fn clean_generations(store: &dyn StateStore, shard: ShardId) -> Result<(), StoreError> {
+    let current = current_generation(&*store.view(), shard)?;
+    match current {
+        Some(current) => store.drop_ranges(&keys::other_generations(shard, current)),
+        None => destroy_shard(store, shard),
     }
-    Ok(deleted)
 }
 
-/// Removes everything that the store has of a shard. The shard must have no readers and must never
-/// return. The node's [`ReplicaRecord`](crate::meta::ReplicaRecord) stays.
-///
-/// It first removes the files that contain nothing else, so this also works on a full disk. Then it
-/// removes the remaining keys in batches of limited size, and returns their number. The removal is
-/// not durable until the store is persisted, and must be repeated after a crash.
-pub fn destroy_shard(store: &dyn StateStore, shard: ShardId) -> Result<u64, StoreError> {
-    let range = keys::shard(shard);
-    if store.view().scan(&range).next().is_none() {
-        return Ok(0);
-    }
-    store.discard(&range)?;
-    delete_range(store, range, CLEAN_CHUNK)
+/// Removes everything that the store has of a shard, and reads nothing. The node's
+/// [`ReplicaRecord`](crate::meta::ReplicaRecord) stays. It is durable when the store is persisted.
+pub fn destroy_shard(store: &dyn StateStore, shard: ShardId) -> Result<(), StoreError> {
+    store.drop_ranges(&[keys::shard(shard)])
 }
 
-/// All shards of which the store has any key, complete or not.
+/// All shards of which the store has any readable key, complete or not.
 ///
 /// Takes a few reads per shard, not one per key.
 pub fn stored_shards(view: &dyn StateView) -> Result<Vec<ShardId>, StoreError> {
     let mut shards = Vec::new();
     // Everything after the node's own keys.
     let mut range = keys::settings().end..vec![0xff; ShardId::ENCODED_LEN + 1];
-    while let Some(entry) = view.scan(&range).next() {
-        let (key, _) = entry?;
+    while let Some(key) = view.first_readable_key(&range)? {
         let Some(prefix) = key.first_chunk() else {
             return Err(StoreError::Damaged("a stored key is too short".into()));
         };
@@ -177,8 +162,8 @@ pub fn stored_shards(view: &dyn StateView) -> Result<Vec<ShardId>, StoreError> {
     Ok(shards)
 }
 
-/// The numbers of all generations of a shard that have any key, in order, including the current
-/// one.
+/// The numbers of all generations of a shard that have a readable key, in order, including the
+/// current one.
 pub fn generations(view: &dyn StateView, shard: ShardId) -> Result<Vec<u32>, StoreError> {
     let mut found = Vec::new();
     if let Some(current) = current_generation(view, shard)? {
@@ -186,10 +171,9 @@ pub fn generations(view: &dyn StateView, shard: ShardId) -> Result<Vec<u32>, Sto
     }
     let mut next = Some(0);
     while let Some(from) = next {
-        let Some(entry) = view.scan(&keys::generations_from(shard, from)).next() else {
+        let Some(key) = view.first_readable_key(&keys::generations_from(shard, from))? else {
             break;
         };
-        let (key, _) = entry?;
         let generation = keys::generation_of(&key)
             .ok_or_else(|| StoreError::Damaged(format!("shard {shard} has a cut key")))?;
         found.push(generation);

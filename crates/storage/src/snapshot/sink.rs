@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::Item;
 
-use super::generation::{CLEAN_CHUNK, generations, next_generation};
+use super::generation::{FIRST_GENERATION, destroy_shard, generations, next_generation};
 use super::{SnapshotChunk, SnapshotError, SnapshotHeader, SnapshotTotals};
 use crate::keys::{self, Derived, Key};
 use crate::meta::{PreparedRecord, RequestBlock, ResponseBlock, ShardMeta, TokenRecord};
-use crate::state::{Batch, StateStore, delete_range};
+use crate::state::{Batch, StateStore, StoreError};
 
 /// A batch is full once it has this many bytes. The limit lets writes of other shards run in
 /// between.
@@ -45,16 +45,30 @@ pub struct Received {
 
 impl SnapshotSink {
     /// Prepares to receive a snapshot into a new generation: the next one, but at least `first`.
+    ///
+    /// Only a new replica has a `first`. If the pointer is damaged, it drops the whole shard. A
+    /// running replica still uses its state, so it gets the error.
     pub fn begin(
         store: Arc<dyn StateStore>,
         header: SnapshotHeader,
-        first: u32,
+        first: Option<u32>,
     ) -> Result<Self, SnapshotError> {
-        let used = generations(&*store.view(), header.shard)?;
+        let used = generations(&*store.view(), header.shard);
+        let used = match used {
+            Err(StoreError::Damaged(_)) if first.is_some() || mutant!(SnapshotDropsUsedState) => {
+                destroy_shard(&*store, header.shard)?;
+                Vec::new()
+            }
+            used => used?,
+        };
+        let first = first.unwrap_or(FIRST_GENERATION);
         let generation = match used.last() {
             Some(last) => next_generation(*last)?.max(first),
             None => first,
         };
+        if !mutant!(GenerationKeepsHole) {
+            store.drop_ranges(&[keys::generation(header.shard, generation)])?;
+        }
         Ok(Self {
             store,
             mark: header.mark(),
@@ -140,8 +154,7 @@ impl SnapshotSink {
     /// Aborts the transfer and removes everything that was received.
     pub fn abandon(self) -> Result<(), SnapshotError> {
         let range = keys::generation(self.header.shard, self.generation);
-        delete_range(&*self.store, range, CLEAN_CHUNK)?;
-        Ok(())
+        Ok(self.store.drop_ranges(&[range])?)
     }
 
     /// Checks every pair of a chunk before any of them is written.
