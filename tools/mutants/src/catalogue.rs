@@ -489,6 +489,48 @@ catalogue! {
         needs: "a replica that differs, at the node where the leadership belongs",
         caught_by: Test("datanode"),
     }
+    DamagedLeaderStays "damaged-leader-stays" {
+        mistake: "A leader with a hole keeps its leadership.",
+        violates: "reads succeed while a sound copy exists",
+        needs: "a bad block on a leader",
+        caught_by: Test("datanode"),
+    }
+    LateStopObeyed "late-stop-obeyed" {
+        mistake: "A damaged replica stops for its replacement although its group's configuration has changed since the request.",
+        violates: "a repair leaves a shard its majority",
+        needs: "two damaged replicas, and a delayed request",
+        caught_by: Test("datanode"),
+    }
+    HoleDropTakesUsedKeys "hole-drop-takes-used-keys" {
+        mistake: "A node drops a whole hole, also where a replica or the node itself has keys.",
+        violates: "damage erases no readable data",
+        needs: "a hole that reaches beyond a shard",
+        caught_by: Test("datanode"),
+    }
+    StopWithoutMajority "stop-without-majority" {
+        mistake: "The controller stops a damaged replica although the others are no running majority.",
+        violates: "a repair leaves a shard its majority",
+        needs: "a damaged replica, and another one that is away",
+        caught_by: Test("router"),
+    }
+    StopWithoutSoundLeader "stop-without-sound-leader" {
+        mistake: "The controller stops a damaged replica although the leader is damaged too.",
+        violates: "a replica stops only if its successor can get a snapshot",
+        needs: "holes in all replicas",
+        caught_by: Test("router"),
+    }
+    StopOutOfTurn "stop-out-of-turn" {
+        mistake: "Controllers may stop different damaged replicas in one version of a group's configuration.",
+        violates: "a repair leaves a shard its majority",
+        needs: "two damaged replicas, and a delayed request or two controllers",
+        caught_by: Test("router"),
+    }
+    RecoveryFromHole "recovery-from-hole" {
+        mistake: "A shard is recovered from a replica with a hole.",
+        violates: "a replica is given up only if it can be copied",
+        needs: "a lost majority, and a bad block in the last replica",
+        caught_by: Test("router"),
+    }
     VersionsRestart "versions-restart" {
         mistake: "A key that was deleted begins with version 1 again when it is written anew.",
         violates: "versions of a key grow and are never used again",
