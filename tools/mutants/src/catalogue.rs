@@ -586,6 +586,12 @@ catalogue! {
         needs: "a flipped bit in that file",
         caught_by: Test("datanode"),
     }
+    FlippedFrameCutOff "flipped-frame-cut-off" {
+        mistake: "The embedded coordination store takes a flipped bit in its last frame for a torn write.",
+        violates: "a flipped bit gives the right answer or an error",
+        needs: "a flipped bit in that frame",
+        caught_by: Test("coordination"),
+    }
     OldGenerationRead "old-generation-read" {
         mistake: "Readers stay with the generation of keys that a snapshot has replaced and that is removed.",
         violates: "linearizability: items are absent that were written; eventual reads never catch up",
