@@ -1610,6 +1610,102 @@ catalogue! {
         needs: "a view from between the deletes in two adjacent ranges",
         caught_by: Test("storage"),
     }
+    ListUnsynced "list-unsynced" {
+        mistake: "The state store renames its new list without syncing it.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a loss of power after a flush",
+        caught_by: Test("storage"),
+    }
+    ListNameUnsynced "list-name-unsynced" {
+        mistake: "The state store removes files before the name of its new list is durable.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a loss of power after a flush",
+        caught_by: Test("storage"),
+    }
+    DropListedUnsynced "drop-listed-unsynced" {
+        mistake: "The list gets a drop before the journal has synced the batches before it.",
+        violates: "a crash keeps a prefix of the batches",
+        needs: "a loss of power after a drop",
+        caught_by: Test("storage"),
+    }
+    StartRemovesFirst "start-removes-first" {
+        mistake: "A start removes unlisted tables before it has opened the listed ones.",
+        violates: "no file goes before its data is safe elsewhere",
+        needs: "a list that does not fit its tables",
+        caught_by: Test("storage"),
+    }
+    JournalNotCopied "journal-not-copied" {
+        mistake: "A start appends to a journal whose last sync may have failed.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a failed sync, a start and a loss of power",
+        caught_by: Test("storage"),
+    }
+    ManifestUnchecked "manifest-unchecked" {
+        mistake: "The state store imports a manifest with a wrong checksum.",
+        violates: "damage gives the right answer or an error",
+        needs: "a flipped bit in an older store",
+        caught_by: Test("storage"),
+    }
+    DeletionGoesEarly "deletion-goes-early" {
+        mistake: "A merge leaves a deletion out although an older table has its key.",
+        violates: "a read returns the last write",
+        needs: "three levels",
+        caught_by: Test("storage"),
+    }
+    DeletionGoesInHole "deletion-goes-in-hole" {
+        mistake: "A merge leaves a deletion out although a hole may have its key.",
+        violates: "damage gives the right answer or an error",
+        needs: "a bad block that recovers",
+        caught_by: Test("storage"),
+    }
+    NewestRunsGoDown "newest-runs-go-down" {
+        mistake: "A merge with little room takes the newest runs down, past older ones.",
+        violates: "a read returns the last write",
+        needs: "a nearly full disk",
+        caught_by: Test("storage"),
+    }
+    RewriteTrustsMemtable "rewrite-trusts-memtable" {
+        mistake: "A rewrite leaves out entries that only a memtable replaces.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a crash after a rewrite",
+        caught_by: Test("storage"),
+    }
+    NumbersIgnoreList "numbers-ignore-list" {
+        mistake: "A start takes its next sequence number only from the journal.",
+        violates: "a read returns the last write",
+        needs: "a start after a flush",
+        caught_by: Test("storage"),
+    }
+    MergeSkipsError "merge-skips-error" {
+        mistake: "A merge goes on after a table has failed to be read.",
+        violates: "damage gives the right answer or an error",
+        needs: "a bad block",
+        caught_by: Test("storage"),
+    }
+    ViewReadsLatestVersion "view-reads-latest-version" {
+        mistake: "A view reads the newest tables in place of those of its time.",
+        violates: "a view does not change",
+        needs: "a view that outlives a merge",
+        caught_by: Test("storage"),
+    }
+    TableRemovedUnderScan "table-removed-under-scan" {
+        mistake: "The state store removes a replaced table that a scan still needs.",
+        violates: "a view does not change",
+        needs: "a scan that outlives a merge",
+        caught_by: Test("storage"),
+    }
+    DropEndsEarly "drop-ends-early" {
+        mistake: "A drop ends although a table has not applied it.",
+        violates: "a read returns the last write",
+        needs: "a flush after a drop",
+        caught_by: Test("storage"),
+    }
+    HoleNotAsked "hole-not-asked" {
+        mistake: "A read in a hole does not ask the damaged table.",
+        violates: "damage gives the right answer or an error",
+        needs: "a bad block",
+        caught_by: Test("storage"),
+    }
     JournalEndsUnsynced "journal-ends-unsynced" {
         mistake: "The state store begins a new journal without syncing the old one.",
         violates: "a crash keeps a prefix of the batches",
@@ -1617,7 +1713,7 @@ catalogue! {
         caught_by: Test("storage"),
     }
     JournalRemovedBeforeFlush "journal-removed-before-flush" {
-        mistake: "The state store removes a journal before the manifest names its memtable's tables.",
+        mistake: "The state store removes a journal before the list names its memtable's tables.",
         violates: "a crash keeps all that was persisted",
         needs: "a crash during a flush",
         caught_by: Test("storage"),
