@@ -383,6 +383,11 @@ pub fn is_item(encoded: &[u8]) -> bool {
         && !encoded.starts_with(&NODE.to_bytes())
 }
 
+/// Whether two encoded keys begin with the same shard and generation.
+pub(crate) fn share_generation(one: &[u8], other: &[u8]) -> bool {
+    one.get(..GENERATION_LEN) == other.get(..GENERATION_LEN)
+}
+
 /// The generation of an encoded key, if the key is long enough to have one. Only valid for keys
 /// found in a range of generations.
 pub(crate) fn generation_of(encoded: &[u8]) -> Option<u32> {

@@ -27,11 +27,10 @@
 //!
 //! * Two [`StateStore::get`] calls may see different states. To read two keys of one state, such as
 //!   a shard's current generation and an item in it, take a [view](StateStore::view).
-//! * While a view exists, the store keeps everything that is written in memory, and frees no disk
-//!   space. So drop views at once. For a long read, keep only the [`Scan`].
+//! * While a view exists, the store keeps all memtables and files of its state, for all
+//!   shards. So drop views at once. For a long read, keep only the [`Scan`].
 
 mod activity;
-mod delete;
 mod error;
 pub mod lsm;
 mod memory;
@@ -44,7 +43,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 pub use activity::{Activity, LOOKUP_BOUNDS_MICROS};
-pub use delete::{DELETE_CHUNK, RangeDeletion, delete_range};
 pub use error::StoreError;
 pub use lsm::{LsmOptions, LsmStore};
 pub use memory::MemoryStore;
@@ -155,13 +153,6 @@ pub trait StateStore: Send + Sync + 'static {
         Ok(findings)
     }
 
-    /// Frees the space of a range, as far as that needs no additional space. Which of the range's
-    /// keys still exist afterwards, or after a crash, is undefined. So use it only for keys that
-    /// are never written again, and remove the rest with [`delete_range`].
-    fn discard(&self, _: &KeyRange) -> Result<(), StoreError> {
-        Ok(())
-    }
-
     /// Whether the store has lacked the space to compact for so long that it will soon block all
     /// writes. Callers should then write only what frees space.
     fn is_starved(&self) -> bool {
@@ -179,7 +170,7 @@ pub trait StateStore: Send + Sync + 'static {
     /// The space that the store uses.
     fn stats(&self) -> StoreStats;
 
-    /// What the store has done since it was opened. Cheap, but it may wait for a few syncs.
+    /// What the store has done since it was opened. Cheap, but it may wait for a write.
     fn activity(&self) -> Activity {
         Activity::default()
     }
@@ -237,8 +228,6 @@ pub struct Batch {
     operations: BTreeMap<Bytes, Option<Bytes>>,
     bytes: usize,
     is_cold: bool,
-    /// The size of the values that it removes, if its author has read them.
-    removed_bytes: u64,
 }
 
 impl Batch {

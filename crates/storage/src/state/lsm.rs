@@ -1,35 +1,47 @@
-//! The state store on disk: a log-structured merge tree from the crate `lsm-tree`.
+//! The state store on disk: a log-structured merge tree.
 //!
 //! A batch goes to the journal and to the *memtable*, a sorted map in memory. A full memtable is
-//! *flushed* to compressed *tables*, and *merges* bring those down through the tree's levels. The
-//! crate has the tables and the memtables, but no journal and no threads. The store adds them:
+//! *flushed* to compressed *tables*, and *merges* bring those down through the tree's levels. One
+//! file, the *list*, names the tables. The crate `lsm-tree` supplies the memtable and the format of
+//! tables, through the module `format`.
 //!
 //! | thread | module | work |
 //! |---|---|---|
-//! | the caller's | `writer`, `pending`, `scan` | writes and reads |
+//! | the caller's | `writer`, `pending`, `removal`, `scan`, `version` | writes and reads |
 //! | `state-flush` | `flush` | ends memtables, and writes them to tables |
-//! | `state-merge` | `compactor`, `plan` | merges tables |
+//! | `state-merge` | `compactor`, `plan`, `garbage`, `merge` | merges and rewrites tables |
 //! | `state-upkeep` | `upkeep` | syncs the journal, and frees old memtables and tables |
+//! | `state-check` | `check` | looks for damage |
 //! | `state-read` | `lookups` | reads ahead on a slow disk |
 //!
-//! Locks are taken in this order: `merging`, the tree's lock for flushes, `syncing`, `writer`,
-//! `pending`, and then any other.
+//! Locks are taken in this order: `listing`, `syncing`, `writer`, `pending`, and then any other.
+//! Only the first two are held during a sync.
 
-mod brake;
+mod check;
 mod compactor;
+mod directory;
+mod drops;
 mod error;
+mod findings;
 mod flush;
+mod format;
+mod garbage;
 mod journal;
+mod list;
 mod lookups;
-mod new_tables;
+mod merge;
+mod newest;
 mod options;
+mod output;
 mod pending;
 mod plan;
 mod recent;
+mod removal;
 mod scan;
 mod shortcuts;
-mod tree;
+mod uncached;
 mod upkeep;
+mod version;
 mod views;
 mod writer;
 
@@ -41,30 +53,30 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, AnyTree, SeqNo, SequenceNumberCounter};
 use parking_lot::{Condvar, Mutex, RwLock};
 
-use self::brake::Brakes;
+use self::check::Checks;
 use self::error::Failure;
+use self::format::{Folder, Memtable, SeqNo};
+use self::journal::Operation;
+use self::list::Listing;
 use self::lookups::{Lookups, Readers};
-use self::new_tables::NewTables;
 pub use self::options::LsmOptions;
+use self::options::Shares;
 use self::pending::Pending;
 use self::recent::Recent;
 use self::scan::LsmView;
 use self::shortcuts::Shortcuts;
 use self::upkeep::Retired;
+use self::version::{Tree, Version};
 use self::views::Views;
 use self::writer::{LEAST_RATE, Writer};
-use super::{Activity, Batch, StateStore, StateView, StoreError, StoreStats};
+use super::{Activity, Batch, Finding, Soundness, StateStore, StateView, StoreError, StoreStats};
 use crate::disk::{DirectoryLock, Disk as _, RealDisk};
 use crate::keys::KeyRange;
 
 /// How often a thread that waits for space looks at it.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// A memtable ends after this many discarded ranges. Otherwise a node on which tests create and
-/// delete tables would fill the largest memtable with their deletions.
-const DISCARDS_PER_MEMTABLE: u64 = 512;
 
 /// Measures the free bytes on the disk.
 type Gauge = Box<dyn Fn() -> u64 + Send + Sync>;
@@ -79,29 +91,28 @@ pub struct LsmStore {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
     readers: Arc<Readers>,
-    discards: AtomicU64,
 }
 
 /// What the store shares with its threads, views and scans.
 struct Shared {
     options: LsmOptions,
     dir: PathBuf,
-    tree_dir: PathBuf,
-    tree: AnyTree,
-    /// Numbers the batches, and the versions of the tree.
-    seqno: SequenceNumberCounter,
+    folder: Folder,
+    /// The id of the next table.
+    next_id: AtomicU64,
     views: Views,
     writer: Mutex<Writer>,
     /// Wakes all who wait with `writer`.
     changed: Condvar,
     /// Held during a sync of the journal.
     syncing: Mutex<()>,
-    /// Held during a merge, and while tables are removed.
-    merging: Mutex<()>,
-    /// The number of callers for whom the running merge must stop.
-    interruptions: AtomicUsize,
+    /// Held during a change of the list.
+    listing: Mutex<Listing>,
+    /// Whether the running merge must give way.
+    has_urgent_work: AtomicBool,
     retired: Mutex<Retired>,
-    new_tables: Mutex<NewTables>,
+    checks: Mutex<Checks>,
+    next_journal_check: Mutex<Instant>,
     pending: Pending,
     recent: Recent,
     shortcuts: RwLock<Shortcuts>,
@@ -116,9 +127,10 @@ struct Shared {
     /// See [`StateStore::set_spare_space`] and [`StateStore::lend_cache`].
     spare_bytes: AtomicU64,
     lent: AtomicU64,
+    /// The memory that open tables keep.
+    pinned_bytes: AtomicU64,
     failure: Failure,
     is_closing: AtomicBool,
-    /// Dropped last, because dropping the tree removes files.
     _lock: DirectoryLock,
 }
 
@@ -136,38 +148,60 @@ impl LsmStore {
         let path = dir.to_owned();
         // If the free space is unknown, assume that there is enough.
         let free = move || RealDisk.space(&path).map_or(u64::MAX, |space| space.free);
-        Self::open_with(dir, options, Box::new(free))
+        let mut store = Self::without_threads(dir, options, Box::new(free))?;
+        store.start("state-flush", Shared::run_flushes)?;
+        store.start("state-merge", Shared::run_merges)?;
+        store.start("state-upkeep", Shared::run_upkeep)?;
+        store.start("state-check", Shared::run_checks)?;
+        Ok(store)
     }
 
-    fn open_with(dir: &Path, options: &LsmOptions, free: Gauge) -> Result<Self, StoreError> {
-        let failed = |e| StoreError::io(format!("opening {}", dir.display()), e);
-        let lock = tree::lock(dir)?;
-        let tree_dir = tree::directory(dir).map_err(failed)?;
-        let (seqno, brakes) = (SequenceNumberCounter::default(), Arc::<Brakes>::default());
-        let tree = tree::open(&tree_dir, options, seqno.clone(), Arc::clone(&brakes))?;
-        let (flushed, mut bytes) = (tree.get_highest_persisted_seqno(), 0);
-        let apply = |seqno, key: Bytes, value: Option<Bytes>| {
-            let size = key.len() + value.as_ref().map_or(0, Bytes::len);
-            bytes += size as u64 + writer::OPERATION_BYTES;
-            writer::insert(&tree, seqno, key, value);
+    fn without_threads(dir: &Path, options: &LsmOptions, free: Gauge) -> Result<Self, StoreError> {
+        let lock = directory::lock(dir)?;
+        let (folder, list, tree) = directory::open(dir, options)?;
+        let (active, mut drops) = (Memtable::default(), list.drops);
+        let (listed_drop, mut bytes, mut has_removals) = (drops.last, 0, false);
+        let apply = |seqno, operation| {
+            if Some(seqno) <= list.flushed {
+                return;
+            }
+            bytes += writer::OPERATION_BYTES;
+            has_removals |= !matches!(operation, Operation::Write(_, Some(_)));
+            match operation {
+                Operation::Drop(keys) if seqno > listed_drop => drops.add(keys, seqno),
+                Operation::Drop(_) => {}
+                Operation::Write(key, value) => {
+                    bytes += (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64;
+                    active.insert(seqno, key, value);
+                }
+            }
         };
-        let (journal, last) = journal::replay(dir, flushed, apply).map_err(failed)?;
-        seqno.set(last.max(flushed).map_or(1, |it| it + 1));
+        let replayed = journal::replay(dir, list.journal, free(), apply);
+        let (journal, last) = replayed.map_err(directory::opening(dir))?;
+        let listed = list
+            .flushed
+            .max(Some(listed_drop))
+            .filter(|_| !mutant!(NumbersIgnoreList));
+        let version = Version {
+            active: Arc::new(active),
+            sealed: None,
+            tree: Arc::new(tree),
+            drops: Arc::new(drops),
+        };
         let shared = Arc::new(Shared {
             options: options.clone(),
             dir: dir.to_owned(),
-            seqno,
-            views: Views::default(),
-            writer: Mutex::new(Writer::new(journal, bytes, tree.l0_run_count())),
+            folder,
+            next_id: AtomicU64::new(list.next_id),
+            views: Views::new(version, last.max(listed).unwrap_or(0) + 1),
+            writer: Mutex::new(Writer::new(journal, bytes, has_removals)),
             changed: Condvar::new(),
             syncing: Mutex::default(),
-            merging: Mutex::default(),
-            interruptions: AtomicUsize::default(),
+            listing: Mutex::default(),
+            has_urgent_work: AtomicBool::default(),
             retired: Mutex::default(),
-            new_tables: Mutex::new(NewTables::new(
-                tree_dir.join("tables"),
-                tree.next_table_id(),
-            )),
+            checks: Mutex::new(list.checks),
+            next_journal_check: Mutex::new(Instant::now()),
             pending: Pending::default(),
             recent: Recent::new(options.shares(0).items, options.recent_everything),
             shortcuts: RwLock::default(),
@@ -180,23 +214,17 @@ impl LsmStore {
             lent: AtomicU64::default(),
             failure: Failure::default(),
             is_closing: AtomicBool::default(),
-            tree,
-            tree_dir,
+            pinned_bytes: AtomicU64::default(),
             _lock: lock,
         });
-        let _ = brakes.0.set(Arc::downgrade(&shared));
-        shared.views.publish(shared.seqno.get());
+        shared.recall_findings();
+        shared.follow(&shared.views.version().tree);
         shared.size_next_memtable(&mut shared.writer.lock());
-        let mut store = Self {
+        Ok(Self {
             shared,
             threads: Vec::new(),
             readers: Arc::default(),
-            discards: AtomicU64::default(),
-        };
-        store.start("state-flush", Shared::run_flushes)?;
-        store.start("state-merge", Shared::run_merges)?;
-        store.start("state-upkeep", Shared::run_upkeep)?;
-        Ok(store)
+        })
     }
 
     fn start(&mut self, name: &'static str, work: Work) -> Result<(), StoreError> {
@@ -207,7 +235,15 @@ impl LsmStore {
             // A mutant is active only on one thread, unless it is passed on.
             #[cfg(feature = "mutants")]
             let _ = mutants::activate(mutant);
-            if let Err(error) = error::guard(name, || Ok(work(&shared))).flatten() {
+            let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+                stint::long_work(|| work(&shared))
+            }));
+            let panicked = |_| {
+                Err(StoreError::Failed(format!(
+                    "the thread {name} has panicked"
+                )))
+            };
+            if let Err(error) = outcome.unwrap_or_else(panicked) {
                 shared.fail(error);
             }
         };
@@ -224,6 +260,7 @@ impl Drop for LsmStore {
         // A thread that has not seen the flag is waiting by now.
         drop(self.shared.writer.lock());
         self.shared.changed.notify_all();
+        self.shared.folder.alarm.ring();
         for thread in self.threads.drain(..) {
             let _ = thread.join();
         }
@@ -252,24 +289,53 @@ impl Shared {
         !self.is_over()
     }
 
-    /// The bytes that merges may still take.
-    fn room(&self) -> u64 {
-        let kept = self.options.keep_free_bytes + self.flush_needs.load(Relaxed);
-        (self.free)().saturating_sub(kept)
+    /// The bytes that a merge may still take, if it must leave these.
+    fn room(&self, kept_free: u64) -> u64 {
+        (self.free)().saturating_sub(kept_free + self.flush_needs.load(Relaxed))
     }
 
-    fn look_up(&self, key: &[u8], view: SeqNo) -> Result<Option<Bytes>, StoreError> {
+    /// What tables keep in memory counts like lent memory.
+    fn shares(&self) -> Shares {
+        self.options.shares(
+            self.lent
+                .load(Relaxed)
+                .saturating_add(self.pinned_bytes.load(Relaxed)),
+        )
+    }
+
+    /// Tells the caches and the waiting threads of a new tree.
+    fn follow(&self, tree: &Tree) {
+        self.pinned_bytes
+            .store(tree.tables().map(|it| it.pinned_bytes()).sum(), Relaxed);
+        self.recent.resize(self.shares().items);
+        let table_bytes = tree.bytes();
+        let mut writer = self.writer.lock();
+        (writer.runs, writer.activity.table_bytes) = (tree.first_level().len(), table_bytes);
+        writer.lists += 1;
+        self.changed.notify_all();
+    }
+
+    /// Without a version, it takes the latest. It does so after its look at the pending operations,
+    /// because one may move to a new memtable meanwhile.
+    fn look_up(
+        &self,
+        key: &[u8],
+        view: SeqNo,
+        version: Option<&Version>,
+    ) -> Result<Option<Bytes>, StoreError> {
         let begun = Instant::now();
-        let in_tree = || self.tree.get(key, view).map(|it| it.map(Bytes::from));
-        let value = self.pending.get(key, view).map_or_else(in_tree, Ok);
-        let value = value.map_err(|e| error::map("get", e))?;
+        let value = match (self.pending.get(key, view), version) {
+            (Some(value), _) => value,
+            (None, Some(version)) => version.get(key, view)?,
+            (None, None) => self.views.version().get(key, view)?,
+        };
         self.lookups.add(begun.elapsed());
         Ok(value)
     }
 
     fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.recent
-            .get_or_fill(key, || self.look_up(key, SeqNo::MAX))
+            .get_or_fill(key, || self.look_up(key, SeqNo::MAX, None))
     }
 }
 
@@ -277,7 +343,7 @@ impl StateStore for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.shared.recent.get(key) {
             Some(value) => Ok(Some(value)),
-            None => self.shared.look_up(key, SeqNo::MAX),
+            None => self.shared.look_up(key, SeqNo::MAX, None),
         }
     }
 
@@ -300,7 +366,7 @@ impl StateStore for LsmStore {
             .read(keys, shared.options.cache_bytes / 2, move |key| {
                 let value = shared.get_and_cache(key).ok().flatten();
                 // Absent keys share the blocks of filters.
-                value.map_or(0, |it| it.len() as u64) + u64::from(tree::BLOCK_BYTES / 4)
+                value.map_or(0, |it| it.len() as u64) + u64::from(format::BLOCK_BYTES / 4)
             });
     }
 
@@ -324,21 +390,16 @@ impl StateStore for LsmStore {
         Arc::new(LsmView::of(&self.shared))
     }
 
-    /// Removes the tables that contain only keys of this range. Older values may reappear, and
-    /// after a crash also values from a journal.
-    fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
-        let shared = &self.shared;
-        shared.failure.check()?;
-        if (self.discards.fetch_add(1, Relaxed) + 1).is_multiple_of(DISCARDS_PER_MEMTABLE) {
-            shared.writer.lock().end_memtable();
-            shared.changed.notify_all();
-        }
-        if shared.remove_tables(range)? {
-            shared.recent.forget(range);
-            shared.shortcuts.write().forget(range);
-            shared.release().map_err(|error| shared.fail(error))?;
-        }
-        Ok(())
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
+        self.shared.write_over(ranges, batch)
+    }
+
+    fn soundness(&self) -> Soundness {
+        self.shared.soundness()
+    }
+
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
+        self.shared.check_files(range)
     }
 
     fn is_starved(&self) -> bool {
@@ -356,13 +417,11 @@ impl StateStore for LsmStore {
 
     fn lend_cache(&self, bytes: u64) {
         self.shared.lent.store(bytes, Relaxed);
-        self.shared
-            .recent
-            .resize(self.shared.options.shares(bytes).items);
+        self.shared.recent.resize(self.shared.shares().items);
     }
 
     fn stats(&self) -> StoreStats {
-        let (disk_bytes, journal_bytes) = disk_use(&self.shared.dir);
+        let (disk_bytes, journal_bytes) = directory::disk_use(&self.shared.dir);
         let writer = self.shared.writer.lock();
         StoreStats {
             disk_bytes,
@@ -372,16 +431,23 @@ impl StateStore for LsmStore {
     }
 
     fn activity(&self) -> Activity {
-        let Shared { tree, .. } = &*self.shared;
-        let (version, writer) = (tree.current_version(), self.shared.writer.lock());
+        let version = self.shared.views.version();
+        let first_bytes = version
+            .tree
+            .first_level()
+            .iter()
+            .flatten()
+            .map(|it| it.bytes)
+            .sum();
+        let (block_hits, block_misses) = self.shared.folder.block_reads();
+        let writer = self.shared.writer.lock();
         let is_due = writer.runs >= self.shared.due_runs.load(Relaxed);
         let mut activity = Activity {
-            table_bytes: version.iter_tables().map(|it| it.metadata.file_size).sum(),
             memtable_bytes: writer.bytes + self.shared.retired.lock().memtable_bytes(),
-            backlog_bytes: if is_due { version.l0().size() } else { 0 },
+            backlog_bytes: if is_due { first_bytes } else { 0 },
             item_hits: self.shared.recent.hits(),
-            block_hits: tree.metrics().block_load_cached_count() as u64,
-            block_misses: tree.metrics().block_load_io_count() as u64,
+            block_hits,
+            block_misses,
             ..writer.activity
         };
         self.shared.lookups.report(&mut activity);
@@ -389,29 +455,7 @@ impl StateStore for LsmStore {
     }
 }
 
-/// The disk space of all files below a directory, and that of the journals among them, in bytes.
-fn disk_use(dir: &Path) -> (u64, u64) {
-    use std::os::unix::fs::MetadataExt;
-    let mut total = (0, 0);
-    // A file may disappear after it was listed.
-    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-        let Ok(metadata) = entry.metadata() else {
-            continue;
-        };
-        let path = entry.path();
-        if metadata.is_dir() {
-            let below = disk_use(&path);
-            total = (total.0 + below.0, total.1 + below.1);
-        } else {
-            let bytes = metadata.blocks() * 512;
-            total.0 += bytes;
-            if path.extension().is_some_and(|e| e == "jnl") {
-                total.1 += bytes;
-            }
-        }
-    }
-    total
-}
-
 #[cfg(test)]
-pub(super) mod tests;
+mod model;
+#[cfg(test)]
+mod tests;

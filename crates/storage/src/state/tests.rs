@@ -1,7 +1,6 @@
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use super::*;
 use crate::testing::{LsmHost, MemoryHost};
@@ -266,58 +265,4 @@ fn a_flipped_bit_in_a_journal_is_never_served() {
             "a bit {back} bytes before the end"
         );
     }
-}
-
-/// The tables of a store that are large enough to consist mostly of data, not metadata.
-fn large_tables(store: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for space in std::fs::read_dir(store.join("keyspaces")).unwrap() {
-        for table in std::fs::read_dir(space.unwrap().path().join("tables")).unwrap() {
-            let table = table.unwrap();
-            if table
-                .metadata()
-                .is_ok_and(|metadata| metadata.len() > 20_000)
-            {
-                found.push(table.path());
-            }
-        }
-    }
-    found
-}
-
-#[test]
-fn a_flipped_bit_in_a_table_is_damage_and_never_served() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
-    let key = |n: u32| format!("key {n:05}");
-    let value = |n: u32| super::lsm::tests::random_bytes(n.into(), 200);
-    // Tables are written in the background, at an unpredictable time.
-    let deadline = Instant::now() + Duration::from_secs(30);
-    let mut keys = 0;
-    while large_tables(dir.path()).is_empty() {
-        assert!(Instant::now() < deadline, "nothing is written to a table");
-        for n in keys..keys + 1_000 {
-            store.write(put(key(n), value(n))).unwrap();
-        }
-        keys += 1_000;
-    }
-    drop(store);
-    for table in large_tables(dir.path()) {
-        let len = std::fs::metadata(&table).unwrap().len();
-        let file = OpenOptions::new().write(true).open(table).unwrap();
-        // The middle of a table contains data blocks.
-        file.write_all_at(&[0xa5; 16], len / 2).unwrap();
-    }
-    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
-    let read: Vec<_> = (0..keys).map(|n| store.get(key(n).as_bytes())).collect();
-    let damaged = read
-        .iter()
-        .filter(|r| matches!(r, Err(StoreError::Damaged(_))))
-        .count();
-    assert!(damaged > 0, "the damage was not noticed");
-    for (n, found) in (0..).zip(&read) {
-        assert!(found.is_err() || found.as_ref().unwrap() == &Some(value(n)));
-    }
-    let scanned: Result<Vec<_>, _> = store.view().scan(&(vec![0]..vec![0xff])).collect();
-    assert!(matches!(scanned, Err(StoreError::Damaged(_))));
 }

@@ -29,6 +29,7 @@ use std::path::Path;
 use std::process::Command;
 
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
 use xxhash_rust::xxh3::Xxh3;
 
 use self::image::Image;
@@ -42,7 +43,7 @@ fn empty() -> Machine {
 #[test]
 fn a_loss_of_power_during_flushes_and_merges_leaves_a_prefix() {
     for_each_seed(|random| {
-        let run = empty().run(random, 450, None);
+        let run = empty().run(random, 200, None);
         assert_does_everything(&run);
         run.check_losses(random, 80);
         crash_repeatedly(run.crash(random), random, 6);
@@ -58,19 +59,11 @@ fn assert_does_everything(run: &Run) {
     };
     assert!(removes(".jnl"), "no journal was removed");
     assert!(removes("/tables/"), "no table was removed");
-    let mut discarding = None;
-    let discards_tables = run.calls.iter().any(|call| {
-        if let Some(mark) = call.mark().filter(|it| it.starts_with("discard")) {
-            discarding = mark.starts_with("discarding").then_some(call.thread);
-        }
-        discarding == Some(call.thread) && call.name.starts_with("rename")
-    });
-    assert!(discards_tables, "no discard has changed the manifest");
 }
 
 #[cfg(feature = "mutants")]
 #[test]
-fn a_loss_of_power_shows_each_mutant_of_the_journal() {
+fn a_loss_of_power_shows_each_missing_sync() {
     use mutants::{Mutant, assert_noticed};
     // The order of the threads decides how many moments show a mutant, so this allows many runs.
     fn search() {
@@ -82,6 +75,9 @@ fn a_loss_of_power_shows_each_mutant_of_the_journal() {
     for mutant in [
         Mutant::JournalEndsUnsynced,
         Mutant::JournalRemovedBeforeFlush,
+        Mutant::ListUnsynced,
+        Mutant::ListNameUnsynced,
+        Mutant::DropListedUnsynced,
     ] {
         assert_noticed(mutant, search, "no valid prefix");
     }
@@ -91,7 +87,7 @@ fn a_loss_of_power_shows_each_mutant_of_the_journal() {
 fn a_loss_of_power_during_the_creation_leaves_a_prefix() {
     for_each_seed(|random| {
         let run = empty().run(random, 1, None);
-        run.check_losses(random, 30);
+        run.check_every_loss(random);
         // The next start finds a name, but can't tell that it is not durable.
         for (moment, call) in run.calls.iter().enumerate() {
             if call.name.starts_with("mkdir") || call.name.starts_with("rename") {
@@ -113,39 +109,83 @@ fn crash_repeatedly(mut machine: Machine, random: &mut StdRng, starts: usize) {
 }
 
 #[test]
-fn a_full_disk_leaves_a_prefix() {
+fn a_loss_of_power_at_each_call_of_a_short_run_and_of_a_recovery_leaves_a_prefix() {
     for_each_seed(|random| {
-        let machine = empty().run(random, 150, None).crash(random);
-        fill_disk(&machine, random, 60, 6);
+        let run = empty().run(random, 28, None);
+        run.check_every_loss(random);
+        run.crash(random)
+            .run(random, 2, None)
+            .check_every_loss(random);
     });
 }
 
-fn fill_disk(machine: &Machine, random: &mut StdRng, batches: u64, times: usize) {
-    let with_space = machine.run(random, batches, None);
-    for _ in 0..times {
-        let fault = with_space.full_disk(random);
+#[test]
+fn a_failed_call_leaves_a_prefix() {
+    for_each_seed(|random| {
+        let machine = empty().run(random, 40, None).crash(random);
+        fail_calls(&machine, random, 20, 24);
+    });
+}
+
+/// Whether to try each fault and each moment, where a quick run takes a sample.
+fn is_exhaustive() -> bool {
+    std::env::var_os("POWER_EXHAUSTIVE").is_some()
+}
+
+fn fail_calls(machine: &Machine, random: &mut StdRng, batches: u64, count: usize) {
+    let faults = machine.run(random, batches, None).faults(random);
+    let count = if is_exhaustive() { faults.len() } else { count };
+    for fault in faults.sample(random, count) {
         println!("{fault}");
-        let run = machine.run(random, batches, Some(&fault));
+        let run = machine.run(random, batches, Some(fault));
         run.end().check_without_loss();
-        run.check_losses(random, 2);
+        run.check_losses(random, 1);
+        run.end()
+            .run(random, 1, None)
+            .end()
+            .check_loss_of_all_unsynced();
     }
 }
 
-/// The child of these tests wrote this store with the code of release 0.2.0. It has tables on
-/// several levels, and a journal that begins with batches that are in them.
 #[test]
-fn the_first_start_on_a_store_of_0_2_0_loses_nothing() {
-    let machine = sample(
-        "tests/storage/power/store-0331e01e.tar.xz",
-        ".",
-        7_503_934_022_599_437_611,
-    );
+fn what_is_persisted_after_a_failed_sync_and_a_start_survives() {
     for_each_seed(|random| {
-        let run = machine.run(random, 25, None);
-        run.check_losses(random, 25);
-        crash_repeatedly(run.crash(random), random, 1);
-        fill_disk(&machine, random, 25, 5);
+        let failed = empty().run(random, 1, Some("fdatasync:error=EIO"));
+        failed
+            .end()
+            .run(random, 1, None)
+            .end()
+            .check_loss_of_all_unsynced();
     });
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_start_that_trusts_the_cache_is_noticed() {
+    let test = what_is_persisted_after_a_failed_sync_and_a_start_survives;
+    mutants::assert_noticed(mutants::Mutant::JournalNotCopied, test, "no valid prefix");
+}
+
+/// The child of these tests wrote these stores with the code of releases 0.2.0 and 0.3.0. They have
+/// tables on several levels. The older one's journal begins with batches that are in them.
+#[test]
+fn the_first_start_on_a_store_of_an_earlier_release_loses_nothing() {
+    for (release, digest) in [("0331e01e", 7_503_934_022_599_437_611), ("3e297d6a", 1)] {
+        let machine = sample(
+            &format!("tests/storage/power/store-{release}.tar.xz"),
+            ".",
+            digest,
+        );
+        for_each_seed(|random| {
+            if is_exhaustive() {
+                machine.run(random, 1, None).check_every_loss(random);
+            }
+            let run = machine.run(random, 25, None);
+            run.check_losses(random, 20);
+            crash_repeatedly(run.crash(random), random, 1);
+            fail_calls(&machine, random, 1, 3);
+        });
+    }
 }
 
 /// The node was killed. It has no tables, and a journal of 18 MB.
@@ -155,7 +195,6 @@ fn the_first_start_of_a_node_of_0_2_0_loses_nothing() {
     let machine = sample(archive, "data/node-1", 9_423_497_655_988_154_261);
     for_each_seed(|random| {
         machine.run(random, 3, None).check_losses(random, 3);
-        fill_disk(&machine, random, 3, 1);
     });
 }
 

@@ -1,241 +1,210 @@
-//! The thread that merges tables, by the [plan](super::plan).
+//! The thread that merges and rewrites tables.
 //!
-//! If the [brake](super::brake) stops a merge, the thread deletes the unfinished tables. A merge
-//! that did not fit is *postponed* until the tables change or the free space grows.
+//! Each round removes what drops have hidden, rewrites one table with [garbage](super::garbage) or
+//! damage, and does one merge of the [plan](super::plan). So no kind of work waits for another that
+//! does not fit, or never ends.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use lsm_tree::{AbstractTree as _, CompressionType, SeqNo, Table};
-
-use super::brake::Stop;
-use super::plan::{LARGE_TABLE_BYTES, LEAST_DUE_RUNS, Plan, Shape};
-use super::writer::Writer;
-use super::{LOOK_EVERY, Shared, error};
-use crate::keys::KeyRange;
+use super::Shared;
+use super::error::Stop;
+use super::garbage::{Budget, Garbage, MANY_DROPS};
+use super::plan::{Extent, Kind, LEAST_DUE_RUNS, Merge, Plan, Shape};
+use super::version::{Hole, Run};
 use crate::state::StoreError;
 
 /// How often an idle thread looks at the scans and the space.
 const IDLE_LOOK: Duration = Duration::from_secs(1);
-/// After an interruption, further shards of the same table are likely to be removed.
-const INTERRUPTED_PAUSE: Duration = Duration::from_millis(250);
-/// A postponed merge is tried again if the room has grown by an eighth and this many bytes.
-const MORE_ROOM: u64 = 1 << 20;
+/// The pause after work that was stopped.
+const STOPPED_PAUSE: Duration = Duration::from_millis(250);
 /// A seek in a run takes as long as merging this many bytes of the first level into the next.
 const SEEK_BYTES: u64 = 2 << 10;
-/// All tables are merged once deleted ranges amount to this fraction of them, and to these bytes.
-const REMOVED_PART: u64 = 3;
-const LEAST_REMOVED: u64 = 1 << 20;
-/// That merge is put off if the flush before it takes longer.
-const LONGEST_FLUSH: Duration = Duration::from_secs(5);
-/// Enough to widen the smallest plan beyond any level.
-const MOST_WIDENINGS: usize = 24;
+/// Surveys take this fraction of the time.
+const SURVEY_PART: u32 = 100;
+/// While space is short, the search for garbage is so many times quicker.
+const HASTE: u32 = 10;
+/// Space is short if less than this fraction of the tables' size is spare.
+const SHORT_PART: u64 = 16;
+/// A memtable ends early if that frees this fraction of the tables' size.
+const FLUSH_PART: u64 = 8;
+/// After so many times `garbage_delay`, any gain is worth a flush.
+const OLD_MEMTABLE: u32 = 30;
 
-/// The circumstances of an attempt to merge.
-#[derive(Clone, Copy)]
-struct Attempt {
-    version: u64,
-    room: u64,
-}
-
-impl Attempt {
-    /// Whether it may end differently than one that did not fit.
-    fn is_promising(self, last: Self) -> bool {
-        let enough = last.room.saturating_add(last.room / 8 + MORE_ROOM);
-        self.version != last.version || self.room >= enough
-    }
+#[derive(Default)]
+pub(super) struct Compactor {
+    pub(super) garbage: Garbage,
+    next_survey: Option<Instant>,
+    /// The seeks of scans that an early merge would have saved.
+    seeks: u64,
 }
 
 impl Shared {
     pub(super) fn run_merges(self: &Arc<Self>) -> Result<(), StoreError> {
-        let (mut postponed, mut seeks) = (None, 0);
-        while self.wait_until(|_| true) {
-            let version = || self.tree.current_version().id();
-            let attempt = Attempt {
-                version: version(),
-                room: self.room(),
-            };
-            let (mut stop, mut pause) = (None, LOOK_EVERY);
-            if postponed.is_none_or(|last| attempt.is_promising(last)) {
-                (stop, pause) = (self.merge(&mut seeks)?, IDLE_LOOK);
-                if stop == Some(Stop::NoRoom) && postponed.is_none() {
-                    tracing::warn!(
-                        "a compaction does not fit on the disk, and waits for free space"
-                    );
-                }
-                postponed = (stop == Some(Stop::NoRoom)).then_some(attempt);
-                self.writer.lock().merge_is_postponed = postponed.is_some();
-            }
+        let mut compactor = Compactor::default();
+        while !self.is_over() {
+            let lists = self.writer.lock().lists;
+            let was_stopped = compactor.round(self)?;
             let mut writer = self.writer.lock();
-            let is_open = || !self.is_closing.load(Relaxed);
-            if stop.is_some() {
+            if was_stopped {
                 self.changed
-                    .wait_while_for(&mut writer, |_| is_open(), INTERRUPTED_PAUSE);
-            } else if version() == attempt.version && is_open() {
-                self.changed.wait_for(&mut writer, pause);
-            }
-        }
-        Ok(())
-    }
-
-    /// Does the next merge, if one is due. `seeks` counts those that an early merge would have saved.
-    #[allow(clippy::redundant_closure_for_method_calls)] // The type of levels is private.
-    fn merge(&self, seeks: &mut u64) -> Result<Option<Stop>, StoreError> {
-        let _no_discards = self.merging.lock();
-        let (tree, before) = (&self.tree, self.tree.current_version());
-        let (runs, sizes) = (
-            before.l0().run_count(),
-            before.iter_levels().map(|it| it.size()),
-        );
-        let sizes: Vec<u64> = sizes.collect();
-        let needless = runs.saturating_sub(LEAST_DUE_RUNS - 1) as u64;
-        let scans = self.scans.swap(0, Relaxed);
-        *seeks = if needless == 0 {
-            0
-        } else {
-            *seeks + scans * needless
-        };
-        let lower = || sizes.iter().skip(1).copied().filter(|it| *it > 0);
-        let shape = Shape {
-            memtable_bytes: self.memtable_bytes(),
-            spare_bytes: self.spare_bytes.load(Relaxed).min(self.room()),
-            scans_suffer: *seeks * SEEK_BYTES > before.l0().size(),
-            runs,
-            first_tables: before.l0().table_count(),
-            middle_levels: lower().count().saturating_sub(1),
-            last_bytes: lower().max().unwrap_or(0),
-        };
-        let plan = shape.plan();
-        self.due_runs.store(plan.due_runs, Relaxed);
-        let bytes: u64 = sizes.iter().sum();
-        // Format 2 has no compression. A large store gets it as merges reach its tables.
-        let is_plain = |it: &Table| it.metadata.data_block_compression == CompressionType::None;
-        let merges_all = bytes < shape.most_rewritten_bytes()
-            && (before.iter_tables().any(is_plain) || self.flush_removals(bytes));
-        if merges_all {
-            tracing::info!(bytes, "the state store rewrites its files to free space");
-        }
-        let (first_new, oldest_view) = (tree.next_table_id(), self.views.oldest());
-        let stop = error::guard("compaction", || {
-            let merged = if merges_all {
-                tree.major_compact(LARGE_TABLE_BYTES, oldest_view)
+                    .wait_while_for(&mut writer, |_| !self.is_over(), STOPPED_PAUSE);
             } else {
-                self.compact(plan, runs >= plan.due_runs, oldest_view)
-            };
-            match merged {
-                Err(lsm_tree::Error::Io(error)) if Stop::of(&error).is_some() => {
-                    self.delete_unfinished(first_new)?;
-                    Ok(Stop::of(&error))
-                }
-                // After an error of the disk itself, the manifest may already name the new tables.
-                other => other.map(|()| None),
+                let look = Instant::now() + IDLE_LOOK;
+                let until = compactor.next_survey.map_or(look, |it| it.min(look));
+                let is_calm = || !self.is_over() && !self.has_urgent_work.load(Relaxed);
+                self.changed.wait_while_until(
+                    &mut writer,
+                    |it| it.lists == lists && is_calm(),
+                    until,
+                );
             }
-        })?;
-        if merges_all && stop.is_none() {
-            self.writer.lock().removed_bytes = 0;
-        }
-        let after = tree.current_version();
-        if after.id() != before.id() {
-            let merged = after.iter_levels().skip(1).flat_map(|level| level.iter());
-            let new = merged
-                .flat_map(|run| run.iter())
-                .filter(|it| it.id() >= first_new);
-            let bytes: u64 = new.map(|it| it.metadata.file_size).sum();
-            self.writer.lock().activity.compacted_bytes += bytes;
-            self.publish(before);
-        }
-        Ok(stop)
-    }
-
-    /// Tables that several shards share keep the items of a destroyed one until a merge, which may
-    /// never come. Returns whether these are a large part, and their deletions are in tables.
-    fn flush_removals(&self, table_bytes: u64) -> bool {
-        let mut writer = self.writer.lock();
-        let removed = writer.removed_bytes;
-        if removed < (table_bytes / REMOVED_PART).max(LEAST_REMOVED) || writer.has_many_runs() {
-            return false;
-        }
-        let is_quiet = |it: &mut Writer| {
-            it.removed_bytes == removed && self.interruptions.load(Relaxed) == 0 && !self.is_over()
-        };
-        self.changed
-            .wait_while_for(&mut writer, is_quiet, IDLE_LOOK);
-        if !is_quiet(&mut writer) {
-            return false;
-        }
-        let journal = writer.journal.number + u64::from(writer.bytes > 0);
-        if writer.bytes > 0 {
-            writer.end_memtable();
-            self.changed.notify_all();
-        }
-        let is_due = |it: &mut Writer| {
-            (it.journal.number < journal || it.sealed_bytes > 0) && !self.is_over()
-        };
-        !self
-            .changed
-            .wait_while_for(&mut writer, is_due, LONGEST_FLUSH)
-            .timed_out()
-    }
-
-    /// The tree's strategy does nothing if the fullest level has no table that it can merge with at
-    /// most 50 tables of the planned size. A due first level must not wait behind that.
-    fn compact(&self, mut plan: Plan, is_due: bool, oldest_view: SeqNo) -> lsm_tree::Result<()> {
-        let version = self.tree.current_version().id();
-        for _ in 0..MOST_WIDENINGS {
-            self.tree.compact(Arc::new(plan.strategy()), oldest_view)?;
-            if !is_due || self.tree.current_version().id() != version {
-                break;
-            }
-            plan = plan.widened();
         }
         Ok(())
     }
 
-    /// Deletes the files of tables from this id on that are not part of the tree.
-    fn delete_unfinished(&self, first: u64) -> io::Result<()> {
-        let _no_flush = self.tree.get_flush_lock();
-        // The manifest on disk may name the tables of a flush that has failed.
-        if self.failure.check().is_err() {
+    /// A merge may take minutes. This stops it, unless writers would soon have to wait for it.
+    pub(super) fn hurry(&self) {
+        if !self.writer.lock().has_many_runs() {
+            self.has_urgent_work.store(true, Relaxed);
+        }
+        self.changed.notify_all();
+    }
+
+    /// Removes the tables and the holes that drops hide.
+    pub(super) fn remove_hidden(&self) -> Result<(), Stop> {
+        let version = self.views.version();
+        let has_ended = |it: &Hole| version.visible(&it.table, &it.keys).is_empty();
+        if !version.tree.tables().any(|it| version.is_hidden(it))
+            && !version.tree.holes.iter().any(has_ended)
+        {
             return Ok(());
         }
-        let version = self.tree.current_version();
-        for id in first..self.tree.next_table_id() {
-            if version.iter_tables().all(|table| table.id() != id) {
-                match std::fs::remove_file(self.tree_dir.join(format!("tables/{id}"))) {
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                    _ => {}
-                }
+        self.commit(&[], |tree| {
+            for run in &mut tree.runs {
+                run.retain(|it| !version.is_hidden(it));
             }
-        }
-        Ok(())
+        })
     }
 
-    /// Removes the tables that contain only keys of this range. Returns whether there were any.
-    pub(super) fn remove_tables(&self, range: &KeyRange) -> Result<bool, StoreError> {
-        // Removing tables writes and syncs the tree's manifest, even if there are none to remove.
-        let is_inside = |key: &[u8]| range.start[..] <= *key && *key < range.end[..];
-        let has_tables = self.tree.current_version().iter_tables().any(|table| {
-            let keys = &table.metadata.key_range;
-            is_inside(keys.min()) && is_inside(keys.max())
-        });
-        if !has_tables {
-            return Ok(false);
+    fn merge(&self, merge: Option<Merge>, table_bytes: u64) -> Result<(), Stop> {
+        merge.map_or(Ok(()), |it| {
+            self.install_merge(self.write_merge(it, table_bytes)?)
+        })
+    }
+}
+
+impl Compactor {
+    /// Returns whether some work was stopped.
+    pub(super) fn round(&mut self, shared: &Shared) -> Result<bool, StoreError> {
+        let is_stopped = |outcome| match outcome {
+            Err(Stop::Failed(error)) => Err(error),
+            other => Ok(other.is_err()),
+        };
+        shared.has_urgent_work.store(false, Relaxed);
+        let removal = is_stopped(shared.remove_hidden())?;
+        let rewrite = is_stopped(shared.merge(self.next_rewrite(shared), u64::MAX))?;
+        let plan = self.plan(shared);
+        Ok(is_stopped(shared.merge(plan.merge, plan.table_bytes))? || removal || rewrite)
+    }
+
+    pub(super) fn plan(&mut self, shared: &Shared) -> Plan {
+        fn extents(run: &Run) -> Vec<Extent<'_>> {
+            run.iter()
+                .map(|it| Extent {
+                    keys: &it.keys,
+                    bytes: it.bytes,
+                    is_sound: it.is_sound(),
+                })
+                .collect()
         }
-        // A merge may take minutes. It gives way, unless writers would soon have to wait for it.
-        let interrupts = usize::from(!self.writer.lock().has_many_runs());
-        self.interruptions.fetch_add(interrupts, Relaxed);
-        self.changed.notify_all();
-        let _no_merge = self.merging.lock();
-        self.interruptions.fetch_sub(interrupts, Relaxed);
-        self.failure.check()?;
-        let before = self.tree.current_version();
-        let bounds = range.start.as_slice()..range.end.as_slice();
-        let removed = error::guard("removing tables", || self.tree.drop_range(bounds));
-        removed.map_err(|error| self.fail(error))?;
-        self.publish(before);
-        Ok(true)
+        let tree = Arc::clone(&shared.views.version().tree);
+        let first = tree.first_level();
+        let first_bytes = first.iter().flatten().map(|it| it.bytes).sum();
+        let needless = first.len().saturating_sub(LEAST_DUE_RUNS - 1) as u64;
+        let scans = shared.scans.swap(0, Relaxed);
+        self.seeks = if needless == 0 {
+            0
+        } else {
+            self.seeks + scans * needless
+        };
+        let room = shared.room(shared.kept_free(Kind::Plain));
+        let shape = Shape {
+            runs: tree.runs.iter().map(extents).collect(),
+            levels: tree.levels,
+            memtable_bytes: shared.memtable_bytes(),
+            spare_bytes: shared.spare_bytes.load(Relaxed).min(room),
+            room,
+            scans_suffer: self.seeks * SEEK_BYTES > first_bytes,
+        };
+        let plan = shape.plan();
+        shared.due_runs.store(plan.due_runs, Relaxed);
+        let was_postponed = std::mem::replace(
+            &mut shared.writer.lock().merge_is_postponed,
+            plan.is_postponed,
+        );
+        if plan.is_postponed && !was_postponed {
+            tracing::warn!("a compaction does not fit on the disk, and waits for free space");
+        }
+        plan
+    }
+
+    pub(super) fn next_rewrite(&mut self, shared: &Shared) -> Option<Merge> {
+        let (state, table_bytes) = {
+            let writer = shared.writer.lock();
+            (
+                shared.views.next() + writer.lists,
+                writer.activity.table_bytes,
+            )
+        };
+        let is_short = shared.spare_bytes.load(Relaxed) < table_bytes / SHORT_PART;
+        let haste = if is_short { HASTE } else { 1 };
+        let (begun, delay) = (Instant::now(), shared.options.garbage_delay / haste);
+        if self.next_survey.is_none_or(|it| it <= begun) {
+            let has_surveyed =
+                self.garbage
+                    .survey_next(&shared.views.version(), &shared.pending, state, delay);
+            let pause = (begun.elapsed() * SURVEY_PART / haste).min(delay / 8);
+            self.next_survey = has_surveyed.then(|| Instant::now() + pause);
+        }
+        let version = shared.views.version();
+        let least_gain = shared.options.least_garbage_bytes;
+        let dead_bytes = self.garbage.bytes(&version.tree);
+        let mut gain = self.garbage.gain_of_flush(&version.tree, is_short);
+        let unflushed = version
+            .drops
+            .open
+            .iter()
+            .filter(|it| version.tree.flushed < Some(it.1));
+        let has_many_drops = unflushed.count() > MANY_DROPS / 2;
+        let mut writer = shared.writer.lock();
+        writer.activity.dead_bytes = dead_bytes;
+        let age = writer.begun.elapsed();
+        // The journal has the removed items too.
+        if writer.has_removals && age >= 3 * delay {
+            gain += writer.journal.len();
+        }
+        let is_worth = is_short || gain >= table_bytes / FLUSH_PART || age >= OLD_MEMTABLE * delay;
+        if (has_many_drops || gain >= least_gain && is_worth)
+            && age >= delay
+            && writer.sealed_bytes == 0
+            && writer.bytes > 0
+        {
+            writer.end_memtable();
+            shared.changed.notify_all();
+            self.garbage.expect_flush();
+        }
+        drop(writer);
+        let room = shared.room(shared.kept_free(Kind::Rewrite));
+        self.garbage.choose(
+            &version,
+            Budget {
+                is_short,
+                room,
+                least_gain,
+            },
+        )
     }
 }
 

@@ -1,25 +1,37 @@
-//! Converts the tree's errors, and remembers the first one that is final.
+//! Remembers the first error that is final, and tells the check of other ones.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::io;
 use std::sync::OnceLock;
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::state::StoreError;
 
-pub(super) fn map(doing: &str, error: lsm_tree::Error) -> StoreError {
-    match error {
-        lsm_tree::Error::Io(error) => StoreError::io(doing, error),
-        other => StoreError::Damaged(format!("{doing}: {other}")),
-    }
+/// An error that counts as damage.
+pub(super) fn invalid(what: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// The tree checks some of the data that it reads with assertions, so a panic counts as damage.
-pub(super) fn guard<T>(
-    doing: &str,
-    work: impl FnOnce() -> lsm_tree::Result<T>,
-) -> Result<T, StoreError> {
-    let result = catch_unwind(AssertUnwindSafe(work));
-    let result = result.unwrap_or(Err(lsm_tree::Error::Unrecoverable));
-    result.map_err(|error| map(doing, error))
+/// Why a flush, a merge or a change of the list has ended without a result.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// Space or descriptors are short.
+    NoRoom,
+    /// The store is over, has more urgent work, or must check a table first.
+    Interrupted,
+    /// The store can't go on.
+    Failed(StoreError),
+}
+
+impl Stop {
+    /// After a failed write to a file that nothing needs yet.
+    pub(super) fn of_write(error: StoreError) -> Self {
+        match error.fault() {
+            crate::Fault::Shortage => Self::NoRoom,
+            _ => Self::Failed(error),
+        }
+    }
 }
 
 /// The first failure of a write, a persist or the work in the background. It is final.
@@ -37,5 +49,29 @@ impl Failure {
     pub(super) fn note(&self, error: StoreError) -> StoreError {
         let _ = self.0.set(error.to_string());
         error
+    }
+}
+
+/// Wakes a thread. Readers ring it, so it needs no lock that is held during I/O.
+#[derive(Default)]
+pub(crate) struct Alarm {
+    has_rung: Mutex<bool>,
+    rings: Condvar,
+}
+
+impl Alarm {
+    pub(super) fn ring(&self) {
+        *self.has_rung.lock() = true;
+        self.rings.notify_all();
+    }
+
+    /// Returns at once if it has rung since the last reset.
+    pub(super) fn wait(&self, longest: Duration) {
+        self.rings
+            .wait_while_for(&mut self.has_rung.lock(), |it| !*it, longest);
+    }
+
+    pub(super) fn reset(&self) {
+        *self.has_rung.lock() = false;
     }
 }

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use lsm_tree::{AbstractTree as _, InternalValue, Memtable};
-
-use super::brake::Brake;
+use super::error::Stop;
+use super::format::{Memtable, SeqNo, Style, Table};
+use super::output::{Output, Settings};
 use super::writer::Writer;
-use super::{LOOK_EVERY, Shared, error, journal};
+use super::{LOOK_EVERY, Shared, journal};
 use crate::state::StoreError;
 
 /// A memtable takes at most this fraction of the spare space. Two journals and a flush must fit.
@@ -19,10 +19,17 @@ const SPARE_PART: u64 = 8;
 const TABLE_BYTES_PER_KEY: u64 = 24;
 const TABLE_BYTES: u64 = 64 << 10;
 
+/// A memtable that takes no more writes.
+pub(super) struct Sealed {
+    pub(super) memtable: Arc<Memtable>,
+    pub(super) last_batch: SeqNo,
+    pub(super) next_journal: u64,
+}
+
 impl Shared {
     /// The size of a memtable, given the memory and the disk space.
     pub(super) fn memtable_bytes(&self) -> u64 {
-        let share = self.options.shares(self.lent.load(Relaxed)).memtable;
+        let share = self.shares().memtable;
         let most = share.min(self.spare_bytes.load(Relaxed) / SPARE_PART);
         most.max(self.options.least_memtable_bytes)
     }
@@ -49,85 +56,93 @@ impl Shared {
 
     pub(super) fn run_flushes(self: &Arc<Self>) -> Result<(), StoreError> {
         while self.wait_until(Writer::is_due) {
-            let (sealed, next_journal) = self.seal()?;
-            let remove = || {
-                let removed = journal::remove_before(&self.dir, next_journal);
-                removed.map_err(|e| StoreError::io("removing a journal", e))
-            };
+            let sealed = self.seal()?;
             if mutant!(JournalRemovedBeforeFlush) {
-                remove()?;
+                self.remove_journals(&sealed)?;
             }
-            if let Some(memtable) = sealed {
-                let flushed = self.wait_for_space(&memtable) && self.flush(&memtable)?;
-                if !flushed {
-                    break;
+            while self.wait_for_space(&sealed.memtable) {
+                let tables = self.write_flush(&sealed);
+                self.flush_needs.store(0, Relaxed);
+                match tables.and_then(|it| self.install_flush(&sealed, &it)) {
+                    Ok(()) => break,
+                    Err(Stop::Failed(error)) => return Err(error),
+                    Err(Stop::Interrupted) => {}
+                    Err(Stop::NoRoom) => self.postpone_flush(),
                 }
             }
-            remove()?;
-            self.writer.lock().sealed_bytes = 0;
-            self.publish(());
         }
         Ok(())
     }
 
-    /// A flush that fails would fail again after each start. Returns false if the store is over.
+    /// A flush must not take the space that the journal needs. Returns false if the store is over.
     fn wait_for_space(&self, memtable: &Memtable) -> bool {
-        let size = |it: InternalValue| (it.key.user_key.len() + it.value.len()) as u64;
-        // The memtable counts more than that for each key, and also counts replaced values.
-        let mut needed = memtable.size() + TABLE_BYTES;
-        if (self.free)() < needed {
-            let sizes = newest(memtable).map(|it| size(it) + TABLE_BYTES_PER_KEY);
-            needed = sizes.sum::<u64>() + TABLE_BYTES;
-        }
+        // The memtable counts more for each key, and also counts replaced and dropped values.
+        let (mut needed, mut counted_drops) = (memtable.bytes() + TABLE_BYTES, None);
         while (self.free)() < needed && !self.is_over() {
-            if !std::mem::replace(&mut self.writer.lock().flush_is_postponed, true) {
-                tracing::warn!("a flush does not fit on the disk, and waits for free space");
+            let drops = Arc::clone(&self.views.version().drops);
+            if counted_drops.replace(drops.last) == Some(drops.last) {
+                self.postpone_flush();
+            } else {
+                let live = memtable
+                    .newest()
+                    .filter(|it| !drops.hides(&it.key, it.seqno));
+                needed = live.map(|it| it.bytes() + TABLE_BYTES_PER_KEY).sum::<u64>() + TABLE_BYTES;
             }
-            self.changed.wait_for(&mut self.writer.lock(), LOOK_EVERY);
         }
         // Not earlier, because a merge may free the space.
         self.flush_needs.store(needed, Relaxed);
-        self.writer.lock().flush_is_postponed = false;
         !self.is_over()
     }
 
-    /// Returns false if the store is over.
-    fn flush(self: &Arc<Self>, memtable: &Memtable) -> Result<bool, StoreError> {
-        let (mut brake, mut plain_bytes) = (Brake::of_flush(self), 0);
-        let entries = newest(memtable).map(|it| {
-            let bytes = it.key.user_key.len() + it.value.len();
-            plain_bytes += bytes as u64;
-            brake.pass(bytes)?;
-            Ok(it)
-        });
-        let _no_files_are_removed = self.tree.get_flush_lock();
-        let tables = error::guard("flush", || {
-            let (tables, _) = self.tree.flush_to_tables(entries)?.unwrap_or_default();
-            Brake::of_flush(self).check()?;
-            // With 0, the tree drops nothing while it holds its lock.
-            self.tree
-                .register_tables(&tables, None, None, &[memtable.id()], 0)?;
-            Ok(tables)
-        });
-        self.flush_needs.store(0, Relaxed);
-        if tables.is_err() && self.is_over() {
-            return Ok(false);
+    fn postpone_flush(&self) {
+        if !std::mem::replace(&mut self.writer.lock().flush_is_postponed, true) {
+            tracing::warn!("a flush does not fit on the disk, and waits for free space");
         }
-        // While the lock is held, so that no merge takes these tables for unfinished ones.
-        let tables = tables.map_err(|error| self.fail(error))?;
-        let flushed_bytes: u64 = tables.iter().map(|it| it.metadata.file_size).sum();
-        let activity = &mut self.writer.lock().activity;
-        activity.flushed_bytes += flushed_bytes;
-        activity.flushed_plain_bytes += plain_bytes;
-        Ok(true)
+        self.changed
+            .wait_while_for(&mut self.writer.lock(), |_| !self.is_over(), LOOK_EVERY);
     }
-}
 
-/// The newest operation on each key. Views that need an older one read the memtable itself.
-fn newest(memtable: &Memtable) -> impl Iterator<Item = InternalValue> {
-    let mut last = None;
-    memtable.iter().filter(move |it| {
-        let key = &it.key.user_key;
-        last.replace(key.clone()).is_none_or(|last| last != *key)
-    })
+    /// Writes the newest entry of each key. Views that need an older one read the memtable itself.
+    pub(super) fn write_flush(&self, sealed: &Sealed) -> Result<Vec<Arc<Table>>, Stop> {
+        let drops = Arc::clone(&self.views.version().drops);
+        let settings = Settings {
+            style: Style {
+                is_first: true,
+                key_bytes: sealed.memtable.mean_key_bytes(),
+            },
+            applied: drops.last,
+            table_bytes: self.options.most_table_bytes,
+            keep_free_bytes: None,
+        };
+        let (mut output, mut plain_bytes) = (Output::new(self, settings), 0);
+        for entry in sealed.memtable.newest() {
+            output.pace()?;
+            if !drops.hides(&entry.key, entry.seqno) {
+                plain_bytes += entry.bytes();
+                output.add(entry)?;
+            }
+        }
+        let tables = output.finish()?;
+        let activity = &mut self.writer.lock().activity;
+        activity.flushed_bytes += tables.iter().map(|it| it.bytes).sum::<u64>();
+        activity.flushed_plain_bytes += plain_bytes;
+        Ok(tables)
+    }
+
+    pub(super) fn install_flush(&self, sealed: &Sealed, tables: &[Arc<Table>]) -> Result<(), Stop> {
+        self.commit(tables, |tree| {
+            tree.runs.push(tables.to_vec());
+            (tree.flushed, tree.journal) = (Some(sealed.last_batch), sealed.next_journal);
+        })?;
+        self.remove_journals(sealed).map_err(Stop::Failed)?;
+        let mut writer = self.writer.lock();
+        (writer.sealed_bytes, writer.flush_is_postponed) = (0, false);
+        self.changed.notify_all();
+        Ok(())
+    }
+
+    fn remove_journals(&self, sealed: &Sealed) -> Result<(), StoreError> {
+        let removed = journal::remove_before(&self.dir, sealed.next_journal);
+        removed.map_err(|e| StoreError::io("removing a journal", e))
+    }
 }

@@ -2,12 +2,20 @@
 
 use std::time::Duration;
 
+use rustix::process::{Resource, getrlimit};
+
 /// A memtable takes at most this fraction of the disk, or `SMALL_DISK_MEMTABLE_BYTES`.
 const MEMTABLE_PART: u64 = 256;
 const SMALL_DISK_MEMTABLE_BYTES: u64 = 4 << 20;
 /// Compaction leaves this fraction of the disk free, but at most `MOST_KEPT_FREE` bytes.
 const KEPT_FREE_PART: u64 = 32;
 const MOST_KEPT_FREE: u64 = 64 << 20;
+
+/// A table takes at most this fraction of the disk, so that its rewrite fits when the disk is full.
+const TABLE_PART: u64 = 64;
+/// Tables take this fraction of the process's descriptors, within these bounds.
+const DESCRIPTORS_PART: u64 = 8;
+const DESCRIPTORS: (u64, u64) = (256, 32 << 10);
 
 /// Limits of an [`LsmStore`](super::LsmStore). All may change whenever a store is opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,10 +43,22 @@ pub struct LsmOptions {
     pub slow_step: Duration,
     /// How often all files are checked for damage. Zero means never.
     pub check_every: Duration,
+    /// A table counts as damaged once the system has refused to read it for this long.
+    pub unreadable_timeout: Duration,
+    /// A table ends at this size, in bytes.
+    pub most_table_bytes: u64,
+    /// The keys of ranges with fewer bytes are deleted one by one.
+    pub least_drop_bytes: u64,
+    /// Fewer dead bytes start no flush and no rewrite.
+    pub least_garbage_bytes: u64,
+    /// The least time between two surveys of a table, and between two flushes for garbage.
+    pub garbage_delay: Duration,
 }
 
 impl Default for LsmOptions {
     fn default() -> Self {
+        let descriptors =
+            getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / DESCRIPTORS_PART;
         Self {
             cache_bytes: 8 << 20,
             recent_bytes: 32 << 20,
@@ -46,10 +66,15 @@ impl Default for LsmOptions {
             least_memtable_bytes: 16 << 20,
             most_memtable_bytes: 320 << 20,
             pending_keys: 2048,
-            open_files: 256,
+            open_files: descriptors.clamp(DESCRIPTORS.0, DESCRIPTORS.1) as usize,
             keep_free_bytes: 0,
             slow_step: Duration::from_micros(50),
             check_every: Duration::from_hours(7 * 24),
+            unreadable_timeout: Duration::from_secs(30),
+            most_table_bytes: 64 << 20,
+            least_drop_bytes: 128 << 10,
+            least_garbage_bytes: 1 << 20,
+            garbage_delay: Duration::from_secs(10),
         }
     }
 }
@@ -73,15 +98,19 @@ impl LsmOptions {
             recent_everything: true,
             least_memtable_bytes: 64 << 10,
             pending_keys: 16,
+            least_drop_bytes: 256,
             ..Self::default()
         }
     }
 
-    /// Reduces the size of memtables for a small disk. Sets the space that compaction leaves free.
+    /// Reduces the size of memtables and tables for a small disk. Sets the space that compaction leaves free.
     pub fn fit(&mut self, disk_bytes: u64) {
         let most = (disk_bytes / MEMTABLE_PART).max(SMALL_DISK_MEMTABLE_BYTES);
         self.least_memtable_bytes = self.least_memtable_bytes.min(most);
         self.most_memtable_bytes = self.most_memtable_bytes.min(most);
+        self.most_table_bytes = self
+            .most_table_bytes
+            .min((disk_bytes / TABLE_PART).max(1 << 20));
         self.keep_free_bytes = (disk_bytes / KEPT_FREE_PART).min(MOST_KEPT_FREE);
     }
 

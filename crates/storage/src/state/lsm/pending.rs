@@ -21,11 +21,10 @@ use std::collections::btree_map::Entry;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use bytes::Bytes;
-use lsm_tree::SeqNo;
 use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 
 use super::Shared;
-use super::writer::insert;
+use super::format::SeqNo;
 use crate::keys::KeyRange;
 use crate::state::Batch;
 
@@ -58,18 +57,14 @@ impl Shared {
     /// Shows batches to gets and to new views. The caller holds the writer's lock.
     pub(super) fn add_pending(&self, seqno: SeqNo, batches: Vec<Batch>) {
         let count: usize = batches.iter().map(Batch::len).sum();
-        let added = batches.into_iter().flatten();
         // So many keys would only pass through the map, and keep readers waiting.
         if count > self.options.pending_keys / 2 {
-            self.move_all_pending();
-            for (key, value) in added {
-                insert(&self.tree, seqno, key, value);
-            }
+            self.add_to_memtable(seqno, batches);
             self.views.publish(seqno + 1);
             return;
         }
         let (mut operations, mut replaced) = (self.pending.0.write(), Vec::new());
-        for (key, value) in added {
+        for (key, value) in batches.into_iter().flatten() {
             let operation = Operation { seqno, value };
             match operations.entry(key) {
                 Entry::Vacant(place) => {
@@ -84,8 +79,20 @@ impl Shared {
         let newest_view = self.views.publish(seqno + 1);
         for (key, old) in replaced {
             if newest_view.is_some_and(|view| old.seqno < view) && !mutant!(ViewLosesReplaced) {
-                insert(&self.tree, old.seqno, key, old.value);
+                self.views
+                    .version()
+                    .active
+                    .insert(old.seqno, key, old.value);
             }
+        }
+    }
+
+    /// Adds batches past the map, which it empties first. The caller holds the writer's lock.
+    pub(super) fn add_to_memtable(&self, seqno: SeqNo, batches: Vec<Batch>) {
+        self.move_all_pending();
+        let version = self.views.version();
+        for (key, value) in batches.into_iter().flatten() {
+            version.active.insert(seqno, key, value);
         }
     }
 
@@ -124,9 +131,12 @@ impl Shared {
     /// Moves the first operations of a range to the tree, while gets go on. Returns the last key.
     fn move_pending(&self, bounds: Bounds<'_>, most: usize) -> Option<Bytes> {
         let operations = self.pending.0.upgradable_read();
-        let mut moved = None;
+        // No memtable is sealed while an operation is pending.
+        let (version, mut moved) = (self.views.version(), None);
         for (key, it) in operations.range::<[u8], _>(bounds).take(most) {
-            insert(&self.tree, it.seqno, key.clone(), it.value.clone());
+            version
+                .active
+                .insert(it.seqno, key.clone(), it.value.clone());
             moved.get_or_insert((key, key)).1 = key;
         }
         let (first, last) = moved.map(|(first, last)| (first.clone(), last.clone()))?;

@@ -1,4 +1,4 @@
-//! Chooses the sizes of the tree's levels.
+//! Chooses the next merge, as a pure function of the tables and the space.
 //!
 //! Each flush adds a sorted *run* to the first level. When there are enough, one merge writes them
 //! all into the next level, and rewrites that. Further levels pass their excess down table by table.
@@ -8,193 +8,236 @@
 //! Runs cost space, and each scan seeks in all of them. So a small store, a store that is short of
 //! space, and a store with many scans merge earlier.
 
-use lsm_tree::compaction::Leveled;
+use std::ops::Range;
+
+use super::drops::{Keys, overlapping};
+use super::writer::STARVED_RUNS;
 
 /// The first level is merged at a number of runs between these.
 pub(super) const LEAST_DUE_RUNS: usize = 4;
 pub(super) const MOST_DUE_RUNS: usize = 16;
 /// The second level has at most this many times the size of the first.
-const FIRST_RATIO: f64 = 4.0;
-/// Beyond this ratio between further levels, the tree adds a level.
+const FIRST_RATIO: u64 = 4;
+/// Beyond this ratio between further levels, the store adds a level.
 const MOST_RATIO: f64 = 8.0;
-/// No merge rewrites more than this of the second level, because it needs the space and the time.
-const MOST_REWRITTEN_BYTES: u64 = 8 << 30;
-/// A store has about this many tables at most, until they reach `LARGE_TABLE_BYTES`.
+/// The second level has at most this size, because one merge rewrites it.
+pub(super) const MOST_REWRITTEN_BYTES: u64 = 8 << 30;
+/// Small runs are joined instead, if going down would rewrite this many times their size.
+const WASTEFUL_RATIO: u64 = 16;
+/// The second level has about this many tables, unless the last would then have more than many.
+const FEW_TABLES: u64 = 8;
 const MANY_TABLES: u64 = 512;
-pub(super) const LARGE_TABLE_BYTES: u64 = 64 << 20;
 
 /// What the choice depends on. Sizes are in bytes.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Shape {
+#[derive(Debug, Clone, Default)]
+pub(super) struct Shape<'a> {
+    /// As in a [`Tree`](super::version::Tree): the oldest is first.
+    pub(super) runs: Vec<Vec<Extent<'a>>>,
+    pub(super) levels: usize,
     pub(super) memtable_bytes: u64,
     /// The disk space that the store may use to write less.
     pub(super) spare_bytes: u64,
+    /// What one merge may write.
+    pub(super) room: u64,
     /// Whether scans have lost more time by the runs than a merge takes.
     pub(super) scans_suffer: bool,
-    /// The runs and the tables in the first level.
-    pub(super) runs: usize,
-    pub(super) first_tables: usize,
-    /// The levels with tables between the first and the last.
-    pub(super) middle_levels: usize,
-    pub(super) last_bytes: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq)]
+/// A table.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Extent<'a> {
+    pub(super) keys: &'a Keys,
+    pub(super) bytes: u64,
+    pub(super) is_sound: bool,
+}
+
+/// Tables of adjacent runs. Their entries take the place of the first part, which may be empty.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Merge {
+    /// Each is a run, and the positions of tables in it. The oldest run is first.
+    pub(super) parts: Vec<(usize, Range<usize>)>,
+    pub(super) kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Plain,
+    /// The oldest runs of the first level become a level of their own.
+    NewLevel,
+    /// A table overlaps nothing in the next level, and goes there as it is.
+    Move,
+    /// One table loses its garbage, or its damage.
+    Rewrite,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// The first level is merged at this many runs, which the tree counts as `due_tables`.
+    pub(super) merge: Option<Merge>,
+    /// The size of its new tables.
+    pub(super) table_bytes: u64,
+    /// The first level is merged at this many runs.
     pub(super) due_runs: usize,
-    due_tables: u8,
-    /// The second level may have `due_tables` tables of this size.
-    table_bytes: u64,
-    /// Each further level is larger by this factor.
-    ratio: f32,
+    /// Whether it has that many, and no merge of them fits.
+    pub(super) is_postponed: bool,
 }
 
-impl Shape {
-    /// A store up to this size can be rewritten at once, before writers must slow down for it.
-    pub(super) fn most_rewritten_bytes(self) -> u64 {
-        (32 * self.memtable_bytes)
-            .min(self.spare_bytes / 2)
-            .min(MOST_REWRITTEN_BYTES)
-    }
+fn bytes(tables: &[Extent<'_>]) -> u64 {
+    tables.iter().map(|it| it.bytes).sum()
+}
 
-    pub(super) fn plan(self) -> Plan {
-        // A memtable has overhead, and its table is compressed.
-        let run = (self.memtable_bytes / 2).max(1);
-        let affordable = (self.spare_bytes / 16).min(self.last_bytes) / run;
-        let due_runs = match usize::try_from(affordable) {
-            _ if self.scans_suffer => LEAST_DUE_RUNS,
-            runs => runs
-                .unwrap_or(usize::MAX)
-                .clamp(LEAST_DUE_RUNS, MOST_DUE_RUNS),
+impl Shape<'_> {
+    pub(super) fn plan(&self) -> Plan {
+        let sizes: Vec<u64> = self.runs[..self.levels]
+            .iter()
+            .map(|it| bytes(it))
+            .collect();
+        let last = sizes.iter().copied().max().unwrap_or(0);
+        let affordable = if self.scans_suffer {
+            0
+        } else {
+            (self.spare_bytes / 16).min(last) / self.run_bytes()
         };
-        let tables = match self.runs {
-            // A flush cuts its tables at this size.
-            0 => due_runs * run.div_ceil(LARGE_TABLE_BYTES) as usize,
-            runs => (due_runs * self.first_tables).div_ceil(runs),
+        let due_runs = affordable.clamp(LEAST_DUE_RUNS as u64, MOST_DUE_RUNS as u64) as usize;
+        let first = self.run_bytes() * due_runs as u64;
+        let targets = self.targets(first, last);
+        let runs = self.runs.len() - self.levels;
+        // The last level is never full. One that the store has outlived has no target, and drains.
+        let fullness = |level: usize| match targets.get(level) {
+            _ if level == 0 => 0.0,
+            Some(target) => sizes[level] as f64 / *target as f64,
+            None => 1.0 + sizes[level] as f64 / first as f64,
         };
-        let due_tables = u8::try_from(tables.max(due_runs)).unwrap_or(u8::MAX);
-
-        let (first, last) = (run * due_runs as u64, self.last_bytes as f64);
-        let root = |ratio: f64, steps: usize| ratio.powf(1.0 / steps as f64);
-        let ratio = match self.middle_levels {
-            0 => FIRST_RATIO,
-            levels => root(last / first as f64, levels + 1).clamp(1.0, FIRST_RATIO),
-        };
-        let most = (self.spare_bytes / 4).min(MOST_REWRITTEN_BYTES).max(first);
-        let second = most.min((first as f64 * ratio) as u64);
-        let least_table = (self.last_bytes / MANY_TABLES).min(LARGE_TABLE_BYTES);
-        let table_bytes = (second / u64::from(due_tables)).max(least_table).max(1);
-
-        let second = (table_bytes * u64::from(due_tables)) as f64;
-        // A little more, or the last level would seem full, and the tree would add one.
-        let ratio = 1.05 * root(last / second, self.middle_levels.max(1));
+        let adds_level = self.levels < targets.len();
+        let of_first = (runs >= due_runs).then(|| self.of_first_level(adds_level));
+        let is_postponed = of_first == Some(None);
+        let mut merge = of_first.flatten();
+        let mut above = runs as f64 / due_runs as f64;
+        if adds_level || runs >= STARVED_RUNS {
+            above = f64::MAX;
+        }
+        // A level that is fuller than the one above goes first, which makes that one's merge cheaper.
+        for level in (1..self.levels).rev() {
+            if merge.is_some() && fullness(level) <= above {
+                break;
+            }
+            above = fullness(level);
+            merge = (above > 1.0)
+                .then(|| self.of_level(level))
+                .flatten()
+                .or(merge);
+        }
+        let second = targets.last().map_or(first, |it| first.max(*it));
         Plan {
+            merge,
+            table_bytes: (second / FEW_TABLES).max(last / MANY_TABLES),
             due_runs,
-            due_tables,
-            table_bytes,
-            ratio: ratio.clamp(1.0, MOST_RATIO) as f32,
-        }
-    }
-}
-
-impl Plan {
-    /// With larger tables, and so with larger merges and levels.
-    pub(super) fn widened(self) -> Self {
-        Self {
-            table_bytes: 2 * self.table_bytes,
-            ..self
+            is_postponed,
         }
     }
 
-    pub(super) fn strategy(self) -> Leveled {
-        Leveled::default()
-            .with_l0_threshold(self.due_tables)
-            .with_table_target_size(self.table_bytes)
-            .with_level_ratio_policy(vec![self.ratio])
+    /// A memtable has overhead, and its tables are compressed.
+    fn run_bytes(&self) -> u64 {
+        (self.memtable_bytes / 2).max(1)
+    }
+
+    /// The sizes that the lower levels should have, from the last one up.
+    fn targets(&self, first: u64, last: u64) -> Vec<u64> {
+        let most = (self.spare_bytes / 4)
+            .min(MOST_REWRITTEN_BYTES)
+            .clamp(first, FIRST_RATIO * first);
+        if last <= most {
+            return vec![last];
+        }
+        let (first, most, last) = (first as f64, most as f64, last as f64);
+        let steps = (last / most).log(MOST_RATIO).ceil().max(1.0);
+        let second = most.min(first * (last / first).powf(1.0 / (steps + 1.0)));
+        let target = |step: u32| last * (second / last).powf(f64::from(step) / steps);
+        (0..=steps as u32)
+            .map(|it| target(it).round() as u64)
+            .collect()
+    }
+
+    /// Takes as many of the oldest runs down as fit. Otherwise it joins two, so that writes go on.
+    fn of_first_level(&self, adds_level: bool) -> Option<Merge> {
+        let all = self.levels..self.runs.len();
+        let join = |runs: Range<usize>| Merge {
+            parts: runs.map(|it| (it, 0..self.runs[it].len())).collect(),
+            kind: Kind::Plain,
+        };
+        let down = |count: usize| {
+            let start = if mutant!(NewestRunsGoDown) && !adds_level {
+                all.end - count
+            } else {
+                all.start
+            };
+            let mut merge = join(start..start + count);
+            if adds_level {
+                merge.kind = Kind::NewLevel;
+                return Some(merge);
+            }
+            let start = self.inputs(&merge).map(|it| &it.keys.start).min()?;
+            let end = self.inputs(&merge).map(|it| &it.keys.end).max()?;
+            let below = self.below(self.levels, &(start.clone()..end.clone()));
+            merge.parts.insert(0, below);
+            Some(merge)
+        };
+        let own = self.size(&join(all.clone()));
+        let is_wasteful =
+            own < self.run_bytes() && own * WASTEFUL_RATIO < self.size(&down(all.len())?);
+        let pairs = all.clone().skip(1).map(|it| join(it - 1..it + 1));
+        let pair = pairs
+            .filter(|it| self.is_possible(it))
+            .min_by_key(|it| self.size(it));
+        let joined = is_wasteful.then(|| join(all.clone()));
+        let mut choices = joined
+            .into_iter()
+            .chain((2..=all.len()).rev().filter_map(down));
+        choices.find(|it| self.is_possible(it)).or(pair)
+    }
+
+    /// Takes the table down that overlaps the fewest bytes for its size.
+    fn of_level(&self, level: usize) -> Option<Merge> {
+        let choices = self.runs[level].iter().enumerate().map(|(at, table)| {
+            let below = self.below(level, table.keys);
+            let kind = if below.1.is_empty() {
+                Kind::Move
+            } else {
+                Kind::Plain
+            };
+            let parts = vec![below, (level, at..at + 1)];
+            let merge = Merge { parts, kind };
+            (self.size(&merge) as f64 / table.bytes as f64, merge)
+        });
+        let possible = choices.filter(|it| self.is_possible(&it.1));
+        possible
+            .min_by(|one, other| one.0.total_cmp(&other.0))
+            .map(|it| it.1)
+    }
+
+    /// The tables with these keys in the run below this one.
+    fn below(&self, run: usize, keys: &Keys) -> (usize, Range<usize>) {
+        (
+            run - 1,
+            overlapping(&self.runs[run - 1], |it| it.keys, keys),
+        )
+    }
+
+    fn inputs(&self, merge: &Merge) -> impl Iterator<Item = &Extent<'_>> {
+        merge
+            .parts
+            .iter()
+            .flat_map(|(run, at)| &self.runs[*run][at.clone()])
+    }
+
+    fn size(&self, merge: &Merge) -> u64 {
+        self.inputs(merge).map(|it| it.bytes).sum()
+    }
+
+    fn is_possible(&self, merge: &Merge) -> bool {
+        merge.kind == Kind::Move
+            || self.size(merge) <= self.room && self.inputs(merge).all(|it| it.is_sound)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MIB: u64 = 1 << 20;
-    const GIB: u64 = 1 << 30;
-
-    fn shape(last_bytes: u64, middle_levels: usize) -> Shape {
-        Shape {
-            memtable_bytes: 256 * MIB,
-            spare_bytes: u64::MAX,
-            runs: 5,
-            first_tables: 10,
-            middle_levels,
-            last_bytes,
-            ..Shape::default()
-        }
-    }
-
-    fn second_level(plan: Plan) -> u64 {
-        plan.table_bytes * u64::from(plan.due_tables)
-    }
-
-    #[test]
-    fn runs_wait_only_in_a_large_store_with_space_and_without_many_scans() {
-        let large = shape(10 * GIB, 0);
-        for (shape, runs) in [
-            (large, 16),
-            (shape(GIB, 0), 8),
-            (shape(0, 0), 4),
-            (
-                Shape {
-                    spare_bytes: 20 * GIB,
-                    ..large
-                },
-                10,
-            ),
-            (
-                Shape {
-                    spare_bytes: 0,
-                    ..large
-                },
-                4,
-            ),
-            (
-                Shape {
-                    scans_suffer: true,
-                    ..large
-                },
-                4,
-            ),
-        ] {
-            let plan = shape.plan();
-            assert_eq!(
-                (plan.due_runs, usize::from(plan.due_tables)),
-                (runs, 2 * runs)
-            );
-        }
-    }
-
-    #[test]
-    fn levels_grow_evenly_up_to_the_last() {
-        for (last, levels, second, ratio) in [(18, 1, 6, 3.15), (54, 2, 6, 3.15), (4096, 2, 8, 8.0)]
-        {
-            let plan = shape(last * GIB, levels).plan();
-            assert_eq!(second_level(plan).div_ceil(MIB), second * 1024);
-            assert!((plan.ratio - ratio).abs() < 0.01, "{plan:?}");
-        }
-    }
-
-    #[test]
-    fn without_spare_space_a_merge_needs_a_small_part_of_the_store() {
-        for last in [GIB, 30 * GIB, 1000 * GIB] {
-            let short = Shape {
-                memtable_bytes: 4 * MIB,
-                spare_bytes: 0,
-                first_tables: 5,
-                ..shape(last, 2)
-            };
-            assert!(second_level(short.plan()) <= last / 128, "{last}");
-        }
-    }
-}
+mod tests;

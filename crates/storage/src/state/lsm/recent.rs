@@ -32,7 +32,8 @@ use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::keys::{self, KeyRange};
+use super::drops::Drops;
+use crate::keys;
 
 /// Memory per entry besides key and value: two handles with their counters, and a slot in the
 /// table.
@@ -127,13 +128,12 @@ impl Recent {
         self.everything || keys::is_item(key)
     }
 
-    /// Drops the cached values of a range, because the tree may have lost them.
-    pub(super) fn forget(&self, range: &KeyRange) {
-        let inside = |key: &Bytes| key[..] >= range.start[..] && key[..] < range.end[..];
+    /// Removes the cached values in the ranges of these drops.
+    pub(super) fn forget(&self, drops: &Drops) {
         for stripe in &self.stripes {
             *stripe.lock() += 1;
         }
-        self.kept.retain(|key, _| !inside(key));
+        self.kept.retain(|key, _| !drops.hides(key, 0));
     }
 
     /// Updates the cache after a write to the tree.

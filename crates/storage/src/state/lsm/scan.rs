@@ -6,10 +6,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, Guard as _, SeqNo};
 
+use super::format::{self, SeqNo};
+use super::newest::Newest;
 use super::shortcuts::{Piece, after};
-use super::{Shared, error};
+use super::version::Version;
+use super::{Shared, drops};
 use crate::keys::KeyRange;
 use crate::state::{Scan, StateView, StoreError};
 
@@ -19,10 +21,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_millis(5);
 const NANOS_PER_BYTE: u64 = 2;
 
 type Entry = (Bytes, Bytes);
-type Entries = Box<dyn DoubleEndedIterator<Item = Result<Entry, StoreError>> + Send>;
 
 pub(super) struct LsmView {
     shared: Arc<Shared>,
+    version: Arc<Version>,
     seqno: SeqNo,
 }
 
@@ -34,31 +36,29 @@ impl Drop for LsmView {
 
 impl LsmView {
     pub(super) fn of(shared: &Arc<Shared>) -> Self {
+        let (shared, (version, seqno)) = (Arc::clone(shared), shared.views.open());
         Self {
-            shared: Arc::clone(shared),
-            seqno: shared.views.open(),
+            shared,
+            version,
+            seqno,
         }
     }
 
-    /// The iterator has only the tables and memtables of this view, and does not keep the view open.
-    /// The range must not be empty.
-    fn entries(&self, range: &KeyRange) -> Entries {
+    /// They have only the tables and memtables of this view, and don't keep the view open. The range
+    /// must not be empty.
+    fn sources(&self, range: &KeyRange, is_backward: bool) -> Vec<format::Entries<'static>> {
         self.shared.move_pending_in(range);
-        let bounds = &range.start[..]..&range.end[..];
-        Box::new(
-            self.shared
-                .tree
-                .range(bounds, self.seqno, None)
-                .map(|entry| {
-                    let (key, value) = entry.into_inner().map_err(|e| error::map("scan", e))?;
-                    Ok((Bytes::from(key), Bytes::from(value)))
-                }),
-        )
+        self.version
+            .sources(&drops::shared(range), self.seqno, is_backward)
+    }
+
+    fn entries(&self, range: &KeyRange, is_backward: bool) -> Scan {
+        live(Newest::new(self.sources(range, is_backward), is_backward))
     }
 
     /// Whether a range is empty, and how long it took to find that out.
     fn first_of(self, range: &KeyRange) -> (bool, Duration) {
-        let mut entries = self.entries(range);
+        let mut entries = self.entries(range, false);
         drop(self);
         let begun = Instant::now();
         (entries.next().is_none(), begun.elapsed())
@@ -73,7 +73,7 @@ impl LsmView {
             .pieces(range, self.seqno, is_backward);
         shared.scans.fetch_add(1, Relaxed);
         let open = |piece| match piece {
-            Piece::Range(range) => Open::Range(self.entries(&range), range),
+            Piece::Range(range) => Open::Range(self.entries(&range, is_backward), range),
             Piece::Key(key) => {
                 let value = self.get(&key).transpose();
                 Open::Key(value.map(|value| Ok((key.into(), value?))))
@@ -91,7 +91,8 @@ impl LsmView {
 
 impl StateView for LsmView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.shared.look_up(key, self.seqno)
+        let version = Some(&*self.version).filter(|_| !mutant!(ViewReadsLatestVersion));
+        self.shared.look_up(key, self.seqno, version)
     }
 
     fn scan(&self, range: &KeyRange) -> Scan {
@@ -101,10 +102,25 @@ impl StateView for LsmView {
     fn scan_back(&self, range: &KeyRange) -> Scan {
         self.scan_in(range, true)
     }
+
+    fn first_readable_key(&self, range: &KeyRange) -> Result<Option<Bytes>, StoreError> {
+        if range.is_empty() {
+            return Ok(None);
+        }
+        let readable = self.sources(range, false).into_iter().map(|source| {
+            Box::new(source.filter(|it| !matches!(it, Err(StoreError::Damaged(_))))) as _
+        });
+        let first = live(Newest::new(readable.collect(), false)).next();
+        Ok(first.transpose()?.map(|(key, _)| key))
+    }
+}
+
+fn live(entries: Newest<'static>) -> Scan {
+    Box::new(entries.filter_map(|entry| entry.map(|it| Some((it.key, it.value?))).transpose()))
 }
 
 enum Open {
-    Range(Entries, KeyRange),
+    Range(Scan, KeyRange),
     Key(Option<Result<Entry, StoreError>>),
 }
 
@@ -128,11 +144,7 @@ impl Iterator for Pieces {
                 Open::Key(entry) => entry.take(),
                 Open::Range(entries, range) => {
                     let begun = Instant::now();
-                    let next = if self.is_backward {
-                        entries.next_back()
-                    } else {
-                        entries.next()
-                    };
+                    let next = entries.next();
                     let found = next.as_ref().and_then(|entry| entry.as_ref().ok());
                     let bytes = found.map_or(0, |(_, value)| value.len() as u64);
                     let key = found.map(|(key, _)| key.clone());

@@ -22,8 +22,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use lsm_tree::SeqNo;
-
+use super::format::SeqNo;
 use crate::keys::KeyRange;
 
 /// Beyond this number, the least recently used quarter is dropped.
@@ -146,12 +145,6 @@ impl Shortcuts {
 
     pub(super) fn add_hot(&mut self, key: &[u8]) {
         self.add(key.to_vec()..after(key), Kind::Hot);
-    }
-
-    /// Drops the shortcuts that overlap a range, because deleted keys may have reappeared in it.
-    pub(super) fn forget(&mut self, range: &KeyRange) {
-        self.by_start
-            .retain(|start, it| it.end <= range.start || *start >= range.end);
     }
 
     fn add(&mut self, range: KeyRange, kind: Kind) -> bool {

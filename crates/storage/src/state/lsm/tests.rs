@@ -1,14 +1,14 @@
-use model::{ShardId, TableId};
+use std::os::unix::fs::FileExt as _;
+
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::compactor::Compactor;
 use super::writer::BULK_RUNS;
 use super::*;
-use crate::keys;
-use crate::snapshot::destroy_shard;
 
 /// Bytes that compression can't shorten.
-pub(in crate::state) fn random_bytes(seed: u64, len: usize) -> Bytes {
+pub(super) fn random_bytes(seed: u64, len: usize) -> Bytes {
     let mut bytes = vec![0; len];
     StdRng::seed_from_u64(seed).fill_bytes(&mut bytes);
     bytes.into()
@@ -28,7 +28,84 @@ pub(super) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Batch {
     batch
 }
 
+pub(super) fn everything() -> KeyRange {
+    Vec::new()..vec![255]
+}
+
+/// In memory if there is room, because real syncs only cost time.
+pub(super) fn quick_dir() -> tempfile::TempDir {
+    let memory = Path::new("/dev/shm");
+    let has_room = RealDisk.space(memory).is_ok_and(|it| it.free > 1 << 30);
+    let dir = has_room.then(|| tempfile::tempdir_in(memory).ok());
+    dir.flatten()
+        .unwrap_or_else(|| tempfile::tempdir().unwrap())
+}
+
+pub(super) fn flip(path: &Path, at: u64) {
+    let (file, mut byte) = (
+        std::fs::File::options()
+            .read(true)
+            .write(true)
+            .open(path)
+            .unwrap(),
+        [0],
+    );
+    file.read_exact_at(&mut byte, at).unwrap();
+    file.write_all_at(&[byte[0] ^ 1 << (at % 8)], at).unwrap();
+}
+
+/// For a store without threads. Nothing depends on time, and no cached block hides damage.
+pub(super) fn stepped() -> LsmOptions {
+    LsmOptions {
+        cache_bytes: 0,
+        least_memtable_bytes: 16 << 20,
+        least_drop_bytes: 0,
+        least_garbage_bytes: 1,
+        garbage_delay: Duration::ZERO,
+        slow_step: Duration::MAX,
+        ..LsmOptions::small()
+    }
+}
+
 impl LsmStore {
+    pub(super) fn stepped(dir: &Path, options: &LsmOptions) -> Result<Self, StoreError> {
+        Self::without_threads(dir, options, Box::new(|| u64::MAX))
+    }
+
+    pub(super) fn flush(&self) {
+        let shared = &self.shared;
+        if self.threads.is_empty() {
+            let sealed = shared.seal().unwrap();
+            return shared
+                .install_flush(&sealed, &shared.write_flush(&sealed).unwrap())
+                .unwrap();
+        }
+        self.end_memtable();
+        until("the flush", || shared.writer.lock().sealed_bytes == 0);
+    }
+
+    /// Does the work of the threads, until they have looked at each table and write no more.
+    pub(super) fn settle(&self) {
+        let (shared, mut compactor, mut idle) = (&self.shared, Compactor::default(), 0);
+        for _ in 0..10_000 {
+            let lists = shared.writer.lock().lists;
+            compactor.round(shared).unwrap();
+            if shared.writer.lock().is_due() {
+                self.flush();
+            }
+            while shared.release() {}
+            idle = if shared.writer.lock().lists == lists {
+                idle + 1
+            } else {
+                0
+            };
+            if idle > shared.views.version().tree.tables().count() {
+                return;
+            }
+        }
+        unreachable!("an idle store keeps writing");
+    }
+
     pub(super) fn end_memtable(&self) {
         self.shared.writer.lock().end_memtable();
         self.shared.changed.notify_all();
@@ -38,12 +115,11 @@ impl LsmStore {
     /// Writes a batch, and flushes it.
     pub(super) fn write_table(&self, batch: Batch) {
         self.write(batch).unwrap();
-        self.end_memtable();
-        until("the flush", || self.shared.writer.lock().sealed_bytes == 0);
+        self.flush();
     }
 
     pub(super) fn runs(&self) -> usize {
-        self.shared.tree.l0_run_count()
+        self.shared.writer.lock().runs
     }
 }
 
@@ -59,18 +135,16 @@ fn a_scan_keeps_its_own_state_but_nothing_that_is_written_later() {
     store.write_table(put("key", vec![1]));
     let scan = store.view().scan(&(vec![0]..vec![255]));
     store.write_table(put("key", vec![2]));
-    let later = Arc::downgrade(&store.shared.tree.active_memtable());
+    let later = Arc::downgrade(&store.shared.views.version().active);
     (3..7).for_each(|value| store.write_table(put("key", vec![value])));
     until("the merge", || store.activity().compacted_bytes > 0);
     until("the memory", || later.strong_count() == 0);
     let found: Vec<_> = scan.map(Result::unwrap).collect();
     assert_eq!(found, [("key".into(), vec![1].into())]);
-    let files = || {
-        std::fs::read_dir(store.shared.tree_dir.join("tables"))
-            .unwrap()
-            .count()
-    };
-    until("the files", || files() == store.shared.tree.table_count());
+    let files = || std::fs::read_dir(&store.shared.folder.dir).unwrap().count();
+    until("the files", || {
+        files() == store.shared.views.version().tree.tables().count()
+    });
 }
 
 #[test]
@@ -163,8 +237,7 @@ fn tables_are_compressed_and_keys_that_were_read_ahead_are_cached() {
 #[test]
 fn writers_slow_down_while_merges_are_behind_and_bulk_writers_first() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path());
-    let merging = store.shared.merging.lock();
+    let store = LsmStore::stepped(dir.path(), &LsmOptions::default()).unwrap();
     while store.runs() < BULK_RUNS {
         for (spare_bytes, is_behind) in [(0, store.runs() >= 6), (u64::MAX, false)] {
             store.set_spare_space(spare_bytes);
@@ -183,20 +256,35 @@ fn writers_slow_down_while_merges_are_behind_and_bulk_writers_first() {
         .unwrap();
     store.write(put("key", "value")).unwrap();
     assert!(begun.elapsed() >= Duration::from_millis(90));
-    drop(merging);
-    until("the merge", || !store.shared.writer.lock().is_behind());
+    store.settle();
+    assert!(!store.shared.writer.lock().is_behind());
 }
 
 #[test]
-fn many_destroyed_shards_end_the_memtable() {
+fn reads_and_writes_go_on_while_the_list_and_the_journal_are_synced() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    store.write(put("key", "value")).unwrap();
-    for _ in 0..DISCARDS_PER_MEMTABLE {
-        assert_ne!(store.stats().write_buffer_bytes, 0);
-        store.discard(&(vec![0]..vec![1])).unwrap();
+    store.write_table(put("old", "value"));
+    let _syncs = (store.shared.listing.lock(), store.shared.syncing.lock());
+    store.write(put("new", "value")).unwrap();
+    assert_eq!(store.view().scan(&everything()).count(), 2);
+    store.drop_ranges(&[everything()]).unwrap();
+    assert_eq!(store.get(b"old").unwrap(), None);
+}
+
+#[test]
+fn long_keys_take_little_memory() {
+    let dir = quick_dir();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    for table in 0..4 {
+        let mut batch = Batch::new();
+        (0..1000).for_each(|key| batch.put(random_bytes(4 * key + table, 1000), "value"));
+        store.write_table(batch);
     }
-    until("the flush", || store.stats().write_buffer_bytes == 0);
+    store.settle();
+    assert!(
+        (1..store.activity().table_bytes / 400).contains(&store.shared.pinned_bytes.load(Relaxed))
+    );
 }
 
 #[test]
@@ -204,9 +292,9 @@ fn a_write_that_waits_for_a_failed_flush_fails() {
     let dir = tempfile::tempdir().unwrap();
     let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
     let full = || put("key", vec![0; 100 << 10]);
-    // The flush can't create its table, once it gets the lock.
-    std::fs::remove_dir(store.shared.tree_dir.join("tables")).unwrap();
-    let flushing = store.shared.tree.get_flush_lock();
+    // The flush can't write the list, once it gets the lock.
+    std::fs::create_dir(dir.path().join("list.new")).unwrap();
+    let flushing = store.shared.listing.lock();
     (0..2).for_each(|_| store.write(full()).unwrap());
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| store.write(full()));
@@ -235,54 +323,4 @@ fn a_failed_persist_is_final() {
     assert!(store.get(b"a").unwrap().is_some(), "reads go on");
     drop(store);
     assert!(open(dir.path()).get(b"a").unwrap().is_some());
-}
-
-#[test]
-fn a_store_that_has_lost_its_manifest_is_damaged_and_not_empty() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path());
-    store.write_table(put("key", "value"));
-    let tree = store.shared.tree_dir.clone();
-    drop(store);
-    let is_damaged = || {
-        let opened = LsmStore::open(dir.path(), &LsmOptions::default());
-        matches!(opened, Err(StoreError::Damaged(_)))
-    };
-    std::fs::remove_file(tree.join("current")).unwrap();
-    assert!(is_damaged());
-    std::fs::remove_dir_all(tree).unwrap();
-    assert!(is_damaged());
-}
-
-#[test]
-fn a_destroyed_shard_gives_its_space_back_without_further_writes() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = LsmStore::open(dir.path(), &LsmOptions::small()).unwrap();
-    let shard = |number| ShardId {
-        table: TableId(1),
-        number,
-    };
-    let key =
-        |number, item: u32| [&keys::shard(shard(number)).start[..], &item.to_be_bytes()].concat();
-    for (index, len) in [(1, 10_000), (2, 10)] {
-        for number in 0..200 {
-            store
-                .write(put(key(index, number), random_bytes(number.into(), len)))
-                .unwrap();
-        }
-    }
-    store.write_table(put(key(2, 200), "last"));
-    let tables = || {
-        let stats = store.stats();
-        stats.disk_bytes - stats.journal_bytes
-    };
-    assert!(tables() > 1_900_000);
-    destroy_shard(&store, shard(1)).unwrap();
-    until("the space", || tables() < 1_000_000);
-    assert_eq!(store.get(&key(1, 100)).unwrap(), None);
-    assert_eq!(
-        store.get(&key(2, 100)).unwrap(),
-        Some(random_bytes(100, 10))
-    );
-    assert_eq!(store.view().scan(&keys::shard(shard(1))).count(), 0);
 }

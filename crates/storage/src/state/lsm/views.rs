@@ -1,46 +1,73 @@
-//! Counts the open views. A view is a sequence number, and sees the batches below it.
+//! Hands out views, and counts the open ones.
+//!
+//! A view is a version and a sequence number, which it takes together. It sees the batches below
+//! that number.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use lsm_tree::SeqNo;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 
-#[derive(Default)]
-pub(super) struct Views(Mutex<State>);
+use super::format::SeqNo;
+use super::version::Version;
 
-#[derive(Default)]
+pub(super) struct Views(RwLock<State>);
+
 struct State {
+    version: Arc<Version>,
     next: SeqNo,
     open: BTreeMap<SeqNo, usize>,
 }
 
 impl Views {
+    pub(super) fn new(version: Version, next: SeqNo) -> Self {
+        let (version, open) = (Arc::new(version), BTreeMap::new());
+        Self(RwLock::new(State {
+            version,
+            next,
+            open,
+        }))
+    }
+
+    pub(super) fn version(&self) -> Arc<Version> {
+        Arc::clone(&self.0.read().version)
+    }
+
+    /// The number of the next batch.
+    pub(super) fn next(&self) -> SeqNo {
+        self.0.read().next
+    }
+
     /// Sets the number of new views. All batches below it must be complete. Returns the newest view
     /// that is open at that moment.
     pub(super) fn publish(&self, next: SeqNo) -> Option<SeqNo> {
-        let mut state = self.0.lock();
+        let mut state = self.0.write();
         state.next = next;
         state.open.keys().next_back().copied()
     }
 
-    pub(super) fn open(&self) -> SeqNo {
-        let mut state = self.0.lock();
+    /// Changes the version of new views, and perhaps their number. Readers wait meanwhile.
+    pub(super) fn change(&self, next: Option<SeqNo>, change: impl FnOnce(&mut Version)) {
+        let mut state = self.0.write();
+        let replaced = Arc::clone(&state.version);
+        change(Arc::make_mut(&mut state.version));
+        state.next = next.unwrap_or(state.next);
+        // Freeing a large tree needs no lock.
+        drop((state, replaced));
+    }
+
+    pub(super) fn open(&self) -> (Arc<Version>, SeqNo) {
+        let mut state = self.0.write();
         let view = state.next;
         *state.open.entry(view).or_default() += 1;
-        view
+        (Arc::clone(&state.version), view)
     }
 
     pub(super) fn close(&self, view: SeqNo) {
-        let open = &mut self.0.lock().open;
+        let open = &mut self.0.write().open;
         match open.get_mut(&view) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(open.remove(&view)),
         }
-    }
-
-    /// No present or future view has a lower number.
-    pub(super) fn oldest(&self) -> SeqNo {
-        let state = self.0.lock();
-        state.open.keys().next().copied().unwrap_or(state.next)
     }
 }

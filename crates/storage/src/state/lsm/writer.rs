@@ -15,10 +15,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, AnyTree, Memtable, SeqNo};
 use parking_lot::{MutexGuard, RwLockUpgradableReadGuard};
 
 use super::Shared;
+use super::drops::Keys;
+use super::flush::Sealed;
 use super::journal::Journal;
 use super::plan::MOST_DUE_RUNS;
 use crate::state::{Activity, Batch, StoreError};
@@ -56,8 +57,11 @@ pub(super) struct Writer {
     pub(super) percent: u64,
     /// The memory of the memtable that is being flushed.
     pub(super) sealed_bytes: u64,
-    /// What deletions of ranges have removed since all tables were last merged.
-    pub(super) removed_bytes: u64,
+    /// When the active memtable began, and whether it deletes items or drops ranges.
+    pub(super) begun: Instant,
+    pub(super) has_removals: bool,
+    /// Counts the changes of the list.
+    pub(super) lists: u64,
     /// The runs in the first level.
     pub(super) runs: usize,
     slow_runs: usize,
@@ -72,7 +76,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(journal: Journal, bytes: u64, runs: usize) -> Self {
+    pub(super) fn new(journal: Journal, bytes: u64, has_removals: bool) -> Self {
         Self {
             journal,
             unsynced_bytes: 0,
@@ -81,8 +85,10 @@ impl Writer {
             limit: 0,
             percent: 0,
             sealed_bytes: 0,
-            removed_bytes: 0,
-            runs,
+            begun: Instant::now(),
+            has_removals,
+            lists: 0,
+            runs: 0,
             slow_runs: SLOW_RUNS,
             flush_is_postponed: false,
             merge_is_postponed: false,
@@ -130,30 +136,33 @@ impl Writer {
     }
 }
 
-/// Adds an operation to the active memtable.
-pub(super) fn insert(tree: &AnyTree, seqno: SeqNo, key: Bytes, value: Option<Bytes>) {
-    match value {
-        Some(value) => tree.insert(key, value, seqno),
-        None => tree.remove(key, seqno),
-    };
-}
-
 impl Shared {
     pub(super) fn write(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
         if batches.iter().all(Batch::is_empty) {
             return self.failure.check();
         }
         let bytes: u64 = batches.iter().map(|it| it.bytes() as u64).sum();
+        self.append(&mut *self.admit(bytes)?, &[], batches)
+    }
+
+    /// Writes drops, and batches that they don't hide, under one sequence number.
+    pub(super) fn append(
+        &self,
+        writer: &mut Writer,
+        drops: &[Keys],
+        batches: Vec<Batch>,
+    ) -> Result<(), StoreError> {
+        self.failure.check()?;
+        let bytes: u64 = batches.iter().map(|it| it.bytes() as u64).sum();
         let (mut cached, is_cold) = (Vec::new(), batches.iter().all(|it| it.is_cold));
-        let mut writer = self.admit(bytes)?;
         let was_calling = (writer.is_due(), writer.unsynced_bytes >= SYNC_BYTES);
-        let seqno = self.seqno.next();
-        let journaled = writer.journal.append(seqno, &batches);
+        let seqno = self.views.next();
+        let journaled = writer.journal.append(seqno, drops, &batches);
         let journaled = journaled.map_err(|e| self.fail(StoreError::io("write", e)))?;
-        writer.removed_bytes += batches.iter().map(|it| it.removed_bytes).sum::<u64>();
         let mut shortcuts = self.shortcuts.upgradable_read();
         for (key, value) in batches.iter().flat_map(Batch::iter) {
             if self.recent.wants(key) {
+                writer.has_removals |= value.is_none();
                 cached.push((key.clone(), value.filter(|_| !is_cold).cloned()));
             }
             if value.is_some() && shortcuts.has_gap_at(key) && !mutant!(GapSurvivesPut) {
@@ -162,7 +171,19 @@ impl Shared {
             writer.bytes += OPERATION_BYTES;
         }
         drop(shortcuts);
-        self.add_pending(seqno, batches);
+        if drops.is_empty() {
+            self.add_pending(seqno, batches);
+        } else {
+            // Gets don't compare pending operations with drops.
+            self.add_to_memtable(seqno, batches);
+            self.views.change(Some(seqno + 1), |version| {
+                for keys in drops {
+                    Arc::make_mut(&mut version.drops).add(keys.clone(), seqno);
+                }
+            });
+            writer.bytes += drops.len() as u64 * OPERATION_BYTES;
+            writer.has_removals = true;
+        }
         self.recent.wrote(cached);
         self.trim_pending(&mut writer.cursor);
         writer.bytes += bytes;
@@ -212,32 +233,42 @@ impl Shared {
         self.sync_file(&file)
     }
 
-    /// Ends the active memtable and its journal. Returns it, and the number of the next journal.
-    pub(super) fn seal(&self) -> Result<(Option<Arc<Memtable>>, u64), StoreError> {
-        let number = self.writer.lock().journal.number + 1;
-        let next = Journal::open(&self.dir, number);
+    /// Ends the active memtable and its journal. Writers wait for no sync.
+    pub(super) fn seal(&self) -> Result<Sealed, StoreError> {
+        let next_journal = self.writer.lock().journal.number + 1;
+        let next = Journal::create(&self.dir, next_journal);
         let next = next.map_err(|e| StoreError::io("creating a journal", e))?;
-        // Writers then wait only for the small rest.
-        if !mutant!(JournalEndsUnsynced) {
-            self.sync()?;
-        }
         let _one_by_one = self.syncing.lock();
         let mut writer = self.writer.lock();
         let file = self.write_out(&mut writer)?;
-        if !mutant!(JournalEndsUnsynced) {
-            self.sync_file(&file)?;
-        }
         writer.journal = next;
+        writer.journal.is_held = true;
         writer.sealed_bytes = std::mem::take(&mut writer.bytes);
+        (writer.begun, writer.has_removals) = (Instant::now(), false);
         if !mutant!(FlushMissesPending) {
             self.move_all_pending();
         }
-        let sealed = self.tree.rotate_memtable();
+        let (memtable, last_batch) = (
+            Arc::clone(&self.views.version().active),
+            self.views.next() - 1,
+        );
+        self.views
+            .change(None, |it| it.sealed = Some(std::mem::take(&mut it.active)));
         self.retired
             .lock()
-            .add_memtable(sealed.clone(), writer.sealed_bytes);
+            .memtables
+            .push((Arc::clone(&memtable), writer.sealed_bytes));
         self.size_next_memtable(&mut writer);
-        Ok((sealed, number))
+        drop(writer);
+        if !mutant!(JournalEndsUnsynced) {
+            self.sync_file(&file)?;
+        }
+        self.writer.lock().journal.is_held = false;
+        Ok(Sealed {
+            memtable,
+            last_batch,
+            next_journal,
+        })
     }
 
     fn write_out(&self, writer: &mut Writer) -> Result<Arc<std::fs::File>, StoreError> {

@@ -6,6 +6,7 @@
 //! | not synced | after a loss of power |
 //! |---|---|
 //! | a sector of 512 bytes | has its content of any moment since the sync, whatever the others have |
+//! | what a sync has failed on | reads as zeros, also if a later sync succeeded |
 //! | the length of a file | is that of any moment since the sync. Missing sectors read as zeros |
 //! | a new, removed or changed name | survives or not, whatever the others do. A rename within a directory is atomic |
 
@@ -18,7 +19,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::image::{Content, Image};
-use super::trace::Call;
+use super::trace::{Call, FAILED_SYNC};
 
 const SECTOR: usize = 512;
 const ROOT: usize = 0;
@@ -58,6 +59,8 @@ struct Node {
     changes: Vec<Change>,
     /// How many of the changes are durable.
     synced: usize,
+    /// The changes that only the cache has, because their sync failed.
+    failed: Vec<usize>,
     /// What a process sees of a file.
     len: usize,
     /// What a process sees of a directory.
@@ -67,6 +70,8 @@ struct Node {
 /// Which of the unsynced changes of a node survive.
 #[derive(Clone, Copy)]
 enum Loss {
+    /// The machine stays on.
+    StaysOn,
     Nothing,
     /// All changes from this one on are lost.
     From(usize),
@@ -89,7 +94,7 @@ impl Loss {
     fn keeps(self, node: &Node, change: usize, part: usize) -> bool {
         match self {
             _ if change < node.synced => true,
-            Self::Nothing => true,
+            Self::StaysOn | Self::Nothing => true,
             Self::From(first) => change < first,
             Self::Scattered(one_in, seed) => {
                 let mut random = StdRng::seed_from_u64(seed ^ part as u64);
@@ -102,8 +107,18 @@ impl Loss {
 
 impl Node {
     fn content(&self, loss: Loss) -> Content {
+        if !self.failed.is_empty() && !matches!(loss, Loss::StaysOn) {
+            let mut on_disk = self.clone();
+            for number in on_disk.failed.drain(..) {
+                if let Change::Write(_, bytes) = &mut on_disk.changes[number] {
+                    *bytes = vec![0; bytes.len()].into();
+                }
+            }
+            return on_disk.content(loss);
+        }
         let mut seen = Content::default();
-        let is_whole = matches!(loss, Loss::Nothing) || self.synced == self.changes.len();
+        let is_whole =
+            matches!(loss, Loss::StaysOn | Loss::Nothing) || self.synced == self.changes.len();
         let whole = if is_whole {
             self.changes.len()
         } else {
@@ -205,7 +220,7 @@ impl Files {
 
     /// What a process sees, also after another one was killed.
     pub(super) fn seen(&self) -> Image {
-        self.image(|_| Loss::Nothing)
+        self.image(|_| Loss::StaysOn)
     }
 
     /// One of the states that a loss of power may leave.
@@ -259,6 +274,12 @@ impl Files {
             "fsync" | "fdatasync" => {
                 if let Some((node, changes)) = self.syncing.remove(&call.thread) {
                     self.nodes[node].synced = self.nodes[node].synced.max(changes);
+                }
+            }
+            FAILED_SYNC => {
+                if let Some((node, changes)) = self.syncing.remove(&call.thread) {
+                    let node = &mut self.nodes[node];
+                    node.failed.extend(node.synced..changes);
                 }
             }
             "close" | "readlinkat" => {}

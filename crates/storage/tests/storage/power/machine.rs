@@ -1,15 +1,15 @@
 //! Runs the child process again and again on one disk, and checks crashes at random calls.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
 
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::files::Files;
 use super::image::Image;
 use super::trace::{self, Call};
-use super::workload::{self, Expected, HARNESS_WRITES};
+use super::workload::{self, Expected, HARNESS_OPENS, HARNESS_WRITES};
 
 /// A disk, and what the store on it must contain.
 #[derive(Clone)]
@@ -34,13 +34,15 @@ impl Machine {
     }
 
     /// Lets the child open the store, write batches and close it. `fault` is from
-    /// [`Run::full_disk`].
+    /// [`Run::faults`].
     pub(super) fn run(&self, random: &mut StdRng, batches: u64, fault: Option<&str>) -> Run {
         let (mut before, seed) = (self.clone(), random.random::<u64>());
         let root = before.files.mount();
         let recording = tempfile::NamedTempFile::new().unwrap();
         let mut command = trace::command("power::workload::child", recording.path(), fault);
+        // The loader would try to open each library in these directories too.
         command
+            .env_remove("LD_LIBRARY_PATH")
             .env(workload::ROOT, root.path())
             .env(workload::SEED, seed.to_string())
             .env(workload::BATCHES, batches.to_string());
@@ -115,21 +117,11 @@ impl Run {
         machine
     }
 
-    /// Chooses a number of calls after which the child stops. Most calls are writes, but most
-    /// mistakes show between syncs and changes of names.
+    /// Chooses a number of calls after which the child stops.
     fn moment(&self, random: &mut StdRng) -> usize {
         loop {
             let moment = random.random_range(0..self.calls.len());
-            let call = &self.calls[moment];
-            let weight = match call.name.as_str() {
-                _ if call.mark().is_some_and(|it| it.starts_with("persisted")) => 8,
-                "close" | "fcntl" | "read" | "lseek" | "readlinkat" => 0,
-                "openat" if !call.text(2).contains("O_CREAT") => 0,
-                "write" | "pwrite64" => 1,
-                "fsync" | "fdatasync" => 2,
-                _ => 8,
-            };
-            if random.random_ratio(weight, 8) {
+            if random.random_ratio(weight(&self.calls[moment]), 8) {
                 return moment + 1;
             }
         }
@@ -139,6 +131,16 @@ impl Run {
     pub(super) fn check_losses(&self, random: &mut StdRng, count: usize) {
         let mut moments: Vec<_> = (0..count).map(|_| self.moment(random)).collect();
         moments.sort_unstable();
+        self.check_losses_at(random, moments);
+    }
+
+    /// The same after each call that changes a file.
+    pub(super) fn check_every_loss(&self, random: &mut StdRng) {
+        let moments = (1..).zip(&self.calls).filter(|it| weight(it.1) > 0);
+        self.check_losses_at(random, moments.map(|it| it.0).collect());
+    }
+
+    fn check_losses_at(&self, random: &mut StdRng, moments: Vec<usize>) {
         let (mut machine, mut followed) = (self.before.clone(), 0);
         for moment in moments {
             self.follow(&mut machine, &self.calls[followed..moment]);
@@ -156,25 +158,52 @@ impl Run {
         machine
     }
 
-    /// A fault for another run: one of the calls that need space fails, once or from then on.
-    pub(super) fn full_disk(&self, random: &mut StdRng) -> String {
-        let needs_space = |call: &Call| {
-            let names = ["write", "sync", "rename", "mkdir", "fallocate"];
-            call.result.is_some() && names.iter().any(|name| call.name.contains(name))
-        };
-        let all = 0..self.calls.len();
-        let choices: Vec<_> = all.filter(|it| needs_space(&self.calls[*it])).collect();
-        let chosen = *choices.choose(random).unwrap();
-        let Call { name, thread, .. } = &self.calls[chosen];
-        let is_alike = |it: &&Call| needs_space(it) && it.name == *name && it.thread == *thread;
-        let count = self.calls[..=chosen].iter().filter(is_alike).count();
-        let first = count.max(if name == "write" {
-            HARNESS_WRITES + 1
-        } else {
-            1
+    /// Faults for further runs: each call of this run fails with `EIO`, or begins a shortage of
+    /// space. `strace` counts the calls of each thread.
+    pub(super) fn faults(&self, random: &mut StdRng) -> Vec<String> {
+        let names = [
+            "write", "sync", "rename", "mkdir", "unlink", "truncate", "openat",
+        ];
+        let (mut counts, mut calls) = (BTreeMap::new(), BTreeSet::new());
+        for Call {
+            thread,
+            name,
+            result,
+            ..
+        } in &self.calls
+        {
+            if result.is_some() && names.iter().any(|it| name.contains(it)) {
+                let count = counts.entry((thread, name)).or_insert(0);
+                *count += 1;
+                calls.insert((name.as_str(), *count));
+            }
+        }
+        calls.retain(|(name, count)| match *name {
+            "write" => *count > HARNESS_WRITES,
+            "openat" => *count > HARNESS_OPENS,
+            _ => true,
         });
-        let lasting = if random.random() { "+" } else { "" };
-        format!("{name}:error=ENOSPC:when={first}{lasting}")
+        let both = calls.into_iter().flat_map(|(name, first)| {
+            let last = first + random.random_range(0..4);
+            [
+                format!("{name}:error=EIO:when={first}"),
+                format!("{name}:error=ENOSPC:when={first}..{last}"),
+            ]
+        });
+        both.collect()
+    }
+}
+
+/// Most calls are writes, but most mistakes show between syncs and changes of names.
+fn weight(call: &Call) -> u32 {
+    match call.name.as_str() {
+        _ if call.mark().is_some_and(|it| it.starts_with("persisted")) => 8,
+        _ if call.result.is_none() => 0,
+        "close" | "fcntl" | "read" | "lseek" => 0,
+        "openat" if !call.text(2).contains("O_CREAT") => 0,
+        "write" | "pwrite64" => 1,
+        "fsync" | "fdatasync" => 4,
+        _ => 8,
     }
 }
 

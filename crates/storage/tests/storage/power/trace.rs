@@ -12,6 +12,8 @@ use std::process::Command;
 const CALLS: &str = "openat,close,fcntl,read,lseek,write,pwrite64,ftruncate,fallocate,fsync,\
     fdatasync,?rename,?renameat,renameat2,?unlink,unlinkat,?mkdir,mkdirat,?rmdir,readlinkat";
 const MARK: &str = "/mark of the test/";
+/// The name of a sync that has failed. No other failed call has an effect.
+pub(super) const FAILED_SYNC: &str = "failed";
 
 /// A system call that has succeeded, or the beginning of any call.
 pub(super) struct Call {
@@ -95,8 +97,12 @@ fn beginning(thread: u32, line: &str) -> Option<Call> {
 
 fn end(thread: u32, line: &str) -> Option<Call> {
     let (line, result) = line.rsplit_once('=')?;
-    let result = number(result.split_whitespace().next()?)?;
     let (name, rest) = line.split_once('(')?;
+    let result = result.split_whitespace().next()?;
+    if name.ends_with("sync") && result == "-1" {
+        return Some(call(thread, FAILED_SYNC, rest, Some(0)));
+    }
+    let result = number(result)?;
     Some(call(thread, name, rest, Some(result)))
 }
 

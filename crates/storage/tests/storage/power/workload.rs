@@ -9,7 +9,7 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use storage::keys::KeyRange;
-use storage::state::{Batch, LsmOptions, LsmStore, StateStore, StoreError, delete_range};
+use storage::state::{Batch, LsmOptions, LsmStore, StateStore, StoreError};
 
 use super::trace::mark;
 
@@ -23,19 +23,24 @@ pub(super) const MUTANT: &str = "STORAGE_TEST_POWER_MUTANT";
 /// The test harness writes at most this often before it runs the child. `strace` counts for each
 /// thread, so it can only fail later writes.
 pub(super) const HARNESS_WRITES: usize = 2;
+/// The same for the files that the loader and the harness open.
+pub(super) const HARNESS_OPENS: usize = 12;
 /// This key has the number of the last batch.
 const LAST: &[u8] = b"last";
 /// Batches overwrite and delete this many keys.
 const KEYS: u32 = 150;
-/// This many batches fill a range that is discarded later.
-const BATCHES_PER_RANGE: u64 = 200;
+/// This many batches fill a range that is dropped later.
+const BATCHES_PER_RANGE: u64 = 9;
 
 pub(super) type Contents = BTreeMap<Bytes, Bytes>;
 
-/// A memtable holds about five batches, and a discarded range covers whole tables.
+/// A memtable holds about four batches, and a dropped range covers whole tables.
 pub(super) fn open(root: &Path) -> Result<LsmStore, StoreError> {
     let options = LsmOptions {
         least_memtable_bytes: 12 << 10,
+        most_table_bytes: 6 << 10,
+        least_garbage_bytes: 1,
+        garbage_delay: Duration::from_millis(20),
         ..LsmOptions::small()
     };
     LsmStore::open(&root.join("store"), &options)
@@ -59,6 +64,14 @@ fn range(seed: u64, number: u64) -> KeyRange {
     ending('/')..ending('0')
 }
 
+/// The range that is dropped together with a batch.
+fn dropped(seed: u64, number: u64) -> Option<KeyRange> {
+    let old = (number / BATCHES_PER_RANGE).checked_sub(2)?;
+    number
+        .is_multiple_of(BATCHES_PER_RANGE)
+        .then(|| range(seed, old))
+}
+
 /// It depends on the child's seed, so that a lost batch differs from the next one of its number.
 fn batch(seed: u64, number: u64) -> Batch {
     let mut random = StdRng::seed_from_u64(seed ^ number);
@@ -74,7 +87,7 @@ fn batch(seed: u64, number: u64) -> Batch {
     };
     let mut in_range = range(seed, number / BATCHES_PER_RANGE).start;
     in_range.extend(number.to_be_bytes());
-    let mut next = put(in_range, 1000);
+    let mut next = put(in_range, 3000);
     // Some batches are larger than a memtable.
     let large = if next == 0 { 40_000 } else { 300 };
     for len in [large, 300, 20] {
@@ -98,6 +111,9 @@ fn child() {
     });
     for _ in 0..HARNESS_WRITES {
         std::fs::write("/dev/null", "lets the store's first write fail").unwrap();
+    }
+    for _ in HARNESS_WRITES..HARNESS_OPENS {
+        std::fs::File::open("/dev/null").unwrap();
     }
     let [seed, batches] = [SEED, BATCHES].map(|name| variable(name).parse().unwrap());
     let outcome = open(Path::new(&variable(ROOT))).and_then(|store| write(&store, seed, batches));
@@ -125,17 +141,12 @@ fn write(store: &LsmStore, seed: u64, batches: u64) -> Result<(), StoreError> {
         });
         for number in first + 1..=first + batches {
             mark(&format!("writing {number}"));
-            store.write(batch(seed, number))?;
+            match dropped(seed, number) {
+                Some(range) => store.write_over(&[range], batch(seed, number))?,
+                None => store.write(batch(seed, number))?,
+            }
             if random.random_range(0..batches.min(40)) == 0 && written.send(number).is_err() {
                 break;
-            }
-            if let Some(old) = (number / BATCHES_PER_RANGE).checked_sub(2)
-                && number.is_multiple_of(BATCHES_PER_RANGE)
-            {
-                mark(&format!("discarding {old}"));
-                store.discard(&range(seed, old))?;
-                mark(&format!("discarded {old}"));
-                delete_range(store, range(seed, old), 40)?;
             }
         }
         drop(written);
@@ -148,9 +159,7 @@ fn write(store: &LsmStore, seed: u64, batches: u64) -> Result<(), StoreError> {
 pub(super) struct Expected {
     persisted: Contents,
     /// The batches since then, of which a prefix may survive.
-    later: Vec<Batch>,
-    /// What is left of these is undefined.
-    discarded: Vec<KeyRange>,
+    later: Vec<(Option<KeyRange>, Batch)>,
 }
 
 impl Expected {
@@ -158,7 +167,6 @@ impl Expected {
         Self {
             persisted,
             later: Vec::new(),
-            discarded: Vec::new(),
         }
     }
 
@@ -168,8 +176,9 @@ impl Expected {
         let number = || number.parse().unwrap();
         match what {
             "opened" => self.later.truncate(self.later_up_to(number())),
-            "writing" => self.later.push(batch(seed, number())),
-            "discarding" => self.discarded.push(range(seed, number())),
+            "writing" => self
+                .later
+                .push((dropped(seed, number()), batch(seed, number()))),
             "persisted" => {
                 for batch in self.later.drain(..self.later_up_to(number())) {
                     apply(&mut self.persisted, &batch);
@@ -203,9 +212,9 @@ impl Expected {
             apply(&mut state, batch);
         }
         self.compare(&store, &state, "no valid prefix");
-        let next = batch(0, number + 1);
+        let next = (None, batch(0, number + 1));
         apply(&mut state, &next);
-        store.write(next).expect("the store refuses a write");
+        store.write(next.1).expect("the store refuses a write");
         store.persist().expect("the store does not persist");
         drop(store);
         let store = open(root).expect("the store does not open again");
@@ -214,11 +223,10 @@ impl Expected {
 
     fn compare(&self, store: &LsmStore, state: &Contents, fault: &str) {
         let (found, number) = (contents(store), last(state.get(LAST)));
-        let is_discarded = |key: &[u8]| self.discarded.iter().any(|it| it.contains(&key.to_vec()));
         for key in state.keys().chain(found.keys()) {
             let (expected, found) = (state.get(key), found.get(key));
             assert!(
-                expected == found || is_discarded(key),
+                expected == found,
                 "{fault}: after batch {number}, {key:?} has {:?} bytes, not the right {:?}",
                 found.map(Bytes::len),
                 expected.map(Bytes::len),
@@ -233,7 +241,10 @@ impl Expected {
     }
 }
 
-fn apply(state: &mut Contents, batch: &Batch) {
+fn apply(state: &mut Contents, (dropped, batch): &(Option<KeyRange>, Batch)) {
+    if let Some(range) = dropped {
+        state.retain(|key, _| !range.contains(&key.to_vec()));
+    }
     for (key, value) in batch.iter() {
         match value {
             Some(value) => state.insert(key.clone(), value.clone()),

@@ -1,6 +1,5 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use lsm_tree::AbstractTree as _;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -27,7 +26,7 @@ fn replaced_operations_never_reach_the_memtable_and_few_are_pending() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(&dir);
     let counts = || {
-        let in_memtable = store.shared.tree.active_memtable().len();
+        let in_memtable = store.shared.views.version().active.len();
         (store.shared.pending.0.read().len(), in_memtable)
     };
     for value in 0..100 {

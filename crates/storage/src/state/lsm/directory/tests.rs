@@ -1,0 +1,120 @@
+use lsm_tree::compaction::MoveDown;
+use lsm_tree::config::CompressionPolicy;
+use lsm_tree::{AbstractTree as _, Config, SequenceNumberCounter};
+use tempfile::TempDir;
+
+use super::*;
+use crate::state::lsm::tests::{everything, flip, put, quick_dir, stepped};
+use crate::state::{LsmStore, StateStore as _};
+
+/// A store with a manifest: three tables without compression in the last level, and one above.
+fn older_store() -> TempDir {
+    let (dir, counter) = (quick_dir(), SequenceNumberCounter::default);
+    let config = Config::new(dir.path().join("keyspaces/1"), counter(), counter());
+    let tree = config
+        .data_block_compression_policy(CompressionPolicy::disabled())
+        .open()
+        .unwrap();
+    for (seqno, key) in (0..).zip(["a", "b", "c", "b"]) {
+        if seqno == 3 {
+            tree.compact(Arc::new(MoveDown(0, 6)), 0).unwrap();
+        }
+        tree.insert(key, vec![seqno; 10_000], seqno.into());
+        tree.flush_active_memtable(0).unwrap();
+    }
+    dir
+}
+
+fn firsts(dir: &TempDir) -> Result<Vec<u8>, StoreError> {
+    let store = LsmStore::stepped(dir.path(), &stepped())?;
+    store
+        .view()
+        .scan(&everything())
+        .map(|it| Ok(it?.1[0]))
+        .collect()
+}
+
+fn assert_refused(dir: &TempDir, name: &str) {
+    let tables = || numbered(&dir.path().join("keyspaces/1/tables"), "").unwrap();
+    let (before, found) = (tables(), firsts(dir));
+    assert!(
+        matches!(&found, Err(StoreError::Damaged(why)) if why.contains(name)),
+        "{found:?}"
+    );
+    assert_eq!(tables(), before);
+}
+
+#[test]
+fn a_bit_in_a_manifest_does_no_harm_or_is_refused() {
+    for name in ["keyspaces/1/current", "keyspaces/1/v5"] {
+        let (len, mut refused) = (older_store().path().join(name).metadata().unwrap().len(), 0);
+        for at in 0..len {
+            let dir = older_store();
+            flip(&dir.path().join(name), at);
+            if firsts(&dir).is_err() {
+                assert_refused(&dir, "keyspaces/1/");
+                flip(&dir.path().join(name), at);
+                refused += 1;
+            }
+            assert_eq!(firsts(&dir).unwrap(), [0, 3, 2], "{name} {at}");
+        }
+        assert!((1..len).contains(&refused));
+    }
+}
+
+#[test]
+fn a_list_survives_a_bit_in_one_half_and_is_refused_with_more_damage() {
+    let dir = older_store();
+    let (list, expected) = (dir.path().join(list::NAME), firsts(&dir).unwrap());
+    let half = list.metadata().unwrap().len() / 2;
+    for at in 0..half {
+        flip(&list, at);
+        assert_eq!(firsts(&dir).unwrap(), expected);
+        flip(&list, half + at);
+        assert_refused(&dir, "list");
+        flip(&list, at);
+        assert_eq!(firsts(&dir).unwrap(), expected);
+        flip(&list, half + at);
+    }
+}
+
+#[test]
+fn a_store_with_an_outdated_list_or_without_one_is_damaged_and_keeps_its_tables() {
+    let dir = older_store();
+    let (store, list) = (
+        LsmStore::stepped(dir.path(), &stepped()).unwrap(),
+        dir.path().join(list::NAME),
+    );
+    let outdated = std::fs::read(&list).unwrap();
+    store.write_table(put("d", "new"));
+    store.settle();
+    drop(store);
+    std::fs::write(&list, outdated).unwrap();
+    assert_refused(&dir, "is missing");
+    std::fs::remove_file(list).unwrap();
+    assert_refused(&dir, "list");
+    std::fs::remove_dir_all(dir.path().join("keyspaces")).unwrap();
+    assert_refused(&dir, "list");
+}
+
+#[test]
+fn tables_without_compression_are_rewritten() {
+    let dir = older_store();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    store.settle();
+    assert!(store.activity().table_bytes < 2000);
+    drop(store);
+    assert_eq!(firsts(&dir).unwrap(), [0, 3, 2]);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_careless_start_is_noticed() {
+    use mutants::{Mutant, is_noticed};
+    assert!(is_noticed(
+        Mutant::ManifestUnchecked,
+        a_bit_in_a_manifest_does_no_harm_or_is_refused
+    ));
+    let outdated = a_store_with_an_outdated_list_or_without_one_is_damaged_and_keeps_its_tables;
+    assert!(is_noticed(Mutant::StartRemovesFirst, outdated));
+}

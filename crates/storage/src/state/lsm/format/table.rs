@@ -1,0 +1,272 @@
+//! Reads tables. Each error names its file, and makes the table a suspect.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Release;
+use std::time::Instant;
+
+use bytes::Bytes;
+use lsm_tree::table::filter::standard_bloom::Builder as Bloom;
+use lsm_tree::table::{Block, BlockHandle, IndexBlock};
+use lsm_tree::{Cache, Checksum, CompressionType, DescriptorTable, Metrics, Slice};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::{Entries, Entry, SeqNo, archive, directed, guard};
+use crate::Fault;
+use crate::state::lsm::drops::Keys;
+use crate::state::lsm::error::Alarm;
+use crate::state::lsm::shortcuts::after;
+use crate::state::{LsmOptions, StoreError};
+
+/// The directory of the tables, and the caches that they share.
+pub(crate) struct Folder {
+    pub(crate) dir: PathBuf,
+    /// Rings when a table becomes a suspect.
+    pub(crate) alarm: Arc<Alarm>,
+    cache: Arc<Cache>,
+    descriptors: Arc<DescriptorTable>,
+    metrics: Arc<Metrics>,
+}
+
+/// What the list says of a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Listed {
+    pub(crate) id: u64,
+    /// `xxh3_128` of the whole file.
+    pub(crate) checksum: u128,
+    /// The table has applied the drops up to this number. All its entries are older than the others.
+    pub(crate) applied: SeqNo,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Health {
+    Sound,
+    /// The system has refused a read at this time.
+    Unreadable(Instant),
+    /// A read has returned wrong bytes.
+    Wrong,
+    /// A check has confirmed damage, and could not read these keys.
+    Damaged(Vec<Keys>),
+}
+
+pub(crate) struct Table {
+    pub(crate) listed: Listed,
+    /// From its first key to just after its last.
+    pub(crate) keys: Keys,
+    pub(crate) bytes: u64,
+    pub(crate) health: Mutex<Health>,
+    alarm: Arc<Alarm>,
+    inner: lsm_tree::Table,
+}
+
+/// A key with its hash for filters.
+#[derive(Clone, Copy)]
+pub(crate) struct Probe<'a> {
+    pub(crate) key: &'a [u8],
+    hash: u64,
+}
+
+impl<'a> Probe<'a> {
+    pub(crate) fn new(key: &'a [u8]) -> Self {
+        let hash = Bloom::get_hash(key);
+        Self { key, hash }
+    }
+}
+
+impl Folder {
+    pub(crate) fn new(dir: PathBuf, options: &LsmOptions) -> Self {
+        Self {
+            dir,
+            alarm: Arc::default(),
+            cache: Arc::new(Cache::with_capacity_bytes(options.cache_bytes)),
+            descriptors: Arc::new(DescriptorTable::new(options.open_files)),
+            metrics: Arc::default(),
+        }
+    }
+
+    pub(crate) fn path(&self, id: u64) -> PathBuf {
+        self.dir.join(id.to_string())
+    }
+
+    /// How many blocks came from the cache, and how many from files.
+    pub(crate) fn block_reads(&self) -> (u64, u64) {
+        let hits = self.metrics.block_load_cached_count();
+        (hits as u64, self.metrics.block_load_io_count() as u64)
+    }
+
+    pub(crate) fn open(&self, listed: Listed) -> Result<Arc<Table>, StoreError> {
+        let path = self.path(listed.id);
+        let open = |pins_filter| {
+            let (cache, descriptors) =
+                (Arc::clone(&self.cache), Some(Arc::clone(&self.descriptors)));
+            let (checksum, metrics) = (
+                Checksum::from_raw(listed.checksum),
+                Arc::clone(&self.metrics),
+            );
+            guard(|| {
+                lsm_tree::Table::recover(
+                    path.clone(),
+                    checksum,
+                    0,
+                    0,
+                    cache,
+                    descriptors,
+                    pins_filter,
+                    false,
+                    metrics,
+                )
+            })
+        };
+        // Only a filter in one piece is pinned. If it is damaged, a rewrite mends it.
+        let opened = archive::contents(&path).and_then(|_| open(true).or_else(|_| open(false)));
+        let damaged = |what| StoreError::Damaged(format!("{} {what}", path.display()));
+        let inner = match opened {
+            Ok(inner) if inner.id() == listed.id => inner,
+            Ok(_) => return Err(damaged("has the content of another file")),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(damaged("is missing"));
+            }
+            Err(error) => return Err(StoreError::io(format!("opening {}", path.display()), error)),
+        };
+        let (keys, index) = (&inner.metadata.key_range, inner.regions.index);
+        let summaries = u64::from(inner.filter_size()) + index.map_or(0, |it| u64::from(it.size()));
+        Ok(Arc::new(Table {
+            listed,
+            keys: keys.min().clone().into()..after(keys.max()).into(),
+            bytes: inner.metadata.file_size + summaries,
+            health: Mutex::new(Health::Sound),
+            alarm: Arc::clone(&self.alarm),
+            inner,
+        }))
+    }
+}
+
+impl Table {
+    pub(crate) fn path(&self) -> &Path {
+        &self.inner.path
+    }
+
+    pub(crate) fn newest_seqno(&self) -> SeqNo {
+        self.inner.get_highest_seqno()
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.inner.metadata.data_block_compression != CompressionType::None
+    }
+
+    pub(crate) fn is_sound(&self) -> bool {
+        *self.health.lock() == Health::Sound
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        matches!(*self.health.lock(), Health::Damaged(_))
+    }
+
+    /// What it keeps in memory.
+    pub(crate) fn pinned_bytes(&self) -> u64 {
+        let top = self.inner.regions.filter_tli.map_or(0, |it| it.size());
+        (self.inner.pinned_block_index_size() + self.inner.pinned_filter_size()) as u64
+            + u64::from(top)
+    }
+
+    /// Estimated from the index, which has one key for each block.
+    pub(crate) fn mean_key_bytes(&self) -> u64 {
+        let index = self.inner.regions.index.unwrap_or(self.inner.regions.tli);
+        u64::from(index.size()) / self.inner.metadata.data_block_count.max(1)
+    }
+
+    /// Has the file closed and removed when the table is dropped.
+    pub(crate) fn remove_on_drop(&self) {
+        self.inner.is_deleted.store(true, Release);
+    }
+
+    pub(crate) fn get(&self, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
+        let found = self.read(|| self.inner.get(probe.key, SeqNo::MAX, probe.hash))?;
+        Ok(found.map(Entry::of))
+    }
+
+    /// The entries of a range. After an error it goes on with the next block.
+    pub(crate) fn range(
+        self: Arc<Self>,
+        keys: Keys,
+        is_backward: bool,
+    ) -> impl Iterator<Item = Result<Entry, StoreError>> {
+        let bounds = Slice::from(keys.start)..Slice::from(keys.end);
+        let mut entries = directed(self.inner.range(bounds), is_backward);
+        let next = move || self.read(|| entries.next().transpose()).transpose();
+        std::iter::from_fn(next).map(|it| it.map(Entry::of))
+    }
+
+    /// All entries, read without the index and the cache. The caller must stop at an error.
+    pub(crate) fn scan(&self) -> Entries<'_> {
+        match self.read(|| self.inner.scan()) {
+            Err(error) => Box::new(std::iter::once(Err(error))),
+            Ok(mut entries) => {
+                let next = move || self.read(|| entries.next().transpose()).transpose();
+                Box::new(std::iter::from_fn(next).map(|it| it.map(Entry::of)))
+            }
+        }
+    }
+
+    /// About `count` keys at even distances in the file, each with the bytes that it stands for.
+    pub(crate) fn samples(&self, count: u64) -> Result<Vec<(Bytes, u64)>, StoreError> {
+        let (metadata, regions) = (&self.inner.metadata, &self.inner.regions);
+        let (step, mut passed, mut samples) = ((metadata.file_size / count).max(1), 0, Vec::new());
+        self.read(|| {
+            let file = File::open(self.path())?;
+            let load = |at| {
+                Block::from_file(&file, at, metadata.index_block_compression).map(IndexBlock::new)
+            };
+            let mut parts = vec![regions.tli];
+            if regions.index.is_some() {
+                let top = load(regions.tli)?;
+                parts = top
+                    .iter()
+                    .map(|it| BlockHandle::new(it.offset, it.size))
+                    .collect();
+            }
+            for part in parts {
+                stint::give_way();
+                let index = load(part)?;
+                for block in index.iter() {
+                    let end = *block.offset + u64::from(block.size);
+                    if end / step > passed / step {
+                        let key = block.prefix.iter().chain([&block.end_key]);
+                        let key = key.flat_map(|it| &index.as_slice()[it.0..it.1]);
+                        samples.push((key.copied().collect(), end / step - passed / step));
+                    }
+                    passed = end;
+                }
+            }
+            Ok(())
+        })?;
+        let steps: u64 = samples.iter().map(|it| it.1).sum();
+        let weighed = samples
+            .into_iter()
+            .map(|(key, own)| (key, self.bytes * own / steps));
+        Ok(weighed.collect())
+    }
+
+    fn read<T>(&self, work: impl FnOnce() -> lsm_tree::Result<T>) -> Result<T, StoreError> {
+        guard(work).map_err(|error| self.suspect(error))
+    }
+
+    /// Notes a failed read for the [check](crate::state::lsm::check).
+    pub(crate) fn suspect(&self, error: io::Error) -> StoreError {
+        let doing = format!("reading {}", self.path().display());
+        let mut health = self.health.lock();
+        *health = match (&*health, Fault::of(&error)) {
+            (Health::Damaged(_), Fault::Refused) => {
+                return StoreError::Damaged(format!("{doing}: {error}"));
+            }
+            (Health::Sound | Health::Unreadable(_), Fault::Damage) => Health::Wrong,
+            (Health::Sound, Fault::Refused) => Health::Unreadable(Instant::now()),
+            _ => return StoreError::io(doing, error),
+        };
+        self.alarm.ring();
+        StoreError::io(doing, error)
+    }
+}

@@ -1,0 +1,188 @@
+//! Carries a merge out: reads its tables, decides which entries stay, and installs the new tables.
+//!
+//! Only one thread merges, and a flush only appends a run. So a merge's positions hold until its end.
+
+use std::sync::Arc;
+
+use super::Shared;
+use super::drops::Keys;
+use super::error::Stop;
+use super::format::{Entries, Entry, Probe, SeqNo, Style, Table};
+use super::newest::Newest;
+use super::output::{Output, Settings};
+use super::plan::{Kind, Merge};
+use super::shortcuts::after;
+use super::version::{Hole, Version, table_at};
+use crate::Fault;
+
+/// The result of a merge, before the list has it.
+pub(super) struct Merged {
+    merge: Merge,
+    tables: Vec<Arc<Table>>,
+    holes: Vec<Hole>,
+}
+
+impl Merge {
+    pub(super) fn rewrite(run: usize, at: usize) -> Self {
+        Self {
+            parts: vec![(run, at..at + 1)],
+            kind: Kind::Rewrite,
+        }
+    }
+}
+
+impl Shared {
+    /// The disk space that such a merge leaves. A rewrite frees space, so it may take more.
+    pub(super) fn kept_free(&self, kind: Kind) -> u64 {
+        self.options.keep_free_bytes / if kind == Kind::Rewrite { 2 } else { 1 }
+    }
+
+    pub(super) fn write_merge(&self, merge: Merge, table_bytes: u64) -> Result<Merged, Stop> {
+        let mut version = Version::clone(&self.views.version());
+        // A crash may undo what a memtable has. The merge must not keep one in memory either.
+        if !mutant!(RewriteTrustsMemtable) {
+            (version.active, version.sealed) = Default::default();
+        }
+        let parts = merge
+            .parts
+            .iter()
+            .map(|(run, at)| &version.tree.runs[*run][at.clone()]);
+        let inputs: Vec<_> = parts.clone().flatten().cloned().collect();
+        let (run, mut holes) = (merge.parts[0].0, Vec::new());
+        if merge.kind == Kind::Move {
+            return Ok(Merged {
+                merge,
+                tables: inputs,
+                holes,
+            });
+        }
+        let bytes: u64 = inputs.iter().map(|it| it.bytes).sum();
+        let weighed: u64 = inputs.iter().map(|it| it.bytes * it.mean_key_bytes()).sum();
+        let settings = Settings {
+            style: Style {
+                is_first: run >= version.tree.levels && merge.kind != Kind::NewLevel,
+                key_bytes: weighed / bytes.max(1),
+            },
+            applied: version.drops.last,
+            table_bytes: table_bytes.min(self.options.most_table_bytes),
+            keep_free_bytes: Some(self.kept_free(merge.kind)),
+        };
+        let mut output = Output::new(self, settings);
+        let mut take = |entry: Entry| {
+            output.pace()?;
+            if version.needs(&entry, run, merge.kind) {
+                output.add(entry)?;
+            }
+            Ok(())
+        };
+        match &inputs[..] {
+            [table] if table.is_damaged() => {
+                let table = || Arc::clone(table);
+                let lost = salvage(&table(), take)?.into_iter();
+                holes.extend(lost.map(|keys| Hole {
+                    table: table(),
+                    keys,
+                }));
+            }
+            _ => {
+                let sources =
+                    parts.map(|part| Box::new(part.iter().flat_map(|it| it.scan())) as Entries<'_>);
+                for entry in Newest::new(sources.collect(), false) {
+                    match entry {
+                        Ok(entry) => take(entry)?,
+                        Err(_) if mutant!(MergeSkipsError) => {}
+                        // The table is now a suspect.
+                        Err(_) => return Err(Stop::Interrupted),
+                    }
+                }
+            }
+        }
+        let tables = output.finish()?;
+        self.writer.lock().activity.compacted_bytes +=
+            tables.iter().map(|it| it.bytes).sum::<u64>();
+        Ok(Merged {
+            merge,
+            tables,
+            holes,
+        })
+    }
+
+    pub(super) fn install_merge(&self, merged: Merged) -> Result<(), Stop> {
+        let Merged {
+            merge,
+            tables,
+            holes,
+        } = merged;
+        let new = if merge.kind == Kind::Move {
+            &[][..]
+        } else {
+            &tables
+        };
+        self.commit(new, |tree| {
+            let mut tables = tables.clone();
+            for (run, at) in merge.parts {
+                tree.runs[run].splice(at, std::mem::take(&mut tables));
+            }
+            tree.levels += usize::from(merge.kind == Kind::NewLevel);
+            tree.holes.extend(holes);
+        })
+    }
+}
+
+impl Version {
+    /// Whether the newest entry of a key in a merge goes into its result, which is for this run.
+    /// A rewrite looks the key up in the other runs. Other merges ask only their ranges.
+    pub(super) fn needs(&self, entry: &Entry, run: usize, kind: Kind) -> bool {
+        let (key, is_rewrite) = (&entry.key[..], kind == Kind::Rewrite);
+        let (older, newer) = (&self.tree.runs[..run], &self.tree.runs[run + 1..]);
+        let is_replaced = || {
+            matches!(self.in_runs(newer, Probe::new(key)), Ok(Some(_)))
+                || mutant!(RewriteTrustsMemtable) && self.in_memtables(key, SeqNo::MAX).is_some()
+        };
+        if self.drops.hides(key, entry.seqno) || is_rewrite && is_replaced() {
+            return false;
+        }
+        if entry.value.is_some()
+            || self.tree.holes_at(key).next().is_some() && !mutant!(DeletionGoesInHole)
+        {
+            return true;
+        }
+        if is_rewrite {
+            return !matches!(self.in_runs(older, Probe::new(key)), Ok(None));
+        }
+        older.iter().any(|it| table_at(it, key).is_some()) && !mutant!(DeletionGoesEarly)
+    }
+}
+
+/// Passes on the newest readable entry of each key of a damaged table. Returns the holes.
+///
+/// It first reads without the index and the filter, so damage in those leaves no hole. After a bad
+/// block the index finds the next one. A hole includes the next readable key, because the bad block
+/// may have a newer entry of it.
+pub(super) fn salvage(
+    table: &Arc<Table>,
+    mut take: impl FnMut(Entry) -> Result<(), Stop>,
+) -> Result<Vec<Keys>, Stop> {
+    let (mut entries, mut rest) = (table.scan(), table.keys.clone());
+    let (mut holes, mut uses_index, mut is_in_hole) = (Vec::new(), false, false);
+    while let Some(entry) = entries.next() {
+        match entry {
+            Ok(entry) if entry.key < rest.start => {}
+            Ok(entry) => {
+                let start = std::mem::replace(&mut rest.start, after(&entry.key).into());
+                if std::mem::take(&mut is_in_hole) {
+                    holes.push(start..rest.start.clone());
+                }
+                take(entry)?;
+            }
+            Err(error) if error.fault() == Fault::Shortage => return Err(Stop::NoRoom),
+            Err(_) if uses_index => is_in_hole = true,
+            Err(_) => {
+                entries = Box::new(Arc::clone(table).range(rest.clone(), false));
+                uses_index = true;
+            }
+        }
+    }
+    holes.extend(Some(rest).filter(|it| !it.is_empty()));
+    Ok(holes)
+}

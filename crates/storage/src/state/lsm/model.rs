@@ -1,0 +1,362 @@
+//! Compares a store with a map, under random batches, drops, crashes and bad blocks.
+//!
+//! The store has no threads. The seed steps the start and the end of each flush and merge, so a
+//! failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
+
+use std::collections::BTreeMap;
+
+use ::model::ShardId;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use tempfile::TempDir;
+
+use super::compactor::Compactor;
+use super::error::Stop;
+use super::flush::Sealed;
+use super::format::Table;
+use super::merge::Merged;
+use super::plan::Merge;
+use super::tests::{everything, flip, quick_dir, random_bytes, stepped};
+use super::*;
+use crate::keys::{self, Derived, Key};
+use crate::state::Scan;
+
+type Contents = BTreeMap<Bytes, Bytes>;
+
+struct World {
+    random: StdRng,
+    /// The states that a crash may leave. The last is the present one.
+    states: Vec<Contents>,
+    views: Vec<(Arc<dyn StateView>, Contents)>,
+    scans: Vec<(Scan, Vec<(Bytes, Bytes)>)>,
+    flush: Option<(Sealed, Option<Vec<Arc<Table>>>)>,
+    merge: Option<Merged>,
+    compactor: Compactor,
+    has_bad_disk: bool,
+    spoilt: Vec<(PathBuf, u64)>,
+    free: Arc<AtomicU64>,
+    store: Option<LsmStore>,
+    dir: TempDir,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let mut world = Self {
+            random: StdRng::seed_from_u64(seed),
+            states: vec![Contents::new()],
+            views: Vec::new(),
+            scans: Vec::new(),
+            flush: None,
+            merge: None,
+            compactor: Compactor::default(),
+            has_bad_disk: seed % 2 == 1,
+            spoilt: Vec::new(),
+            free: Arc::new(AtomicU64::new(u64::MAX)),
+            store: None,
+            dir: quick_dir(),
+        };
+        world.restart();
+        world
+    }
+
+    fn store(&self) -> &LsmStore {
+        self.store.as_ref().unwrap()
+    }
+
+    fn now(&self) -> &Contents {
+        self.states.last().unwrap()
+    }
+
+    fn shard(&mut self) -> (ShardId, u32) {
+        (
+            ShardId::new(1, self.random.random_range(0..3)),
+            self.random.random_range(1..3),
+        )
+    }
+
+    fn key(&mut self) -> Bytes {
+        let ((shard, generation), index) = (self.shard(), self.random.random_range(0..4));
+        match self.random.random_range(0..12) {
+            0 => Key::Replica(shard).encode(),
+            1 => Key::Generation(shard).encode(),
+            2 => Key::Meta { shard, generation }.encode(),
+            3 => Key::Requests {
+                shard,
+                generation,
+                index,
+            }
+            .encode(),
+            4 => Derived::Change(index).encode(shard, generation),
+            partition => {
+                let (partition, sort) = (vec![partition].into(), vec![0; index as usize].into());
+                keys::item(shard, generation, &::model::Key { partition, sort })
+            }
+        }
+    }
+
+    fn range(&mut self) -> KeyRange {
+        let (shard, generation) = self.shard();
+        match self.random.random_range(0..4) {
+            0 => keys::shard(shard),
+            1 => self.key().to_vec()..self.key().to_vec(),
+            _ => keys::generation(shard, generation),
+        }
+    }
+
+    fn write(&mut self, drops: usize) {
+        let ranges: Vec<_> = (0..drops).map(|_| self.range()).collect();
+        let (mut next, mut batch) = (self.now().clone(), Batch::new());
+        next.retain(|key, _| !ranges.iter().any(|it| it.contains(&key.to_vec())));
+        for _ in 0..self.random.random_range(0..12) {
+            let key = self.key();
+            if self.random.random_ratio(1, 3) {
+                next.remove(&key);
+                batch.delete(key);
+            } else {
+                let value = random_bytes(self.random.random(), self.random.random_range(0..1200));
+                next.insert(key.clone(), value.clone());
+                batch.put(key, value);
+            }
+        }
+        // Unlike `write`, it never waits for a flush.
+        self.store().write_over(&ranges, batch).unwrap();
+        self.states.push(next);
+    }
+
+    fn step_flush(&mut self, shared: &Shared) {
+        self.flush = match self.flush.take() {
+            None => Some((shared.seal().unwrap(), None)),
+            Some((sealed, None)) => {
+                let tables = shared.write_flush(&sealed).unwrap();
+                Some((sealed, Some(tables)))
+            }
+            Some((sealed, Some(tables))) => {
+                shared.install_flush(&sealed, &tables).unwrap();
+                None
+            }
+        };
+    }
+
+    fn step_merge(&mut self, shared: &Shared) {
+        if let Some(merged) = self.merge.take() {
+            shared.install_merge(merged).unwrap();
+            return self.assert_order();
+        }
+        let merge = match self.random.random_range(0..8) {
+            0 => return shared.remove_hidden().unwrap(),
+            1 | 2 => self.compactor.next_rewrite(shared),
+            3 => {
+                let version = shared.views.version();
+                version
+                    .tree
+                    .places()
+                    .choose(&mut self.random)
+                    .map(|(run, at, _)| Merge::rewrite(run, at))
+            }
+            _ => self.compactor.plan(shared).merge,
+        };
+        match merge.map(|it| shared.write_merge(it, self.random.random_range(2000..20_000))) {
+            Some(Err(Stop::Interrupted)) if self.has_bad_disk => {}
+            merged => self.merge = merged.map(Result::unwrap),
+        }
+    }
+
+    /// The tables of a run ascend, and newer entries are in later runs.
+    fn assert_order(&self) {
+        let mut newest = BTreeMap::new();
+        for run in &self.store().shared.views.version().tree.runs {
+            assert!(run.is_sorted_by(|one, next| one.keys.end <= next.keys.start));
+            let intact = run
+                .iter()
+                .filter(|table| self.spoilt.iter().all(|it| it.0 != table.path()));
+            for entry in intact.flat_map(|it| it.scan()).map(Result::unwrap) {
+                assert!(newest.insert(entry.key, entry.seqno) < Some(entry.seqno));
+            }
+        }
+    }
+
+    fn spoil(&mut self, shared: &Shared) {
+        let version = shared.views.version();
+        if let Some(table) = version
+            .tree
+            .tables()
+            .filter(|it| it.bytes > 1000)
+            .choose(&mut self.random)
+        {
+            // The rest of the file may be needed to open it.
+            let at = self.random.random_range(0..table.bytes * 3 / 4);
+            flip(table.path(), at);
+            self.spoilt.push((table.path().to_owned(), at));
+        }
+    }
+
+    fn recover_blocks(&mut self) {
+        for (path, at) in self.spoilt.drain(..).filter(|it| it.0.exists()) {
+            flip(&path, at);
+        }
+    }
+
+    /// A failed store loses what its journal has not written out.
+    fn restart(&mut self) {
+        (
+            self.views,
+            self.scans,
+            self.flush,
+            self.merge,
+            self.compactor,
+        ) = Default::default();
+        if let Some(store) = self.store.take() {
+            store.shared.fail(StoreError::Failed("killed".into()));
+        }
+        let options = LsmOptions {
+            least_memtable_bytes: 1 << 10,
+            most_memtable_bytes: self.random.random_range(1..12) << 10,
+            most_table_bytes: 16 << 10,
+            least_drop_bytes: self.random.random_range(0..2) * 8000,
+            ..stepped()
+        };
+        let free = Arc::clone(&self.free);
+        let store = LsmStore::without_threads(
+            self.dir.path(),
+            &options,
+            Box::new(move || free.load(Relaxed)),
+        );
+        self.store = Some(store.unwrap());
+        self.recover_blocks();
+        let found: Contents = self
+            .store()
+            .view()
+            .scan(&everything())
+            .map(Result::unwrap)
+            .collect();
+        assert!(self.states.contains(&found), "a crash has left no prefix");
+        self.states = vec![found];
+    }
+
+    fn assert_right<T: PartialEq>(&self, found: Result<T, StoreError>, expected: &T) {
+        match found {
+            Err(StoreError::Damaged(_)) if self.has_bad_disk => {}
+            found => assert!(found.unwrap() == *expected, "a read is wrong"),
+        }
+    }
+
+    fn read(&mut self) {
+        self.views.push((self.store().view(), self.now().clone()));
+        let (view, had) = self.views[self.random.random_range(0..self.views.len())].clone();
+        self.views.retain(|_| self.random.random_ratio(4, 5));
+        for _ in 0..8 {
+            let key = self.key();
+            self.assert_right(
+                self.store().get_and_cache(&key),
+                &self.now().get(&key).cloned(),
+            );
+            self.assert_right(view.get(&key), &had.get(&key).cloned());
+        }
+        let range = self.range();
+        let expected = had.into_iter().filter(|it| range.contains(&it.0.to_vec()));
+        self.scans.push(if self.random.random() {
+            (view.scan(&range), expected.collect())
+        } else {
+            (view.scan_back(&range), expected.rev().collect())
+        });
+        let due: Vec<_> = self
+            .scans
+            .extract_if(.., |_| self.random.random_ratio(1, 4))
+            .collect();
+        for (scan, expected) in due {
+            let found: Vec<_> = scan.collect();
+            assert!(
+                found.iter().flatten().zip(&expected).all(|it| it.0 == it.1),
+                "a scan is wrong"
+            );
+            self.assert_right(found.into_iter().collect(), &expected);
+        }
+    }
+
+    fn step(&mut self) {
+        let choice = self.random.random_range(0..100);
+        if choice == 0 {
+            return self.restart();
+        }
+        let shared = Arc::clone(&self.store().shared);
+        shared.has_urgent_work.store(false, Relaxed);
+        match choice {
+            1 => self.write(1),
+            2 if self.random.random() => self.write(3),
+            3 => {
+                shared.sync().unwrap();
+                self.states.drain(..self.states.len() - 1);
+            }
+            4 | 5 => self
+                .free
+                .store(self.random.random_range(10_000..200_000), Relaxed),
+            6 | 7 if self.has_bad_disk => self.spoil(&shared),
+            8 => self.recover_blocks(),
+            9..14 => assert!(shared.examine_suspects()),
+            14..34 => self.step_flush(&shared),
+            34..58 => self.step_merge(&shared),
+            58..72 => self.read(),
+            _ => self.write(0),
+        }
+        while shared.release() {}
+    }
+
+    /// Without keys, no file, drop or hole is left.
+    fn end(mut self) {
+        self.free.store(u64::MAX, Relaxed);
+        self.restart();
+        let store = self.store();
+        store.drop_ranges(&[everything()]).unwrap();
+        store.flush();
+        store.settle();
+        assert_eq!(store.shared.folder.dir.read_dir().unwrap().count(), 0);
+        assert_eq!(store.shared.views.version().drops.open, []);
+        assert!(
+            store
+                .soundness()
+                .findings
+                .iter()
+                .all(|it| it.repaired_at.is_some())
+        );
+    }
+}
+
+#[allow(clippy::print_stdout)]
+fn run(seeds: std::ops::Range<u64>) {
+    for seed in seeds {
+        println!("seed {seed}");
+        let mut world = World::new(seed);
+        (0..1000).for_each(|_| world.step());
+        world.end();
+    }
+}
+
+#[test]
+fn a_store_has_what_a_map_has() {
+    let seeds = std::env::var("STORE_SEEDS").unwrap_or_else(|_| "0..12".into());
+    let (from, to) = seeds
+        .split_once("..")
+        .expect("STORE_SEEDS needs a range, such as 100..200");
+    run(from.parse().unwrap()..to.parse().unwrap());
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_model_notices_each_broken_rule() {
+    use mutants::Mutant;
+    for mutant in [
+        Mutant::DeletionGoesEarly,
+        Mutant::DeletionGoesInHole,
+        Mutant::DropEndsEarly,
+        Mutant::HoleNotAsked,
+        Mutant::MergeSkipsError,
+        Mutant::NewestRunsGoDown,
+        Mutant::NumbersIgnoreList,
+        Mutant::RewriteTrustsMemtable,
+        Mutant::TableRemovedUnderScan,
+        Mutant::ViewReadsLatestVersion,
+    ] {
+        assert!(mutants::is_noticed(mutant, || run(0..100)), "{mutant}");
+    }
+}

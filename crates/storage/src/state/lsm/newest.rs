@@ -1,0 +1,92 @@
+//! Joins sorted sources, and yields the newest entry of each key.
+
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
+
+use super::format::{Entries, Entry};
+use crate::state::StoreError;
+
+/// It ends at the first error, because the failed source may have newer entries than the others.
+pub(super) struct Newest<'a> {
+    /// Nothing is read before the first step.
+    unread: Vec<Entries<'a>>,
+    heads: BinaryHeap<Head<'a>>,
+    is_backward: bool,
+}
+
+/// A source with its next entry. The greatest has the next key.
+struct Head<'a> {
+    entry: Entry,
+    rest: Entries<'a>,
+    is_backward: bool,
+}
+
+impl<'a> Newest<'a> {
+    pub(super) fn new(sources: Vec<Entries<'a>>, is_backward: bool) -> Self {
+        Self {
+            heads: BinaryHeap::with_capacity(sources.len()),
+            unread: sources,
+            is_backward,
+        }
+    }
+
+    fn step(&mut self) -> Result<Option<Entry>, StoreError> {
+        let is_backward = self.is_backward;
+        for mut rest in std::mem::take(&mut self.unread) {
+            let first = rest.next().transpose()?;
+            self.heads.extend(first.map(|entry| Head {
+                entry,
+                rest,
+                is_backward,
+            }));
+        }
+        let mut newest: Option<Entry> = None;
+        while let Some(mut head) = self.heads.peek_mut()
+            && newest.as_ref().is_none_or(|it| it.key == head.entry.key)
+        {
+            let entry = match head.rest.next().transpose()? {
+                Some(next) => std::mem::replace(&mut head.entry, next),
+                None => PeekMut::pop(head).entry,
+            };
+            let rank = |it: &Entry| (it.seqno, it.value.is_some());
+            if newest.as_ref().is_none_or(|it| rank(it) < rank(&entry)) {
+                newest = Some(entry);
+            }
+        }
+        Ok(newest)
+    }
+}
+
+impl Iterator for Newest<'_> {
+    type Item = Result<Entry, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.step().inspect_err(|_| self.heads.clear()).transpose()
+    }
+}
+
+impl Ord for Head<'_> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let order = self.entry.key.cmp(&other.entry.key);
+        if self.is_backward {
+            order
+        } else {
+            order.reverse()
+        }
+    }
+}
+
+impl PartialOrd for Head<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Head<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.entry.key == other.entry.key
+    }
+}
+
+impl Eq for Head<'_> {}

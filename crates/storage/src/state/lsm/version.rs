@@ -1,0 +1,190 @@
+//! A *version* is all that a read needs: the memtables, the tables and the drops of one moment.
+//!
+//! It never changes, except that its active memtable grows. A flush or a merge builds the next one,
+//! so readers never wait for them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::drops::{Drops, Keys, common, has, overlapping};
+use super::format::{Entries, Entry, Memtable, Probe, SeqNo, Table, directed};
+use crate::state::StoreError;
+
+#[derive(Clone, Default)]
+pub(super) struct Version {
+    pub(super) active: Arc<Memtable>,
+    /// The memtable that is being flushed.
+    pub(super) sealed: Option<Arc<Memtable>>,
+    pub(super) tree: Arc<Tree>,
+    pub(super) drops: Arc<Drops>,
+}
+
+/// Tables whose keys ascend and don't overlap.
+pub(super) type Run = Vec<Arc<Table>>;
+
+#[derive(Clone, Default)]
+pub(super) struct Tree {
+    /// The oldest is first. Of two entries of a key, the newer one is in the later run.
+    pub(super) runs: Vec<Run>,
+    /// So many runs are each a lower level. The others are the first level.
+    pub(super) levels: usize,
+    pub(super) holes: Vec<Hole>,
+    /// The tables have all batches up to this one.
+    pub(super) flushed: Option<SeqNo>,
+    /// The oldest journal with later batches.
+    pub(super) journal: u64,
+}
+
+/// Keys that a damaged table may have, and that its rewrite could not read. The table stays outside
+/// the runs, and reads ask it too. So a lost deletion uncovers nothing, its filter lets the gets of
+/// other keys pass, and a block that recovers is read again.
+#[derive(Clone)]
+pub(super) struct Hole {
+    pub(super) table: Arc<Table>,
+    pub(super) keys: Keys,
+}
+
+/// The table of a run that may have a key.
+pub(super) fn table_at<'a>(run: &'a Run, key: &[u8]) -> Option<&'a Arc<Table>> {
+    let next = run.get(run.partition_point(|it| *it.keys.end <= *key));
+    next.filter(|it| *it.keys.start <= *key)
+}
+
+fn tables_in<'a>(run: &'a Run, keys: &Keys) -> &'a [Arc<Table>] {
+    &run[overlapping(run, |it| &it.keys, keys)]
+}
+
+impl Tree {
+    /// The tables in the runs.
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.runs.iter().flatten()
+    }
+
+    /// Also those of holes, which may repeat.
+    pub(super) fn needed_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.tables().chain(self.holes.iter().map(|it| &it.table))
+    }
+
+    pub(super) fn tables_in(&self, keys: &Keys) -> impl Iterator<Item = &Arc<Table>> {
+        self.runs.iter().flat_map(|run| tables_in(run, keys))
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.tables().map(|it| it.bytes).sum()
+    }
+
+    pub(super) fn first_level(&self) -> &[Run] {
+        &self.runs[self.levels..]
+    }
+
+    pub(super) fn holes_at(&self, key: &[u8]) -> impl Iterator<Item = &Hole> {
+        self.holes.iter().filter(move |it| has(&it.keys, key))
+    }
+}
+
+impl Version {
+    fn memtables(&self) -> impl Iterator<Item = &Arc<Memtable>> {
+        std::iter::once(&self.active).chain(&self.sealed)
+    }
+
+    /// The parts of a range in which a table's entries count.
+    pub(super) fn visible(&self, table: &Table, keys: &Keys) -> Vec<Keys> {
+        self.drops
+            .visible(common(&table.keys, keys), table.listed.applied)
+    }
+
+    /// Whether drops hide all of a table.
+    pub(super) fn is_hidden(&self, table: &Table) -> bool {
+        self.drops.hides(&table.keys.start, table.listed.applied)
+            && self.visible(table, &table.keys).is_empty()
+    }
+
+    pub(super) fn get(&self, key: &[u8], view: SeqNo) -> Result<Option<Bytes>, StoreError> {
+        if let Some(entry) = self.in_memtables(key, view) {
+            return Ok(entry.value.filter(|_| !self.drops.hides(key, entry.seqno)));
+        }
+        let probe = Probe::new(key);
+        let mut found = self.in_runs(&self.tree.runs, probe)?;
+        for Hole { table, .. } in self.tree.holes_at(key).filter(|_| !mutant!(HoleNotAsked)) {
+            if found
+                .as_ref()
+                .is_none_or(|it| it.seqno < table.newest_seqno())
+            {
+                let both = found.into_iter().chain(self.in_table(table, probe)?);
+                found = both.max_by_key(|it| it.seqno);
+            }
+        }
+        Ok(found.and_then(|it| it.value))
+    }
+
+    pub(super) fn in_memtables(&self, key: &[u8], view: SeqNo) -> Option<Entry> {
+        self.memtables().find_map(|it| it.get(key, view))
+    }
+
+    /// The newest entry of a key in some runs.
+    pub(super) fn in_runs(
+        &self,
+        runs: &[Run],
+        probe: Probe<'_>,
+    ) -> Result<Option<Entry>, StoreError> {
+        let mut tables = runs.iter().rev().filter_map(|run| table_at(run, probe.key));
+        tables
+            .find_map(|it| self.in_table(it, probe).transpose())
+            .transpose()
+    }
+
+    pub(super) fn in_table(
+        &self,
+        table: &Table,
+        probe: Probe<'_>,
+    ) -> Result<Option<Entry>, StoreError> {
+        if self.drops.hides(probe.key, table.listed.applied) {
+            return Ok(None);
+        }
+        table.get(probe)
+    }
+
+    /// The entries that a view sees in a range, which must not be empty: one source for each
+    /// memtable, run and hole. They keep only the tables of that range.
+    pub(super) fn sources(
+        &self,
+        keys: &Keys,
+        view: SeqNo,
+        is_backward: bool,
+    ) -> Vec<Entries<'static>> {
+        let mut sources: Vec<Entries<'static>> = Vec::with_capacity(self.tree.runs.len() + 2);
+        for memtable in self.memtables() {
+            let (entries, drops) = (memtable.range(keys, is_backward), Arc::clone(&self.drops));
+            let seen = entries.filter(move |it| it.seqno < view && !drops.hides(&it.key, it.seqno));
+            sources.push(Box::new(seen.map(Ok)));
+        }
+        for run in &self.tree.runs {
+            let parts = tables_in(run, keys).iter().flat_map(|table| {
+                let parts = self.visible(table, keys).into_iter();
+                parts.map(|part| (Arc::clone(table), part))
+            });
+            let parts: Vec<_> = parts.collect();
+            if !parts.is_empty() {
+                let parts = directed(parts.into_iter(), is_backward);
+                sources.push(Box::new(
+                    parts.flat_map(move |(table, part)| table.range(part, is_backward)),
+                ));
+            }
+        }
+        for hole in &self.tree.holes {
+            for part in self.visible(&hole.table, &common(&hole.keys, keys)) {
+                // This deletion hides nothing. It delays the read until the scan reaches the hole.
+                let key = if is_backward { &part.end } else { &part.start }.clone();
+                let edge = Entry {
+                    key,
+                    seqno: 0,
+                    value: None,
+                };
+                let entries = Arc::clone(&hole.table).range(part, is_backward);
+                sources.push(Box::new(std::iter::once(Ok(edge)).chain(entries)));
+            }
+        }
+        sources
+    }
+}
