@@ -11,9 +11,9 @@ use crate::failure::Failure;
 
 /// The filter for the log level `info`. What these libraries log in addition is only useful to
 /// their developers. `minidynamo` itself logs when ZooKeeper can't be reached, and `status` says
-/// when the backup store fails. The tree calls each merge that the state store stops an error.
+/// when the backup store fails. The state store logs a bad block once, with its file.
 const QUIET_LIBRARIES: &str =
-    "info,lsm_tree=warn,lsm_tree::compaction::worker=off,object_store=warn,zookeeper_client=error";
+    "info,lsm_tree=warn,lsm_tree::table::block=off,object_store=warn,zookeeper_client=error";
 
 fn filter(level: &str) -> Result<EnvFilter, Failure> {
     let directives = match level {

@@ -5,5 +5,4 @@
 mod log;
 #[cfg(target_os = "linux")]
 mod power;
-mod separation;
 mod sigkill;

@@ -170,7 +170,10 @@ fn a_start_that_trusts_the_cache_is_noticed() {
 /// tables on several levels. The older one's journal begins with batches that are in them.
 #[test]
 fn the_first_start_on_a_store_of_an_earlier_release_loses_nothing() {
-    for (release, digest) in [("0331e01e", 7_503_934_022_599_437_611), ("3e297d6a", 1)] {
+    for (release, digest) in [
+        ("0331e01e", 7_503_934_022_599_437_611),
+        ("3e297d6a", 14_310_159_431_746_465_502),
+    ] {
         let machine = sample(
             &format!("tests/storage/power/store-{release}.tar.xz"),
             ".",
