@@ -177,7 +177,7 @@ impl LsmStore {
             }
         };
         let replayed = journal::replay(dir, list.journal, free(), apply);
-        let (journal, last) = replayed.map_err(directory::opening(dir))?;
+        let (journal, journaled) = replayed.map_err(directory::opening(dir))?;
         let listed = list
             .flushed
             .max(Some(listed_drop))
@@ -193,7 +193,7 @@ impl LsmStore {
             dir: dir.to_owned(),
             folder,
             next_id: AtomicU64::new(list.next_id),
-            views: Views::new(version, last.max(listed).unwrap_or(0) + 1),
+            views: Views::new(version, journaled.max(listed).unwrap_or(0) + 1),
             writer: Mutex::new(Writer::new(journal, bytes, has_removals)),
             changed: Condvar::new(),
             syncing: Mutex::default(),

@@ -201,7 +201,7 @@ impl Survey {
                 (Some(own), Some(Some(value)))
                     if 2 * (own.key.len() + value.len()) as u64 >= own.bytes() =>
                 {
-                    dead.replaced += bytes
+                    dead.replaced += bytes;
                 }
                 _ => dead.deleted += bytes,
             }

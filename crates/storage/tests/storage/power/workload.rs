@@ -211,17 +211,17 @@ impl Expected {
         for batch in &self.later[..self.later_up_to(number)] {
             apply(&mut state, batch);
         }
-        self.compare(&store, &state, "no valid prefix");
+        Self::compare(&store, &state, "no valid prefix");
         let next = (None, batch(0, number + 1));
         apply(&mut state, &next);
         store.write(next.1).expect("the store refuses a write");
         store.persist().expect("the store does not persist");
         drop(store);
         let store = open(root).expect("the store does not open again");
-        self.compare(&store, &state, "changed by a write and a start");
+        Self::compare(&store, &state, "changed by a write and a start");
     }
 
-    fn compare(&self, store: &LsmStore, state: &Contents, fault: &str) {
+    fn compare(store: &LsmStore, state: &Contents, fault: &str) {
         let (found, number) = (contents(store), last(state.get(LAST)));
         for key in state.keys().chain(found.keys()) {
             let (expected, found) = (state.get(key), found.get(key));

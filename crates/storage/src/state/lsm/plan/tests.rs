@@ -54,7 +54,7 @@ fn runs_wait_only_in_a_large_store_with_space_and_without_many_scans() {
         (10 * GIB, u64::MAX, true, 4),
     ] {
         let plan = plan(&[last], &[], |it| {
-            (it.spare_bytes, it.scans_suffer) = (spare_bytes, scans_suffer)
+            (it.spare_bytes, it.scans_suffer) = (spare_bytes, scans_suffer);
         });
         assert_eq!(plan.due_runs, runs);
     }
