@@ -11,15 +11,18 @@
 //!
 //! | after the first invalid frame | action |
 //! |---|---|
+//! | no complete frame follows, and one bit is wrong | the checksum shows which: correct it |
 //! | no complete frame follows | a write torn by a crash: cut off |
 //! | bytes of a later frame follow | durable data was damaged: fail with the file and offset |
 //!
 //! # Caveats
 //!
-//! A flipped bit in the last frame looks like a torn write, so that frame is cut off.
+//! Greater damage in the last frame looks like a torn write, so that frame is cut off. A torn frame
+//! that has its full length of n bits looks like a flipped bit with a probability of n / 2^32.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
+use std::iter::successors;
 use std::path::{Path, PathBuf};
 
 use crate::Error;
@@ -68,7 +71,7 @@ impl Journal {
     /// Reads a journal, applies it to the snapshot's state, and opens it for appending after the
     /// last valid frame.
     pub(super) fn open(path: &Path, state: &mut State) -> Result<Self, Error> {
-        let bytes = fs::read(path).map_err(|error| unavailable(path, &error))?;
+        let mut bytes = fs::read(path).map_err(|error| unavailable(path, &error))?;
         let damaged = |offset: usize, reason: String| Error::Damaged {
             file: path.display().to_string(),
             offset: offset as u64,
@@ -83,16 +86,24 @@ impl Journal {
             );
             return Err(damaged(0, reason));
         }
-        let mut offset = FILE_HEADER;
+        let (mut offset, mut is_corrected) = (FILE_HEADER, false);
         while offset < bytes.len() {
             let Some(payload) = payload_at(&bytes, offset) else {
                 if durable_bytes_follow(&bytes, offset) {
                     return Err(damaged(offset, "a checksum does not match".into()));
                 }
-                break;
+                if mutant!(FlippedFrameCutOff) || correct_bit(&mut bytes[offset..]).is_none() {
+                    break;
+                }
+                tracing::warn!(file = %path.display(), offset, "a flipped bit was corrected");
+                is_corrected = true;
+                continue;
             };
             apply(payload, state).map_err(|reason| damaged(offset, reason))?;
             offset += FRAME_HEADER + payload.len();
+        }
+        if is_corrected {
+            write_whole(path, &bytes).map_err(|error| unavailable(path, &error))?;
         }
         cut(path, offset as u64, bytes.len()).map_err(|error| unavailable(path, &error))?;
         Self::reopen(path, offset as u64)
@@ -203,6 +214,32 @@ fn durable_bytes_follow(bytes: &[u8], offset: usize) -> bool {
     }
 }
 
+/// Makes a frame valid by flipping one bit, if that is possible.
+fn correct_bit(frame: &mut [u8]) -> Option<()> {
+    const POLYNOMIAL: u32 = 0xedb8_8320;
+    let suspects = match header_at(frame, 0) {
+        None => 0..8 * FRAME_HEADER.min(frame.len()),
+        Some((length, crc)) => {
+            // How a bit changes a CRC depends only on its distance from the end.
+            let change = crc ^ crc32fast::hash(frame[FRAME_HEADER..].get(..length)?);
+            let changes = successors(Some(POLYNOMIAL), |it| {
+                Some((it >> 1) ^ ((it & 1) * POLYNOMIAL))
+            });
+            let distance = changes.take(8 * length).position(|it| it == change)?;
+            let end = 8 * (FRAME_HEADER + length) - distance;
+            end - 1..end
+        }
+    };
+    for bit in suspects {
+        frame[bit / 8] ^= 1 << (bit % 8);
+        if payload_at(frame, 0).is_some() {
+            return Some(());
+        }
+        frame[bit / 8] ^= 1 << (bit % 8);
+    }
+    None
+}
+
 /// Writes a file atomically: after a crash, either the old or the new content is complete.
 pub(super) fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = temporary(path);
@@ -300,6 +337,29 @@ mod tests {
                 "{offset}: {error}"
             );
         }
+    }
+
+    #[test]
+    fn a_flipped_bit_in_the_last_frame_is_corrected() {
+        let directory = tempfile::tempdir().unwrap();
+        let ends = filled(&path(&directory), 2);
+        let whole = fs::read(path(&directory)).unwrap();
+        for offset in ends[1] as usize..whole.len() {
+            let mut bytes = whole.clone();
+            bytes[offset] ^= 1 << (offset % 8);
+            fs::write(path(&directory), &bytes).unwrap();
+            assert_eq!(reopened(&path(&directory)), Ok(2), "{offset}");
+            assert_eq!(fs::read(path(&directory)).unwrap(), whole);
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::FlippedFrameCutOff,
+            a_flipped_bit_in_the_last_frame_is_corrected
+        ));
     }
 
     #[test]

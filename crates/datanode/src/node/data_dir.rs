@@ -3,7 +3,7 @@
 //!
 //! | path | content |
 //! |---|---|
-//! | `identity.json` | format, node id, the cluster that the node has joined, the [epochs](super::epoch) that distinguish it from its copies, and the length of its replicas' [lease promises](DataDir::promise) |
+//! | `identity.json` | a checksum, format, node id, the cluster that the node has joined, the [epochs](super::epoch) that distinguish it from its copies, and the length of its replicas' [lease promises](DataDir::promise) |
 //! | `lock` | locked while a process uses the directory |
 //! | `mark` | [distinguishes](crate::device::mark) the directory from its copies |
 //! | `log/` | the log of all Raft groups |
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use coordination::records::Epoch;
 use environment::Offload;
-use model::{ClusterId, NodeId};
+use model::{ClusterId, KeyHash, NodeId};
 use serde::{Deserialize, Serialize};
 use storage::disk::Disk;
 
@@ -27,12 +27,14 @@ use super::epoch::Held;
 use crate::device::{DataDirError, Lock, Storage};
 
 /// The directory format that this version writes.
-const FORMAT: u32 = 3;
-/// Format 2 differs only in the store's files, which the store reads as they are. In format 1, items
-/// had no attributes.
+const FORMAT: u32 = 4;
+/// Formats 2 and 3 lack the identity's checksum, and the store converts their list of files. In
+/// format 1, items had no attributes.
 const OLDEST_FORMAT: u32 = 2;
 
 const IDENTITY: &str = "identity.json";
+/// The search for a flipped bit takes quadratic time, so it skips larger files.
+const MAX_CORRECTED_BYTES: usize = 4096;
 
 /// A data directory that this process uses.
 pub(super) struct DataDir {
@@ -53,6 +55,9 @@ struct Identity {
     /// on this directory has made longer ones.
     #[serde(default, skip_serializing_if = "is_nothing")]
     promised_millis: u64,
+    /// The hash of the other fields, as it was read.
+    #[serde(default)]
+    checksum: String,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // As serde wants it.
@@ -83,7 +88,8 @@ impl DataDir {
             return Err(DataDirError::Copied(path.to_owned()));
         }
         let identity = match read(&*disk, &path.join(IDENTITY)) {
-            Ok(json) => Identity::parse(path, &json)?,
+            Ok(json) => Identity::parse(path, &json)
+                .or_else(|error| Identity::correct(path, &json).ok_or(error))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if exists(&*disk, &path.join("log")) || exists(&*disk, &path.join("store")) {
                     let detail = "it has data but no identity.json".to_owned();
@@ -98,6 +104,7 @@ impl DataDir {
                     cluster: None,
                     epochs: Held::default(),
                     promised_millis: 0,
+                    checksum: String::new(),
                 };
                 identity
                     .write(&*disk, path)
@@ -257,12 +264,43 @@ impl Identity {
                 needed: FORMAT,
             });
         }
-        serde_json::from_slice(json).map_err(damaged)
+        let identity: Self = serde_json::from_slice(json).map_err(damaged)?;
+        if format == FORMAT
+            && identity.sealed().map_err(damaged)?.checksum != identity.checksum
+            && !mutant!(IdentityNotChecked)
+        {
+            return Err(damaged(serde::de::Error::custom("its checksum is wrong")));
+        }
+        Ok(identity)
+    }
+
+    /// Finds the identity from which a file differs by one bit. The next epoch writes it again.
+    fn correct(path: &Path, json: &[u8]) -> Option<Self> {
+        if json.len() > MAX_CORRECTED_BYTES {
+            return None;
+        }
+        let identity = (0..8 * json.len()).find_map(|bit| {
+            let mut json = json.to_vec();
+            json[bit / 8] ^= 1 << (bit % 8);
+            Self::parse(path, &json)
+                .ok()
+                .filter(|it| it.format == FORMAT)
+        })?;
+        tracing::warn!(file = %path.join(IDENTITY).display(), "a flipped bit was corrected");
+        Some(identity)
+    }
+
+    /// A copy with the right checksum.
+    fn sealed(&self) -> serde_json::Result<Self> {
+        let mut sealed = self.clone();
+        sealed.checksum.clear();
+        sealed.checksum = format!("{:016x}", KeyHash::of(&serde_json::to_vec(&sealed)?).0);
+        Ok(sealed)
     }
 
     /// Replaces the file atomically and durably.
     fn write(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
-        let json = serde_json::to_vec_pretty(self)?;
+        let json = serde_json::to_vec_pretty(&self.sealed()?)?;
         let new = path.join("identity.json.new");
         let file = match disk.create(&new) {
             // Left over from a crash.
@@ -406,6 +444,36 @@ mod tests {
     }
 
     #[test]
+    fn one_flipped_bit_of_an_identity_is_corrected_and_two_are_refused() {
+        let (path, disk) = (Path::new("/node"), SimDisk::new());
+        let open = || DataDir::open(&SimStorage(disk.clone()), path, false, NodeId(1));
+        open().unwrap().join(ClusterId(7)).unwrap();
+        open().unwrap().promise(450).unwrap();
+        let file = path.join(IDENTITY);
+        let whole = read(&disk, &file).unwrap();
+        let flip = |at: usize, bit: usize| disk.flip_bit(&file, at as u64, bit as u8).unwrap();
+        for at in 0..whole.len() {
+            flip(at, at % 8);
+            let found = serde_json::to_vec_pretty(&open().unwrap().identity).unwrap();
+            assert_eq!(found, whole, "{at}");
+            flip(at, at % 8);
+        }
+        let promise = whole.windows(3).position(|it| it == b"450").unwrap();
+        flip(promise, 0);
+        flip(promise, 1);
+        assert!(matches!(open(), Err(DataDirError::Damaged { .. })));
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant::IdentityNotChecked,
+            one_flipped_bit_of_an_identity_is_corrected_and_two_are_refused
+        ));
+    }
+
+    #[test]
     fn a_directory_in_use_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let in_use = || matches!(open(dir.path(), 1), Err(DataDirError::InUse(_)));
@@ -459,7 +527,7 @@ mod tests {
             Err(DataDirError::ForeignCluster { .. })
         ));
         drop(data);
-        for other in [1, 4] {
+        for other in [1, FORMAT + 1] {
             let identity = format!(r#"{{"format":{other},"other":true}}"#);
             fs::write(dir.path().join("identity.json"), identity).unwrap();
             let refused = open(dir.path(), 1).err();
