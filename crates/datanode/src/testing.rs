@@ -6,7 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use environment::{Clock, Now};
 use parking_lot::Mutex;
-use storage::state::{Batch, MemoryStore, StateStore, StateView, StoreError, StoreStats};
+use storage::keys::KeyRange;
+use storage::state::{
+    Batch, Finding, MemoryStore, Soundness, StateStore, StateView, StoreError, StoreStats,
+};
 
 /// A clock that only the test advances.
 #[derive(Debug, Default)]
@@ -56,6 +59,18 @@ impl StateStore for SlowStore {
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
         self.inner.write_all(batches)
+    }
+
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
+        self.inner.write_over(ranges, batch)
+    }
+
+    fn soundness(&self) -> Soundness {
+        self.inner.soundness()
+    }
+
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
+        self.inner.check_files(range)
     }
 
     fn persist(&self) -> Result<(), StoreError> {

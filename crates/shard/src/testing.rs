@@ -40,7 +40,7 @@ pub fn put(name: &str, value: &str, request: RequestId) -> Command {
 pub fn transfer(from: &MemoryStore, to: &MemoryStore, shard: ShardId) -> u32 {
     let mut source = SnapshotSource::new(from.view(), shard).unwrap();
     let header = source.header().clone();
-    let mut sink = SnapshotSink::begin(Arc::new(to.clone()), header, 1).unwrap();
+    let mut sink = SnapshotSink::begin(Arc::new(to.clone()), header, None).unwrap();
     while let Some(chunk) = source.next_chunk(1000).unwrap() {
         sink.add(chunk).unwrap();
     }

@@ -92,7 +92,8 @@ fn main() {
     drop(view);
 
     let start = Instant::now();
-    let deleted = destroy_shard(&store, shard(0)).unwrap();
+    let deleted = verified.items;
+    destroy_shard(&store, shard(0)).unwrap();
     report("destroy it", deleted, start.elapsed(), &mut Vec::new());
     let start = Instant::now();
     let left = store.view().scan(&keys::shard(shard(0))).count();

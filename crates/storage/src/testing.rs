@@ -38,8 +38,10 @@ use parking_lot::Mutex;
 
 pub use cases::*;
 
+use crate::keys::KeyRange;
 use crate::state::{
-    Batch, LsmOptions, LsmStore, MemoryStore, StateStore, StateView, StoreError, StoreStats,
+    Batch, Finding, LsmOptions, LsmStore, MemoryStore, Soundness, StateStore, StateView,
+    StoreError, StoreStats,
 };
 
 /// A disk with at most one open store on it.
@@ -67,7 +69,8 @@ macro_rules! state_store_suite {
             what_was_persisted_survives_a_crash
             a_crash_leaves_a_prefix_of_the_batches
             values_of_every_size_come_back
-            a_range_is_deleted_in_bounded_batches
+            a_drop_removes_exactly_the_earlier_keys_of_its_ranges
+            a_drop_and_its_batch_are_one_write
             ten_thousand_deleted_keys_stay_deleted
             any_history_gives_what_a_map_gives
             reads_beside_writes_see_what_was_written
@@ -226,6 +229,19 @@ impl StateStore for DyingStore {
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
         self.live()?;
         self.inner.write_all(batches)
+    }
+
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
+        self.live()?;
+        self.inner.write_over(ranges, batch)
+    }
+
+    fn soundness(&self) -> Soundness {
+        self.inner.soundness()
+    }
+
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
+        self.inner.check_files(range)
     }
 
     fn persist(&self) -> Result<(), StoreError> {

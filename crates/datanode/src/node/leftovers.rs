@@ -31,10 +31,10 @@ pub(super) fn find(
     let (view, soundness) = (store.view(), store.soundness());
     let has_hole = |shard: &ShardId| soundness.hole_in(&keys::shard(*shard)).is_some();
     // A hole may hide all keys of a shard.
-    let known = replicas.keys().flat_map(|&it| it.children().chain([it]));
-    let mut shards: BTreeSet<_> = known.clone().filter(has_hole).collect();
+    let known = || replicas.keys().flat_map(|&it| it.children().chain([it]));
+    let mut shards: BTreeSet<_> = known().filter(has_hole).collect();
     // A shard that can't be read must not keep the others from starting.
-    shards.extend(stored_shards(&*view).unwrap_or_else(|_| known.collect()));
+    shards.extend(stored_shards(&*view).unwrap_or_else(|_| known().collect()));
     let mut found = Leftovers::default();
     for shard in shards {
         let replica = replicas.get(&shard);
@@ -116,6 +116,8 @@ mod tests {
         }
         StateMachine::create(Arc::new(store.clone()), shard(2), vec![NodeId(1)]).unwrap();
         store.write(batch).unwrap();
+        store.damage(keys::shard(shard(0)));
+        store.check_files(&keys::shard(shard(0))).unwrap();
         let found = find(&store, &replicas).unwrap();
         let expected = [0, 1, 4096, 4097].map(shard);
         assert_eq!(found.shards, expected.into());
@@ -134,5 +136,6 @@ mod tests {
             generations(&*store.view(), it).unwrap().contains(&7)
         });
         assert_eq!(in_use, [false, true, true, false]);
+        assert!(!store.has_hole_in(&keys::shard(shard(0))));
     }
 }

@@ -9,7 +9,7 @@ use model::{NodeId, RequestId, ShardId, TableId};
 use raft::{Entry, Replica, Restored};
 use storage::disk::RealDisk;
 use storage::log::{Log, LogOptions};
-use storage::snapshot::{SnapshotSource, clean_generations, load_meta};
+use storage::snapshot::{SnapshotSource, generations, load_meta};
 use storage::state::{MemoryStore, StateStore};
 use tonic::Status;
 
@@ -93,8 +93,8 @@ impl Harness {
     }
 
     /// What is left of generations that are not in use.
-    fn leftovers(&self) -> u64 {
-        clean_generations(&*self.store, SHARD).unwrap()
+    fn leftovers(&self) -> usize {
+        generations(&*self.store.view(), SHARD).unwrap().len() - 1
     }
 
     fn applied(&self) -> u64 {

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use storage::keys::KeyRange;
-use storage::state::{Batch, Scan, StateStore, StateView, StoreError, StoreStats};
+use storage::state::{
+    Batch, Finding, Scan, Soundness, StateStore, StateView, StoreError, StoreStats,
+};
 
 /// Wraps a store. A key is *cold* until it is read ahead, looked up or written.
 pub struct ColdStore {
@@ -82,6 +84,19 @@ impl StateStore for ColdStore {
         self.inner.write_all(batches)
     }
 
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
+        (self.seen.lock().warm).extend(batch.iter().map(|(key, _)| key.clone()));
+        self.inner.write_over(ranges, batch)
+    }
+
+    fn soundness(&self) -> Soundness {
+        self.inner.soundness()
+    }
+
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
+        self.inner.check_files(range)
+    }
+
     fn persist(&self) -> Result<(), StoreError> {
         self.inner.persist()
     }
@@ -105,6 +120,10 @@ impl StateView for ColdView {
 
     fn scan(&self, range: &KeyRange) -> Scan {
         self.0.scan(range)
+    }
+
+    fn first_readable_key(&self, range: &KeyRange) -> Result<Option<Bytes>, StoreError> {
+        self.0.first_readable_key(range)
     }
 
     fn scan_back(&self, range: &KeyRange) -> Scan {

@@ -1,7 +1,7 @@
 //! The copy for a split, the retired parent, and what the children get.
 
 use model::{Cursor, Cut, Features, HashRange, IndexWrite, KeyHash, Upkeep};
-use storage::snapshot::select_generation;
+use storage::snapshot::{FIRST_GENERATION, select_generation};
 
 use super::features::{INDEX, by_g, global, item, s, streamed};
 use super::tokens::{TOKEN, with};
@@ -38,17 +38,8 @@ fn filled() -> Replica {
 
 impl Replica {
     /// Copies in steps of a few records, and calls `meanwhile` in the middle of each.
-    fn copy(&mut self, cut: Cut, meanwhile: impl FnMut(&mut Self)) -> Result<(), Broken> {
-        self.copy_into(copy_generation(0), cut, meanwhile)
-    }
-
-    fn copy_into(
-        &mut self,
-        generation: u32,
-        cut: Cut,
-        mut meanwhile: impl FnMut(&mut Self),
-    ) -> Result<(), Broken> {
-        self.machine.begin_copy(cut, ids().map(Some), generation);
+    fn copy(&mut self, cut: Cut, mut meanwhile: impl FnMut(&mut Self)) -> Result<(), Broken> {
+        self.machine.begin_copy(cut, ids().map(Some))?;
         while let Some(step) = self.machine.copy_step() {
             let records = step.read(500).unwrap();
             meanwhile(self);
@@ -65,7 +56,7 @@ impl Replica {
         self.machine.finish_copy().unwrap().unwrap();
         ids().map(|child| {
             let mut batch = Batch::new();
-            select_generation(&mut batch, child, copy_generation(0));
+            select_generation(&mut batch, child, FIRST_GENERATION);
             self.store.write(batch).unwrap();
             assert!(verify_shard(self.store.view(), child).unwrap().agrees());
             StateMachine::open(Arc::new(self.store.clone()), child)
@@ -105,7 +96,7 @@ fn apply(child: &mut StateMachine, command: Command) -> Response {
 #[test]
 pub(super) fn the_keys_of_an_earlier_copy_do_not_enter_the_children() {
     let mut replica = filled();
-    replica.copy_into(copy_generation(1), CUT, |_| ()).unwrap();
+    replica.copy(CUT, |_| ()).unwrap();
     replica.machine.end_copy();
     replica.one(replica.command("7", Action::Delete));
     for child in replica.children(CUT) {

@@ -156,7 +156,7 @@ fn receive(
     header: &SnapshotHeader,
     chunks: &[Bytes],
 ) -> Result<Received, SnapshotError> {
-    let mut sink = SnapshotSink::begin(store, header.clone(), 1)?;
+    let mut sink = SnapshotSink::begin(store, header.clone(), Some(1))?;
     for chunk in chunks {
         sink.add(SnapshotChunk::decode(chunk.clone())?)?;
     }
@@ -318,13 +318,46 @@ fn a_crash_at_any_operation_leaves_the_old_state_or_the_new_one() {
 }
 
 #[test]
+fn a_snapshot_leaves_no_hole_wherever_it_was() {
+    let (sent, header, chunks) = sender(20, 700);
+    let (whole, pointer) = (keys::shard(SHARD), Key::Generation(SHARD).encode());
+    let after_pointer = [&pointer[..], &[0]].concat()..whole.end.clone();
+    for hole in [
+        keys::items(SHARD, 1),
+        keys::pointer(SHARD),
+        after_pointer,
+        whole.clone(),
+    ] {
+        let store = Arc::new(MemoryStore::new());
+        apply(&*store, SHARD, 1..=12);
+        apply(&*store, NEIGHBOUR, 1..=4);
+        store.damage(hole);
+        assert!(stored_shards(&*store.view()).unwrap().contains(&NEIGHBOUR));
+        install(store.clone(), &header, &chunks).unwrap();
+        assert!(!store.has_hole_in(&whole));
+        assert_eq!(read(&*store.view(), SHARD), sent);
+    }
+}
+
+#[test]
+fn a_running_replica_with_a_damaged_pointer_keeps_its_state() {
+    let store = Arc::new(MemoryStore::new());
+    apply(&*store, SHARD, 1..=12);
+    let old = read(&*store.view(), SHARD);
+    store.damage(keys::pointer(SHARD));
+    assert!(SnapshotSink::begin(store.clone(), sender(20, 700).1, None).is_err());
+    assert!(clean_generations(&*store, SHARD).is_err());
+    assert_eq!(read(&*store.ignoring_holes().view(), SHARD), old);
+}
+
+#[test]
 fn a_reader_sees_one_state_whole_at_every_moment() {
     let (sent, header, chunks) = sender(30, 300);
     let store = Arc::new(MemoryStore::new());
     apply(&*store, SHARD, 1..=12);
     let old = read(&*store.view(), SHARD);
     let before = store.view();
-    let mut sink = SnapshotSink::begin(store.clone(), header, 1).unwrap();
+    let mut sink = SnapshotSink::begin(store.clone(), header, None).unwrap();
     for chunk in chunks {
         sink.add(SnapshotChunk::decode(chunk).unwrap()).unwrap();
         assert_eq!(read(&*store.view(), SHARD), old);
@@ -333,7 +366,7 @@ fn a_reader_sees_one_state_whole_at_every_moment() {
     assert_eq!(read(&*store.view(), SHARD), old);
     switch_generation(&*store, SHARD, received.generation).unwrap();
     assert_eq!(read(&*store.view(), SHARD), sent);
-    assert!(clean_generations(&*store, SHARD).unwrap() > 0);
+    clean_generations(&*store, SHARD).unwrap();
     assert_eq!(read(&*store.view(), SHARD), sent);
     // A read that began earlier is not affected.
     assert_eq!(read(&*before, SHARD), old);
@@ -347,7 +380,7 @@ fn writes_go_on_while_a_snapshot_is_sent_and_are_not_in_it() {
     let mut source = SnapshotSource::new(sending.view(), SHARD).unwrap();
     let header = source.header().clone();
     let store = Arc::new(MemoryStore::new());
-    let mut sink = SnapshotSink::begin(store.clone(), header, 1).unwrap();
+    let mut sink = SnapshotSink::begin(store.clone(), header, None).unwrap();
     let mut next = 21;
     while let Some(chunk) = source.next_chunk(200).unwrap() {
         apply(&sending, SHARD, next..=next);
@@ -571,7 +604,7 @@ fn an_abandoned_snapshot_leaves_nothing() {
         .scan(&keys::shard(SHARD))
         .map(Result::unwrap)
         .collect();
-    let mut sink = SnapshotSink::begin(store.clone(), header, 1).unwrap();
+    let mut sink = SnapshotSink::begin(store.clone(), header, None).unwrap();
     for chunk in &sent[..3] {
         sink.add(SnapshotChunk::decode(chunk.clone()).unwrap())
             .unwrap();
@@ -590,7 +623,7 @@ fn a_generation_that_is_not_whole_cant_be_switched_to() {
     let (_, header, sent) = sender(20, 400);
     let store = Arc::new(MemoryStore::new());
     apply(&*store, SHARD, 1..=5);
-    let mut sink = SnapshotSink::begin(store.clone(), header, 1).unwrap();
+    let mut sink = SnapshotSink::begin(store.clone(), header, None).unwrap();
     sink.add(SnapshotChunk::decode(sent[0].clone()).unwrap())
         .unwrap();
     for generation in [2, 3] {
@@ -621,7 +654,7 @@ fn a_destroyed_shard_leaves_nothing_and_its_neighbours_everything() {
         [SHARD, NEIGHBOUR, other]
     );
     let neighbours = [NEIGHBOUR, other].map(|shard| read(&*store.view(), shard));
-    assert!(destroy_shard(&store, SHARD).unwrap() > 10);
+    destroy_shard(&store, SHARD).unwrap();
     assert_eq!(store.view().scan(&keys::shard(SHARD)).count(), 0);
     assert!(load_meta(&*store.view(), SHARD).unwrap().is_none());
     assert_eq!(stored_shards(&*store.view()).unwrap(), [NEIGHBOUR, other]);
@@ -630,7 +663,7 @@ fn a_destroyed_shard_leaves_nothing_and_its_neighbours_everything() {
         neighbours
     );
     assert!(store.get(&record).unwrap().is_some());
-    assert_eq!(destroy_shard(&store, SHARD).unwrap(), 0);
+    destroy_shard(&store, SHARD).unwrap();
 }
 
 #[test]
@@ -749,6 +782,16 @@ fn a_snapshot_goes_from_disk_to_disk() {
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
+    for mutant in [Mutant::GenerationKeepsHole, Mutant::SwitchKeepsHole] {
+        assert!(is_noticed(
+            mutant,
+            a_snapshot_leaves_no_hole_wherever_it_was
+        ));
+    }
+    assert!(is_noticed(
+        Mutant::SnapshotDropsUsedState,
+        a_running_replica_with_a_damaged_pointer_keeps_its_state
+    ));
     assert!(is_noticed(
         Mutant::SnapshotSwitchNotDurable,
         the_old_state_stays_until_the_new_one_is_durable

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::StoreHost;
 use crate::keys::KeyRange;
-use crate::state::{Batch, RangeDeletion, StateStore, StateView, delete_range};
+use crate::state::{Batch, StateStore, StateView};
 
 type Entries = Vec<(Bytes, Bytes)>;
 
@@ -277,27 +277,54 @@ pub fn values_of_every_size_come_back(host: &mut dyn StoreHost) {
     assert!(largest == Some(value(1_300 << 10)));
 }
 
-/// Adjacent keys are not affected.
-pub fn a_range_is_deleted_in_bounded_batches(host: &mut dyn StoreHost) {
+/// Adjacent keys and older views are not affected.
+pub fn a_drop_removes_exactly_the_earlier_keys_of_its_ranges(host: &mut dyn StoreHost) {
     let store = host.open();
     let mut batch = Batch::new();
     for n in 0..100 {
         batch.put(number(n), "value");
     }
     store.write(batch).unwrap();
-    let mut deletion = RangeDeletion::new(number(10)..number(90), 30);
-    let mut left = Vec::new();
-    while deletion.step(&*store).unwrap() {
-        left.push(contents(&*store.view(), &everything()).len());
-    }
-    assert_eq!(left, [70, 40, 20]);
-    assert_eq!(deletion.deleted(), 80);
-    assert!(!deletion.step(&*store).unwrap());
+    let before = store.view();
+    let ranges = [(50, 90), (10, 60), (99, 95), (5, 5)].map(|(a, b)| number(a)..number(b));
+    store.write_over(&ranges, put(number(20), "new")).unwrap();
+    store.write(put(number(30), "later")).unwrap();
+    store.drop_ranges(&[]).unwrap();
     let keys = contents(&*store.view(), &everything()).into_iter();
-    let expected = (0..10).chain(90..100).map(|n| Bytes::from(number(n)));
+    let expected = (0..10).chain([20, 30]).chain(90..100).map(number);
     assert!(keys.map(|(key, _)| key).eq(expected));
-    assert_eq!(delete_range(&*store, number(20)..number(10), 5).unwrap(), 0);
-    assert_eq!(delete_range(&*store, everything(), 0).unwrap(), 20);
+    assert_eq!(store.get(&number(10)).unwrap(), None);
+    assert_eq!(store.get(&number(20)).unwrap().unwrap(), "new");
+    let first = ranges.map(|it| store.view().first_readable_key(&it).unwrap());
+    assert_eq!(first, [None, Some(number(20).into()), None, None]);
+    assert_eq!(contents(&*before, &everything()).len(), 100);
+    assert_eq!(store.check_files(&everything()).unwrap(), []);
+}
+
+/// Neither a reader nor a crash finds the one without the other.
+pub fn a_drop_and_its_batch_are_one_write(host: &mut dyn StoreHost) {
+    let store = host.open();
+    let replace = |n| {
+        let mut batch = put(number(n), "value");
+        batch.put("pointer", number(n));
+        store.write_over(&[everything()], batch).unwrap();
+    };
+    let check = |store: &dyn StateStore| {
+        assert!(store.get(b"pointer").unwrap().is_some());
+        let all = contents(&*store.view(), &everything());
+        assert!(all.len() == 2 && all[0].0 == all[1].1, "{all:?}");
+    };
+    replace(0);
+    store.persist().unwrap();
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| (1..200).for_each(replace));
+        while !writer.is_finished() {
+            check(&*store);
+        }
+    });
+    drop(store);
+    host.crash();
+    check(&*host.open());
 }
 
 /// Also after tables are written and compacted, and after a crash.
@@ -311,9 +338,8 @@ pub fn ten_thousand_deleted_keys_stay_deleted(host: &mut dyn StoreHost) {
         store.write(batch).unwrap();
     }
     let range = number(100)..number(9_900);
-    assert_eq!(delete_range(&*store, range.clone(), 512).unwrap(), 9_800);
+    store.drop_ranges(std::slice::from_ref(&range)).unwrap();
     assert_eq!(contents(&*store.view(), &range), []);
-    assert_eq!(delete_range(&*store, range.clone(), 512).unwrap(), 0);
     store.persist().unwrap();
     drop(store);
     host.crash();
