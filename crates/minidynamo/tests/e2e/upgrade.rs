@@ -10,14 +10,17 @@
 //! `upgrade/dev-263a3af.tar.xz` has three nodes, and a table with indexes, a stream and expiry.
 //! `upgrade/dev-1df121f6.tar.xz` has the same, and a backup and a history of that table.
 //! `upgrade/dev-0331e01e.tar.xz` also has the table that [`grown`] describes.
+//! `upgrade/dev-3e297d6a.tar.xz` also has compressed files in its stores, and the folder `keys`.
 
 mod grown;
 mod orders;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
+use dynamodb::signature::Signer;
+use hyper::HeaderMap;
 use serde_json::json;
 
 use self::grown::Grown;
@@ -25,7 +28,7 @@ use self::orders::Orders;
 use crate::replacing::{TABLE, all_work, load};
 use crate::splits::split;
 use crate::support::{
-    BINARY, Cli, Cluster, ClusterOptions, Directory, Machine, Output, Process, Sample,
+    BINARY, Cli, Cluster, ClusterOptions, Directory, Http, Machine, Process, Sample,
     create_until_there, eventually, node_id_in,
 };
 
@@ -102,6 +105,55 @@ async fn splits_vectors_a_trigger_and_a_sync_of_the_version_before_go_on() {
     let dev = open_and_write(&sample, grown.dev(&directory)).await;
     grown.check(&dev, &directory).await;
     assert_restores(&sample, &dev).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn compressed_files_keys_and_policies_of_the_version_before_go_on() {
+    let _machine = Machine::shared().await;
+    let directory = Directory::of_this_test();
+    let sample = Sample::of("3e297d6a", &directory);
+    let grown = Grown::of(&sample).await;
+    let mut dev = open_and_write(&sample, grown.dev(&directory)).await;
+    grown.check(&dev, &directory).await;
+    assert_restores(&sample, &dev).await;
+
+    dev.kill();
+    let keys = directory.path().join("keys/keys.toml");
+    dev.set_variable("MINIDYNAMO_ACCESS_KEYS", keys.to_str().unwrap());
+    dev.start().await;
+    sample.assert_plain_values(dev.address()).await;
+    let http = Http::of(&dev);
+    // `reports` may read. A policy gives `ada` the orders that her tag names, and denies deletes.
+    for (id, operation, customer, number, expected) in [
+        ("reports", "GetItem", "bob", "1", "price"),
+        ("reports", "DeleteItem", "bob", "1", "AccessDenied"),
+        ("ada", "GetItem", "ada", "0", "price"),
+        ("ada", "GetItem", "bob", "1", "AccessDenied"),
+        ("ada", "DeleteItem", "ada", "0", "AccessDenied"),
+    ] {
+        let key = json!({"customer": {"S": customer}, "number": {"N": number}});
+        let request = json!({"TableName": "orders", "Key": key});
+        let signer = Signer {
+            id,
+            secret: sample.expected["secrets"][id].as_str().unwrap(),
+            token: None,
+            region: "local",
+        };
+        let (mut headers, now) = (HeaderMap::new(), UNIX_EPOCH.elapsed().unwrap().as_secs());
+        let (target, body) = (
+            format!("DynamoDB_20120810.{operation}"),
+            request.to_string(),
+        );
+        headers.insert("host", http.0.parse().unwrap());
+        headers.insert("x-amz-target", target.parse().unwrap());
+        signer
+            .sign_post("/", &mut headers, body.as_bytes(), now)
+            .unwrap();
+        let line = |name| format!("{name}: {}\r\n", headers[name].to_str().unwrap());
+        let lines = ["x-amz-date", "authorization"].map(line).concat();
+        let answer = http.call(operation, request, &lines).await.to_string();
+        assert!(answer.contains(expected), "{id} {operation}: {answer}");
+    }
 }
 
 /// Restores a sample's backup, and the latest time of its history.
@@ -186,7 +238,6 @@ async fn write_the_data_directory() {
 #[ignore = "needs the last release, which scripts/upgrade builds"]
 async fn a_cluster_is_upgraded_process_by_process_under_load() {
     let old = std::env::var("MINIDYNAMO_LAST_RELEASE").unwrap();
-    let old_can_split = Output::of(&old, &["split-shard", "--help"]).await.code == 0;
     for routers_first in [false, true] {
         let mut cluster = ClusterOptions::new(4, 2).prepare().await;
         for process in cluster.nodes.iter_mut().chain(&mut cluster.routers) {
@@ -221,12 +272,8 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
             cli.ok(&["transact-put", "mixed", "a", "1", TABLE, "b", "2"])
                 .await;
             cli.ok(&["delete-table", "mixed"]).await;
-            if old_can_split {
-                // Replicas of both versions take part in the split.
-                split_one(&cluster, step + 1).await;
-            } else if step < 5 && (routers_first || place == 4) {
-                assert_no_split(&cluster).await;
-            }
+            // Replicas of both versions take part in the split.
+            split_one(&cluster, step + 1).await;
             if place == 1 {
                 // Snapshots and changes of the members go from each version to the other.
                 let drained = node_id_in(&cluster.data_dir(0)).to_string();
@@ -262,14 +309,6 @@ async fn split_one(cluster: &Cluster, shard: usize) {
         (now == before + 1).then_some(()).ok_or(now)
     })
     .await;
-}
-
-/// The first router must have this version, and another process one that can't split.
-async fn assert_no_split(cluster: &Cluster) {
-    let cli = Cli::new(cluster.routers[0].address());
-    let refused = cli.run(&["split-shard", TABLE, "0"]).await;
-    refused.assert_failed(2, "older version");
-    assert_eq!(all_work(cluster, "").await.shards.len(), 8);
 }
 
 /// Splits the tables that the last release has created. `added` is the number of orders.
