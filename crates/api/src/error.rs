@@ -116,7 +116,7 @@ reasons! {
     /// The access key lacks the right for this operation or table.
     PermissionDenied = "PERMISSION_DENIED", PermissionDenied, 1,
         "Use a key that has it.";
-    /// Stored data is damaged. The replica that has it has stopped, the others serve.
+    /// Stored data is damaged. No replica with a sound copy of it answers.
     Corruption = "CORRUPTION", DataLoss, 1,
         "Look at `minidynamo status` and the log of the data node that it names.";
 }
@@ -225,6 +225,18 @@ impl Error {
     pub fn moved_at(&self) -> Option<u64> {
         let at = self.metadata.get(MOVED_AT)?.parse().ok();
         at.filter(|_| self.reason == Reason::ShardNotHosted)
+    }
+
+    /// Marks the error of a replica that runs, but can't read what the request needs. Another
+    /// replica may.
+    #[must_use]
+    pub fn unreadable(self) -> Self {
+        self.with("unreadable", true)
+    }
+
+    /// See [`Error::unreadable`].
+    pub fn is_unreadable(&self) -> bool {
+        self.metadata.contains_key("unreadable")
     }
 
     /// Adds a detail.

@@ -16,6 +16,7 @@
 pub mod convert;
 pub mod deadline;
 pub mod error;
+mod file_checks;
 
 pub use error::{Error, Reason};
 

@@ -443,21 +443,22 @@ impl Applier {
                     read => {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
                         let page = move || {
-                            Ok(
-                                match replica_readers::page(items(), &read)?.into_progress() {
-                                    Ok((schema, mut progress)) => {
-                                        board.add_sent(shard, &mut progress);
-                                        Response::progress(schema, progress)
-                                    }
-                                    Err(other) => other,
-                                },
-                            )
+                            let page = replica_readers::page(items(), &read);
+                            board.damage.note_read(shard, &page);
+                            Ok(match page?.into_progress() {
+                                Ok((schema, mut progress)) => {
+                                    board.add_sent(shard, &mut progress);
+                                    Response::progress(schema, progress)
+                                }
+                                Err(other) => other,
+                            })
                         };
                         reply.answer_later(leader, page);
                         continue;
                     }
                 },
             };
+            self.readers.board().damage.note_read(shard, &answer);
             reply.answer(leader, answer);
         }
     }

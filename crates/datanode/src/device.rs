@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::ClusterId;
 use storage::Fault;
@@ -88,7 +89,7 @@ pub enum DataDirError {
         "the data directory {} is a copy or was restored from a backup, so it may lack writes \
          that its node has confirmed. Start with an empty directory to create a new node. Use \
          --moved-data-dir only if the node was stopped before the copy was made and has not run \
-         since",
+         since. Damage in its file `mark` also causes this error",
         .0.display()
     )]
     Copied(PathBuf),
@@ -235,6 +236,13 @@ impl SizedStorage {
             ..LsmOptions::default()
         })
     }
+
+    /// The store checks all its files this often. Zero means never.
+    #[must_use]
+    pub fn checking_every(mut self, interval: Duration) -> Self {
+        self.0.check_every = interval;
+        self
+    }
 }
 
 impl Storage for SizedStorage {
@@ -278,7 +286,7 @@ impl Default for MemoryStorage {
         Self {
             disk: Arc::default(),
             // Tests delete tables all the time, and each reset does.
-            store: MemoryStore::discarding(),
+            store: MemoryStore::new(),
         }
     }
 }

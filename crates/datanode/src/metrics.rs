@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use api::v1::FileChecks;
 use environment::{Clock, Offload};
 use model::NodeId;
 use raft::Role;
@@ -49,6 +50,8 @@ pub struct Metrics {
     pub vector_code_bytes: u64,
     /// Whether other nodes contradict this node's wall clock.
     pub wrong_clock: bool,
+    /// The damage in the state store.
+    pub file_checks: FileChecks,
 }
 
 /// All replicas of a node together. Quarantined replicas don't count.
@@ -115,6 +118,7 @@ impl MetricsSource {
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),
+            file_checks: self.board.damage.report.lock().clone(),
             replicas: replicas.ok().map(|replicas| ReplicaMetrics::of(&replicas)),
             quarantined: self.quarantined.count(),
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),

@@ -22,6 +22,7 @@ mod claim;
 mod clock_check;
 mod data_dir;
 mod epoch;
+mod holes;
 mod leftovers;
 mod original;
 mod parents;

@@ -479,13 +479,12 @@ pub(crate) fn unreadable(error: &ReadError) -> Error {
         ReadError::TooLarge => Error::invalid("keys", format!("{error}: ask for fewer keys")),
         ReadError::Filter(error) => Error::invalid("filter", error),
         ReadError::Store(error) => {
-            let reason = match error.fault() {
-                Fault::Damage => Reason::Corruption,
-                Fault::Shortage | Fault::Refused => Reason::NoLeader,
-            };
-            let message =
-                format!("the replica's data can't be read: {error}; other replicas still serve it");
-            Error::new(reason, message)
+            let message = format!("the replica's data can't be read: {error}");
+            match error.fault() {
+                Fault::Damage => Error::new(Reason::Corruption, message).unreadable(),
+                Fault::Refused => Error::new(Reason::NoLeader, message).unreadable(),
+                Fault::Shortage => Error::new(Reason::NoLeader, message),
+            }
         }
     }
 }

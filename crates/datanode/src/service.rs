@@ -7,6 +7,7 @@ mod lanes;
 mod members;
 mod operate;
 mod split;
+mod unsound;
 mod verify;
 
 use std::pin::{Pin, pin};

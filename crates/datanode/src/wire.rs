@@ -167,6 +167,7 @@ fn encode_body(body: Body) -> Wire {
             applied: applied.0,
             full: fitness == Fitness::Full,
             unfit: fitness != Fitness::Leading,
+            damaged: fitness == Fitness::Damaged,
         }),
         Body::TimeoutNow => Wire::TimeoutNow(internal::TimeoutNow {}),
         Body::Quiesce {
@@ -284,6 +285,7 @@ fn decode_body(body: Wire) -> Result<Body, MalformedMessage> {
             applied: Index(ack.applied),
             fitness: match (ack.full, ack.unfit) {
                 (true, _) => Fitness::Full,
+                (false, true) if ack.damaged => Fitness::Damaged,
                 (false, true) => Fitness::Following,
                 (false, false) => Fitness::Leading,
             },

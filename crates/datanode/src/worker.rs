@@ -26,6 +26,7 @@ mod absences;
 mod checkpoints;
 mod clock;
 mod compaction;
+mod damage;
 mod disks;
 mod effects;
 mod flush;
@@ -219,6 +220,12 @@ impl Worker {
             Input::Room(room) => self.disks.room = room,
             Input::WrongClock(_) if mutant!(WrongClockLeads) => {}
             Input::WrongClock(wrong) => self.disks.wrong_clock = wrong,
+            Input::Unsound(shards) => self.set_unsound(shards, turn),
+            Input::StopDamaged {
+                shard,
+                version,
+                detail,
+            } => self.stop_damaged(shard, version, detail, turn),
             Input::Levels(levels) => self.levels = levels::Levels(levels),
             Input::HandOver => self.hand_over(turn),
         }
@@ -264,6 +271,7 @@ impl Worker {
             self.quiesce_if_idle(shard);
         }
         self.look_at_disks(applies, turn);
+        self.hand_over_unsound(turn);
         self.tick_for_quiesced(turn);
         self.maintain_store(turn);
     }

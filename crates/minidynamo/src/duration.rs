@@ -63,6 +63,14 @@ pub mod text {
         }
     }
 
+    /// Deserializes a duration that may be zero.
+    pub fn deserialize_any<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Option<Duration>, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        super::parse(&text).map(Some).map_err(D::Error::custom)
+    }
+
     /// Deserializes a duration that is not zero.
     pub fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,

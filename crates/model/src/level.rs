@@ -36,8 +36,10 @@ impl Level {
     pub const TRIGGERS: Self = Self(10);
     /// Tables can have vector indexes, and replicas search them.
     pub const VECTORS: Self = Self(11);
+    /// Data nodes report holes, and stop a damaged replica for its replacement.
+    pub const HOLES: Self = Self(12);
     /// The level of this version.
-    pub const CURRENT: Self = Self::VECTORS;
+    pub const CURRENT: Self = Self::HOLES;
 }
 
 impl Default for Level {

@@ -127,6 +127,9 @@ pub enum Fitness {
     Full,
     /// It accepts entries but should not lead, because it could not serve all requests.
     Following,
+    /// It has room for entries and snapshots but should not lead, because it can't read a part of
+    /// its state.
+    Damaged,
     /// It can follow and lead.
     #[default]
     Leading,

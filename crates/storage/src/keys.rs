@@ -43,7 +43,7 @@ pub use derived::Derived;
 pub(crate) use range::generations_from;
 pub use range::{
     KeyRange, Ordered, changes, commits, contents, generation, items, other_generations, pointer,
-    prepared, replicas, requests, responses, settings, shard, tokens,
+    prepared, replicas, requests, responses, settings, shard, tokens, without,
 };
 
 /// Tag of [`Key::Replica`] after the node's prefix.

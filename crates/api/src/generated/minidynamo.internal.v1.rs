@@ -244,6 +244,9 @@ pub struct HeartbeatAck {
     /// The sender should not become leader, because it could not serve all requests.
     #[prost(bool, tag = "5")]
     pub unfit: bool,
+    /// With `unfit`: damage in its state is the only reason, so it has room for a snapshot.
+    #[prost(bool, tag = "6")]
+    pub damaged: bool,
 }
 /// The group quiesces: the leader sends no more heartbeats for it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -422,6 +425,9 @@ pub struct DescribeResponse {
     /// Absent if the node does not know.
     #[prost(message, optional, tag = "32")]
     pub storage: ::core::option::Option<super::super::v1::StorageStatus>,
+    /// Absent below level 12.
+    #[prost(message, optional, tag = "33")]
+    pub file_checks: ::core::option::Option<super::super::v1::FileChecks>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardName {
@@ -661,6 +667,10 @@ pub struct ExpectRequest {
     /// The replica replaces one on the same node, so it needs no additional room.
     #[prost(bool, tag = "4")]
     pub in_place: bool,
+    /// Level 12: that one may still run. The node stops it if it has a hole, and follows a leader in
+    /// this version.
+    #[prost(bool, tag = "5")]
+    pub stops_damaged: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExpectResponse {
@@ -699,12 +709,18 @@ pub struct StoredRequest {
     pub table: u64,
     #[prost(uint32, tag = "2")]
     pub shard: u32,
+    /// Level 12: for how long the answer may wait for a check of the shard's files.
+    #[prost(uint32, tag = "3")]
+    pub check_millis: u32,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredResponse {
     /// The size of the shard's items. Absent if the node has no readable state of the shard.
     #[prost(uint64, optional, tag = "1")]
     pub bytes: ::core::option::Option<u64>,
+    /// Level 12: names the damaged file, if the shard has a hole.
+    #[prost(string, tag = "2")]
+    pub damage: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SplitRequest {

@@ -544,6 +544,9 @@ pub struct ReplicaDescription {
     /// Why the replica is stopped or can't be read.
     #[prost(string, tag = "9")]
     pub detail: ::prost::alloc::string::String,
+    /// The damage in the replica's data, with the file. Empty if none is known.
+    #[prost(string, tag = "10")]
+    pub damage: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Verification {
@@ -803,7 +806,7 @@ pub struct RouterStatus {
     #[prost(string, tag = "5")]
     pub backup_store_trouble: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -844,6 +847,55 @@ pub struct NodeStatus {
     /// Absent if the node does not answer, or runs a version that does not report it.
     #[prost(message, optional, tag = "15")]
     pub storage: ::core::option::Option<StorageStatus>,
+    /// Absent in the same cases.
+    #[prost(message, optional, tag = "16")]
+    pub file_checks: ::core::option::Option<FileChecks>,
+}
+/// What a data node knows of damage in the files of its state store. Times are milliseconds since the
+/// Unix epoch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FileChecks {
+    /// When the last check of all files ended. 0 if none has.
+    #[prost(uint64, tag = "1")]
+    pub checked_at_millis: u64,
+    /// How many damaged files the store has ever found.
+    #[prost(uint64, tag = "2")]
+    pub found: u64,
+    /// All that await their repair, and the latest repaired ones. The oldest is first.
+    #[prost(message, repeated, tag = "3")]
+    pub findings: ::prost::alloc::vec::Vec<DamagedFile>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DamagedFile {
+    /// Its path below the node's data directory.
+    #[prost(string, tag = "1")]
+    pub file: ::prost::alloc::string::String,
+    /// What is wrong with it.
+    #[prost(string, tag = "2")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub found_at_millis: u64,
+    /// 0 until it is repaired.
+    #[prost(uint64, tag = "4")]
+    pub repaired_at_millis: u64,
+    /// The replicas with unreadable keys in it. A restart of the node forgets the repaired ones.
+    #[prost(message, repeated, tag = "5")]
+    pub replicas: ::prost::alloc::vec::Vec<DamagedReplica>,
+    /// The node's own records are unreadable, so it will not start again.
+    #[prost(bool, tag = "6")]
+    pub prevents_start: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DamagedReplica {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "2")]
+    pub table_id: u64,
+    #[prost(uint32, tag = "3")]
+    pub shard: u32,
+    /// It was replaced or destroyed.
+    #[prost(bool, tag = "4")]
+    pub repaired: bool,
 }
 /// How a data node uses its disk and its cache. The figures are up to a second old.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -902,7 +954,7 @@ pub struct ListNodesResponse {
     #[prost(message, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<NodeDescription>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeDescription {
     #[prost(message, optional, tag = "1")]
     pub status: ::core::option::Option<NodeStatus>,

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
+use super::holes::HoleWatcher;
 use super::reconciler::{LastKnown, Reconciler};
 use super::replicas::{Hands, Replicas, SharedReplicas};
 use super::sampler::Sampler;
@@ -313,6 +314,13 @@ impl Common {
             snapshots: service.receiver.clone(),
             resting: BTreeMap::new(),
         };
+        let holes = HoleWatcher {
+            store: self.store.clone(),
+            replicas: replicas.clone(),
+            readers: self.readers.clone(),
+            workers: self.workers.clone(),
+            snapshots: service.receiver.clone(),
+        };
         let sampler = Sampler {
             store: self.store.clone(),
             log: runtime.log_activity.clone(),
@@ -333,6 +341,7 @@ impl Common {
                 never = splitter.run() => match never {},
                 never = sweeping => match never {},
                 never = sampler.run() => match never {},
+                never = holes.run() => match never {},
             }
         });
     }

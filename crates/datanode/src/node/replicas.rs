@@ -12,6 +12,7 @@
 //! | added to its worker | added to its worker | record: destroyed, permanently |
 
 mod children;
+mod holes;
 mod seed;
 mod settings;
 

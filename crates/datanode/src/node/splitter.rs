@@ -15,6 +15,7 @@ use api::internal::Disk;
 use environment::Priority;
 use model::{Cut, ShardId};
 use shard::StateMachine;
+use storage::Fault;
 use storage::snapshot::FIRST_GENERATION;
 use storage::state::StateStore;
 use tokio::sync::watch;
@@ -210,6 +211,13 @@ impl Splitter {
                 next.read(bytes)
             });
             let records = read.await.ok()?;
+            // A retired replica with a hole must stop, so that its children can come as snapshots.
+            if let Err(error) = &records
+                && (retired.is_none() || error.fault() != Fault::Damage)
+            {
+                tracing::warn!(%shard, %error, "can't read a replica for its split");
+                return None;
+            }
             let write =
                 move |it: &mut StateMachine| it.copy_records(&records?).map(|()| it.copy_step());
             step = self.workers.with_machine(shard, write).await?;

@@ -92,6 +92,7 @@ impl Service {
             settings: self.tasks.settings.describe(table),
             disk: *self.disk.borrow(),
             storage: self.disk_use.borrow().as_ref().map(DiskUse::encode),
+            file_checks: Some(self.readers.board().damage.report.lock().clone()),
             leader_count,
             items: replicas.iter().map(|replica| replica.items).sum(),
             bytes: replicas.iter().map(|replica| replica.bytes).sum(),

@@ -1,16 +1,22 @@
 //! `Expect`, `ChangeMembers` and `Stored`: replaces replicas of a shard by new ones.
 
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
 use api::internal::{
     ChangeMembersRequest, ChangeMembersResponse, ExpectRequest, ExpectResponse, StoredRequest,
     StoredResponse,
 };
 use model::ShardId;
 use raft::{Learner, Member, ReplicaId};
+use storage::keys;
 use storage::snapshot::load_meta;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::Service;
+use crate::damage;
 use crate::worker::{Input, MemberChange};
 
 impl Service {
@@ -20,10 +26,33 @@ impl Service {
         if is_full && !request.in_place {
             return ExpectResponse::default();
         }
+        if request.stops_damaged {
+            self.stop_damaged(shard, request.version);
+        }
         let replica = self.tasks.expect(shard, request.version).await;
         ExpectResponse {
             replica: replica.map_or(0, |replica| replica.0),
         }
+    }
+
+    /// Has the worker stop a replica with a hole, if the disk can take its successor.
+    fn stop_damaged(&self, shard: ShardId, version: u64) {
+        let is_short = self.readers.board().space_is_short.load(Ordering::Relaxed);
+        if let Some(detail) = self.hole_in(shard).filter(|_| !is_short) {
+            self.workers.send(
+                shard,
+                Input::StopDamaged {
+                    shard,
+                    version,
+                    detail,
+                },
+            );
+        }
+    }
+
+    fn hole_in(&self, shard: ShardId) -> Option<String> {
+        let soundness = self.store.soundness();
+        soundness.hole_in(&keys::shard(shard)).map(damage::describe)
     }
 
     pub(super) async fn change_group(
@@ -62,11 +91,17 @@ impl Service {
             self.store.clone(),
             ShardId::new(request.table, request.shard),
         );
+        if request.check_millis > 0 {
+            // The store remembers what the check finds, also after the timeout.
+            let limit = Duration::from_millis(request.check_millis.into());
+            let _ = timeout(limit, self.check_files(shard)).await;
+        }
         let found = self
             .offload
             .run(move || load_meta(&*store.view(), shard).ok()?);
         StoredResponse {
             bytes: found.await.ok().flatten().map(|(_, meta)| meta.bytes),
+            damage: self.hole_in(shard).unwrap_or_default(),
         }
     }
 }

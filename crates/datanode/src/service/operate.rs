@@ -36,6 +36,7 @@ use tonic::{Status, Streaming};
 use super::Service;
 use super::cancelled::Cancelled;
 use super::lanes::Lanes;
+use super::unsound::submit_if_readable;
 use crate::admission::{Admission, overloaded};
 use crate::operation::{Reply, ReplySink, Request, ShardResult};
 use crate::replica_readers::{self, EventualRead, ReplicaReaders};
@@ -376,14 +377,21 @@ impl Intake {
             decoded.is_write(),
             Some(permit),
         );
-        let requests = admitted.requests.entry(self.workers.slot_of(shard));
-        requests.or_default().push(Request {
+        let request = Request {
             shard,
             operation: decoded,
             deadline_millis: arrived + timeout,
             forwarded: operation.forwarded,
             reply,
-        });
+        };
+        if board.damage.is_unsound(shard) && request.operation.is_write() {
+            let (readers, workers) = (self.readers.clone(), self.workers.clone());
+            let submit = move || submit_if_readable(&readers, &workers, request);
+            self.sink.run(Box::new(submit));
+        } else {
+            let requests = admitted.requests.entry(self.workers.slot_of(shard));
+            requests.or_default().push(request);
+        }
         Ok(())
     }
 }

@@ -2,15 +2,20 @@
 //!
 //! Each write updates the replica's hash. Before this call returns the hash, it reads and hashes
 //! all stored data again and compares the result. So the hash also confirms the data on disk.
+//! Caches could hide a bad block from that read, so the store first checks the replica's files.
 
 use api::internal::{VerifyRequest, VerifyResponse};
 use api::{Error, Reason};
 use bytes::Bytes;
 use model::ShardId;
-use storage::snapshot::verify_shard;
+use storage::Fault;
+use storage::keys;
+use storage::snapshot::{SnapshotError, verify_shard};
+use storage::state::StoreError;
 use tonic::Status;
 
 use super::Service;
+use crate::damage;
 
 impl Service {
     pub(super) async fn verify_replica(
@@ -21,11 +26,13 @@ impl Service {
         let Some(checkpoint) = self.readers.checkpoint(shard, request.verify_id) else {
             return Ok(VerifyResponse::default());
         };
+        self.check_files(shard).await?;
         let store = self.store.clone();
         let verify = move || verify_shard(store.view(), shard);
         let verified = self.offload.run(verify).await;
         let verified = match verified {
             Ok(Ok(verified)) => verified,
+            Ok(Err(SnapshotError::Store(error))) => return Err(unreadable(&error)),
             Ok(Err(error)) => return Err(corrupt(error)),
             Err(error) => return Err(Status::aborted(error.to_string())),
         };
@@ -39,6 +46,31 @@ impl Service {
             hash: Bytes::copy_from_slice(&checkpoint.hash.to_be_bytes()),
             items: verified.items,
         })
+    }
+
+    /// Fails if a file of the replica is damaged, unless only other replicas have holes in it.
+    pub(super) async fn check_files(&self, shard: ShardId) -> Result<(), Status> {
+        let store = self.store.clone();
+        let checked = self
+            .offload
+            .run(move || store.check_files(&keys::shard(shard)))
+            .await;
+        let checked = checked.map_err(|error| Status::aborted(error.to_string()))?;
+        let mut findings = checked.map_err(|error| unreadable(&error))?;
+        findings.retain(|it| it.holes.is_empty() || it.has_hole_in(&keys::shard(shard)));
+        if findings.is_empty() {
+            return Ok(());
+        }
+        self.readers.board().damage.news.notify_one();
+        let files: Vec<_> = findings.iter().map(damage::describe).collect();
+        Err(Error::new(Reason::Corruption, files.join("; ")).into())
+    }
+}
+
+fn unreadable(error: &StoreError) -> Status {
+    match error.fault() {
+        Fault::Damage => corrupt(error),
+        Fault::Shortage | Fault::Refused => Status::aborted(error.to_string()),
     }
 }
 

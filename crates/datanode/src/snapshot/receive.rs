@@ -144,6 +144,11 @@ impl Receiver {
         })
     }
 
+    /// The shards whose turn is taken.
+    pub(crate) fn receiving(&self) -> BTreeSet<ShardId> {
+        self.receiving.lock().clone()
+    }
+
     /// `None` while another one has the turn.
     pub(crate) fn turn(&self, shard: ShardId) -> Option<Turn> {
         let free = self.receiving.lock().insert(shard);

@@ -9,6 +9,8 @@ use model::{Progress, ShardId, TableId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
+use crate::damage::Damage;
+
 /// Limits a wait, because an item may expire in a million years.
 const LONGEST_WAIT: Duration = Duration::from_hours(24);
 
@@ -33,6 +35,7 @@ pub(crate) struct Board {
     pub(crate) unreplaced: AtomicU64,
     /// The shards whose copies for a split have ended with the last process.
     pub(crate) lost_copies: Mutex<Vec<ShardId>>,
+    pub(crate) damage: Damage,
     changed: Mutex<Changed>,
     /// Wakes the tasks of a shard.
     news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,

@@ -1,6 +1,6 @@
 //! All inputs of a shard worker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Level, NodeId, ShardId, TableId};
 use raft::{Body, Fetch, Fetched, Index, Learner, Membership, Replica, ReplicaId, Term};
@@ -147,6 +147,15 @@ pub enum Input {
     Room(Room),
     /// Whether other nodes contradict this node's wall clock. While they do, it avoids leading.
     WrongClock(bool),
+    /// All replicas of the node that may be unable to read a part of their state. They avoid leading.
+    Unsound(BTreeSet<ShardId>),
+    /// Stops a damaged replica for its replacement, if it follows a leader in this version of its
+    /// group's configuration.
+    StopDamaged {
+        shard: ShardId,
+        version: u64,
+        detail: String,
+    },
     /// The node is shutting down: hands over all leaderships, including those that it gets later.
     HandOver,
 }

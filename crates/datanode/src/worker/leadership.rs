@@ -43,12 +43,16 @@ impl Worker {
 
 impl Running {
     /// Hands leadership to a follower that is fit to lead, if there is one. If this node has
-    /// stalled, the follower must also be further ahead.
+    /// stalled, the follower must be further ahead, and may be damaged.
     fn give_way(&mut self, stalled: bool) {
         let (applied, persisted) = (self.replica.applied_index(), self.replica.persisted_index());
         self.hand_over_to(|follower| {
             let further = follower.applied > applied || follower.matched > persisted;
-            follower.fitness == Fitness::Leading && (further || !stalled)
+            if stalled {
+                further && follower.fitness >= Fitness::Damaged
+            } else {
+                follower.fitness == Fitness::Leading
+            }
         });
     }
 

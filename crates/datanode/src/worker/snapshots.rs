@@ -155,7 +155,7 @@ impl Running {
         let followers = self.replica.progress();
         let is_new = self.learner() == Some(id);
         followers.iter().any(|follower| {
-            let fits = follower.active && follower.fitness == Fitness::Leading;
+            let fits = follower.active && follower.fitness >= Fitness::Damaged;
             follower.id == id && (fits || is_new && follower.matched == Index(0))
         })
     }

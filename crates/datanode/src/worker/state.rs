@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::{NodeId, ShardId, TableId};
-use raft::{Index, PersistToken, Replica};
+use raft::{Fitness, Index, PersistToken, Replica};
 use storage::log::Record;
 
 use super::absences::Absences;
@@ -35,6 +35,8 @@ pub struct Worker {
     /// The state store was asked to become durable and has not confirmed it yet.
     pub(super) persisting: bool,
     pub(super) disks: Disks,
+    /// The node's replicas that are damaged or suspect.
+    pub(super) unsound: BTreeSet<ShardId>,
     pub(super) relied: Relied,
     pub(super) absences: Absences,
     pub(super) levels: Levels,
@@ -80,6 +82,7 @@ impl Worker {
             next_persist_millis: 0,
             persisting: false,
             disks: Disks::default(),
+            unsound: BTreeSet::new(),
             relied: Relied::default(),
             levels: Levels::default(),
             leaving: false,
@@ -145,7 +148,10 @@ impl Worker {
         act: impl FnOnce(&mut Running),
     ) -> bool {
         let now = self.lease_clock(turn);
-        let fitness = self.disks.fitness(&self.tuning);
+        let mut fitness = self.disks.fitness(&self.tuning);
+        if self.unsound.contains(&shard) {
+            fitness = fitness.min(Fitness::Damaged);
+        }
         let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
             return false;
         };

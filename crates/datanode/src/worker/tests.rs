@@ -1,6 +1,7 @@
 //! Scenario tests for the worker. One thread drives three nodes without disk, network or clock.
 
 mod cancelled;
+mod damage;
 mod disks;
 mod harness;
 mod leases;

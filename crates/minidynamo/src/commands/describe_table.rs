@@ -19,7 +19,7 @@ const DEFINITION_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Args {
     /// Name of the table
     pub name: String,
-    /// Also read all data of all replicas and compare their content hashes
+    /// Also read all data of all replicas, check their files and compare their content hashes
     #[arg(long)]
     pub verify: bool,
     /// Print the keys, indexes and settings also into a pipe, and fail without them
@@ -30,8 +30,8 @@ pub struct Args {
     pub columns: Columns,
 }
 
-/// Prints the table and its shards. With `--verify` it fails if replicas differ or can't be
-/// reached.
+/// Prints the table and its shards. With `--verify` it fails if replicas differ, are damaged or
+/// can't be reached.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let table = async {
         if args.verify {
@@ -93,6 +93,17 @@ pub(super) async fn read_definition(client: &Client, name: &str) -> Result<Value
 }
 
 fn verified(table: &TableDescription) -> Result<(), Failure> {
+    let damaged = table
+        .shards
+        .iter()
+        .filter(|it| output::describe::is_damaged(it));
+    let damaged: Vec<_> = damaged.map(|shard| shard.index).collect();
+    if !damaged.is_empty() {
+        return Err(Failure::new(format!(
+            "a replica is damaged in {}; `status` shows its repair",
+            output::units::shards(&damaged)
+        )));
+    }
     let unequal: Vec<_> = table
         .shards
         .iter()

@@ -1,5 +1,7 @@
 //! `minidynamo datanode`
 
+use std::time::Duration;
+
 use ::datanode::Tuning;
 
 use super::flags::settings;
@@ -10,6 +12,7 @@ use crate::size::Size;
 
 /// Room for a few of the largest log entries.
 const LEAST_BACKLOG_MEMORY: Size = Size(16 << 20);
+pub(crate) const CHECK_FILES_EVERY: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = super::AFTER_HELP)]
@@ -67,6 +70,7 @@ settings! {
         cache_memory,
         workers,
         backlog_memory,
+        check_files_every,
         session_timeout,
     }
 }
@@ -86,6 +90,7 @@ impl Settings {
             cache_memory: None,
             workers: None,
             backlog_memory: Some(Size(Tuning::default().max_backlog_bytes as u64)),
+            check_files_every: Some(CHECK_FILES_EVERY),
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
         }
     }

@@ -78,6 +78,14 @@ macro_rules! settings {
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_BACKLOG_MEMORY")]
         backlog_memory: crate::size::Size
     }};
+    (@shared check_files_every $state:tt) => { settings! { @add $state
+        /// Read all files of the state store this often, to find damage. 0: never [default: 168h]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_CHECK_FILES_EVERY")]
+        #[arg(value_parser = crate::duration::parse)]
+        #[serde(serialize_with = "crate::duration::text::serialize")]
+        #[serde(deserialize_with = "crate::duration::text::deserialize_any")]
+        check_files_every: std::time::Duration
+    }};
     (@shared request_memory $state:tt) => { settings! { @add $state
         /// Memory limit for requests and responses. Requests beyond it are refused. Triggers may take as much again [default: 256MiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_REQUEST_MEMORY")]

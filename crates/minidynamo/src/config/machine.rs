@@ -1,7 +1,6 @@
 //! How much of its machine a data node uses.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use datanode::SizedStorage;
 
@@ -61,9 +60,9 @@ impl Machine {
         caches.map_or_else(|| self.caches(), |Size(bytes)| bytes) / 5 * 3
     }
 
-    pub(crate) fn storage(self, caches: Option<Size>) -> Arc<SizedStorage> {
+    pub(crate) fn storage(self, caches: Option<Size>) -> SizedStorage {
         let bytes = caches.map_or_else(|| self.caches(), |Size(bytes)| bytes);
-        Arc::new(SizedStorage::with_caches(bytes))
+        SizedStorage::with_caches(bytes)
     }
 }
 

@@ -71,6 +71,7 @@ settings! {
         cache_memory,
         workers,
         backlog_memory,
+        check_files_every,
         request_memory,
         replace_after,
         split_size,
@@ -89,6 +90,7 @@ impl Settings {
             datanode_port: Some(DATANODE_LISTEN.port()),
             admin_listen: router.admin_listen,
             backlog_memory: datanode::Settings::defaults().backlog_memory,
+            check_files_every: Some(datanode::CHECK_FILES_EVERY),
             request_memory: router.request_memory,
             replace_after: router.replace_after,
             split_size: router.split_size,
@@ -146,6 +148,7 @@ impl Settings {
             cache_memory: self.cache_memory,
             workers: self.workers,
             backlog_memory: self.backlog_memory,
+            check_files_every: self.check_files_every,
             session_timeout: self.session_timeout,
         };
         let router = router::Settings {

@@ -115,6 +115,8 @@ fn row(shard: &ShardDescription, verified: bool, wide: bool) -> Vec<Cell> {
         alarm("NO LEADER")
     } else if whole < all {
         alarm("UNDER-REPLICATED")
+    } else if is_damaged(shard) {
+        alarm("DAMAGED")
     } else if shard.splitting {
         cell("splitting")
     } else if !shard.split_obstacle.is_empty() {
@@ -176,11 +178,13 @@ fn troubles(table: &TableDescription) -> String {
         let replicas = shard.replicas.iter();
         replicas.map(|replica| (replica, shard.index))
     });
-    let troubles = replicas.filter_map(|(replica, shard)| {
+    let troubles = replicas.clone().filter_map(|(replica, shard)| {
         let word = trouble(replica)?;
         Some(((place(replica), word, &*replica.detail), shard))
     });
-    let lines = super::by_reason(troubles, |(place, word, detail), shards| {
+    let damaged = replicas.filter(|(replica, _)| !replica.damage.is_empty());
+    let damaged = damaged.map(|(it, shard)| ((place(it), "DAMAGED", &*it.damage), shard));
+    let lines = super::by_reason(troubles.chain(damaged), |(place, word, detail), shards| {
         let because = if detail.is_empty() { "" } else { ": " };
         format!("data node {place} {word} in {shards}{because}{detail}\n")
     });
@@ -200,6 +204,11 @@ fn troubles(table: &TableDescription) -> String {
         return lines;
     }
     format!("\n{lines}")
+}
+
+/// Whether one of its replicas has damaged data.
+pub(crate) fn is_damaged(shard: &ShardDescription) -> bool {
+    shard.replicas.iter().any(|it| !it.damage.is_empty())
 }
 
 /// Whether it counts as a working replica of its shard. It may be behind.
@@ -241,6 +250,8 @@ fn verification(shard: &ShardDescription, wide: bool) -> Cell {
     hashes.dedup();
     if hashes.len() > 1 {
         alarm(format!("DIFFERENT{at}"))
+    } else if is_damaged(shard) {
+        alarm("DAMAGED")
     } else {
         alarm("PARTLY")
     }

@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use super::list;
 
+mod file_checks;
 mod operators;
 mod storage;
 mod top;
@@ -454,6 +455,8 @@ struct Replica<'a> {
     content_hash: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     detail: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    damage: &'a str,
 }
 
 impl<'a> From<&'a v1::ReplicaDescription> for Replica<'a> {
@@ -477,6 +480,7 @@ impl<'a> From<&'a v1::ReplicaDescription> for Replica<'a> {
             bytes: replica.bytes,
             content_hash: &replica.content_hash,
             detail: &replica.detail,
+            damage: &replica.damage,
         }
     }
 }
@@ -503,6 +507,8 @@ struct Node<'a> {
     draining: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     storage: Option<self::storage::Storage<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file_checks: Option<file_checks::FileChecks<'a>>,
 }
 
 impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
@@ -524,6 +530,7 @@ impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
             disk_free_bytes: has_disk.then_some(node.disk_free_bytes),
             draining: node.draining,
             storage: node.storage.as_ref().map(Into::into),
+            file_checks: node.file_checks.as_ref().map(Into::into),
         }
     }
 }

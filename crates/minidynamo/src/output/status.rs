@@ -1,6 +1,7 @@
 //! The output of `status`: routers, data nodes, backups, triggers, and shards that can't serve.
 
 mod backups;
+mod file_checks;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,6 +45,7 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
         parts.push(routers(status));
     }
     parts.push(nodes(status, wide));
+    parts.extend(file_checks::table(&status.nodes, wide));
     parts.extend(backups::table(&status.backups));
     parts.extend(super::triggers::table(&status.triggers, wide));
     if !status.access_keys.is_empty() {
@@ -52,6 +54,7 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
     let notices = status.notices.iter().map(|notice| format!("{notice}\n"));
     let reasons = problems(status)
         + &super::nodes::remarks(&status.nodes)
+        + &file_checks::findings(&status.nodes)
         + &backups::troubles(&status.backups)
         + &super::triggers::errors(&status.triggers)
         + &notices.collect::<String>();
@@ -83,6 +86,8 @@ fn troubles(status: &StatusResponse) -> String {
         .filter(|it| !it.backup_store_trouble.is_empty())
         .count() as u32;
     let failing = status.triggers.iter().filter(|it| it.failing).count() as u32;
+    let checks = status.nodes.iter().flat_map(|node| &node.file_checks);
+    let damaged: u32 = checks.map(|it| it.damaged_shards().len() as u32).sum();
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
         (
@@ -106,6 +111,7 @@ fn troubles(status: &StatusResponse) -> String {
             status.quarantined_replicas,
             count(status.quarantined_replicas, "replica") + " QUARANTINED",
         ),
+        (damaged, count(damaged, "replica") + " DAMAGED"),
         (failing, count(failing, "trigger") + " FAILING"),
         (held_up, count(held_up, "table") + " with BACKUP TROUBLE"),
         (

@@ -13,7 +13,7 @@ use super::metrics::Sources;
 use super::process::{self, Role};
 use super::security::Security;
 use super::zookeeper::{Sessions, check_reachable};
-use crate::config::datanode::{Args, Settings};
+use crate::config::datanode::{Args, CHECK_FILES_EVERY, Settings};
 use crate::config::defaults::{DATANODE_ADMIN_LISTEN, DATANODE_LISTEN};
 use crate::config::file::File;
 use crate::config::machine::Machine;
@@ -85,7 +85,9 @@ pub(super) fn options(
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
     options.tuning = tuning;
-    options.storage = Machine::this().storage(settings.cache_memory);
+    let storage = Machine::this().storage(settings.cache_memory);
+    let interval = settings.check_files_every.unwrap_or(CHECK_FILES_EVERY);
+    options.storage = Arc::new(storage.checking_every(interval));
     options.environment.network = security.network(Admits::Members);
     Ok(options)
 }

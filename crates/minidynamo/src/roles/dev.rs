@@ -268,7 +268,7 @@ impl Plan {
             recent_writes: None,
             split_bytes: config::router::split_bytes(settings.split_size)?,
             slow_requests: settings.slow_requests,
-            storage: machine.storage(settings.cache_memory),
+            storage: Arc::new(machine.storage(settings.cache_memory)),
             segment_bytes: SEGMENT_BYTES,
             min_free_bytes: None,
             tuning: datanode::Tuning {

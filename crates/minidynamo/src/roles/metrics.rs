@@ -5,6 +5,7 @@
 
 mod disk_use;
 mod exposition;
+mod file_checks;
 
 use std::sync::{Arc, OnceLock};
 
@@ -376,6 +377,7 @@ fn add_triggers(text: &mut Exposition, triggers: &[router::TriggerHealth]) {
 }
 
 fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
+    file_checks::add(text, &metrics.file_checks);
     text.gauge(
         "minidynamo_quarantined_replicas",
         "Replicas whose tables are missing in ZooKeeper.",

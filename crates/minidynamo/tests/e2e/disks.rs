@@ -1,5 +1,8 @@
-//! A disk that is full or refuses writes does not end a process.
+//! A disk that is full, refuses writes or has a bad block does not end a process.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::support::{Cluster, ClusterOptions, Output, eventually};
@@ -62,4 +65,77 @@ async fn nodes_whose_disks_refused_writes_open_their_stores_again() {
     })
     .await;
     assert!(patient.get("people", "ada").await.unwrap().is_some());
+}
+
+const TABLES: &str = "store/keyspaces/1/tables";
+
+/// The size of the largest sorted file, and its path below the data directory.
+fn largest_file(data_dir: &Path) -> Option<(u64, String)> {
+    let files = std::fs::read_dir(data_dir.join(TABLES)).ok()?.flatten();
+    let sizes = files.filter_map(|it| Some((it.metadata().ok()?.len(), it.file_name())));
+    let (size, name) = sizes.max()?;
+    Some((size, format!("{TABLES}/{}", name.display())))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flipped_bit_is_named_and_repaired_while_all_items_can_be_read() {
+    const WITHIN: Duration = Duration::from_mins(1);
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    for _ in 0..3 {
+        // A small cache means small memtables.
+        cluster.add_node(&["--cache-memory=16MiB"]);
+    }
+    cluster.start_all().await;
+    cluster.tables(0).create("people", 1, 3).await.unwrap();
+    let (kv, cli, leader) = (cluster.kv(0), cluster.cli(), cluster.busiest_leader().await);
+    let value: Vec<u8> = (0..300_000).map(|_| rand::random()).collect();
+    let (dir, mut items) = (cluster.data_dir(leader), 0);
+    while largest_file(&dir).is_none_or(|(size, _)| size < 1 << 20) {
+        kv.put("people", format!("key{items}"), value.clone())
+            .await
+            .unwrap();
+        items += 1;
+    }
+    eventually("the file is complete", WITHIN, || async {
+        let storage = cluster.direct(leader).describe().await.unwrap().storage;
+        storage
+            .filter(|it| it.flushed_bytes >= 1 << 20)
+            .ok_or("no flush".to_owned())
+    })
+    .await;
+    let (size, path) = largest_file(&dir).unwrap();
+    let file = File::options().read(true).write(true).open(dir.join(&path));
+    let (file, mut byte) = (file.unwrap(), [0]);
+    file.read_exact_at(&mut byte, size / 2).unwrap();
+    file.write_all_at(&[byte[0] ^ 1], size / 2).unwrap();
+
+    let verified = cli.run(&["describe-table", "people", "--verify"]).await;
+    assert_eq!(verified.code, 1);
+    assert!(
+        verified.stdout.contains(&format!("{path} is damaged")),
+        "{}",
+        verified.stdout
+    );
+    for item in 0..items {
+        assert!(
+            kv.get("people", format!("key{item}"))
+                .await
+                .unwrap()
+                .is_some()
+        );
+    }
+    eventually("the replica is replaced", WITHIN, || async {
+        let status = cli.ok(&["status"]).await;
+        let is_repaired = status.contains("table people, shard 0: repaired");
+        (is_repaired && !dir.join(&path).exists())
+            .then_some(())
+            .ok_or(status)
+    })
+    .await;
+    cluster.assert_verified("people").await;
+    let log = cluster.nodes[leader].stderr();
+    assert!(
+        log.contains("a replica is damaged") && !log.contains("restarting"),
+        "{log}"
+    );
 }

@@ -13,6 +13,7 @@ mod damage;
 mod data;
 mod direct;
 mod features;
+mod holes;
 mod jobs;
 mod layers;
 mod life;

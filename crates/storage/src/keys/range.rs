@@ -20,6 +20,17 @@ pub type KeyRange = Range<Vec<u8>>;
 /// Greater than every tag.
 const ABOVE_TAGS: u8 = 0xff;
 
+/// The parts of `ranges` that are in none of `cuts`.
+pub fn without(ranges: Vec<KeyRange>, cuts: impl IntoIterator<Item = KeyRange>) -> Vec<KeyRange> {
+    cuts.into_iter().fold(ranges, |ranges, cut| {
+        let parts = ranges.into_iter().flat_map(|Range { start, end }| {
+            let before = start.clone()..cut.start.clone().min(end.clone());
+            [before, start.max(cut.end.clone())..end]
+        });
+        parts.filter(|it| !it.is_empty()).collect()
+    })
+}
+
 /// All [`Key::Replica`](super::Key::Replica) of the node.
 pub fn replicas() -> KeyRange {
     of_node(NODE_REPLICA)

@@ -1,4 +1,6 @@
-//! A state store in memory that can simulate crashes.
+//! A state store in memory that can simulate crashes and bad blocks.
+
+mod holes;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +11,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::{Batch, Scan, StateStore, StateView, StoreError, StoreStats};
+use self::holes::{Holes, contains};
+use super::{Batch, Finding, Scan, Soundness, StateStore, StateView, StoreError, StoreStats};
 use crate::keys::KeyRange;
 
 /// The number of entries that a scan reads each time it holds the lock.
@@ -40,6 +43,7 @@ const SCAN_PAGE: usize = 64;
 #[derive(Clone, Default)]
 pub struct MemoryStore {
     inner: Arc<RwLock<Inner>>,
+    ignores_holes: bool,
 }
 
 /// Each batch has a number, and each key has its values by batch number. A batch number identifies
@@ -61,8 +65,9 @@ struct Inner {
     fail_persist: Option<String>,
     fail_write: Option<String>,
     full: bool,
-    /// See [`MemoryStore::discarding`].
-    discards: bool,
+    /// The dropped ranges whose versions are still in `entries`, with the numbers of their batches.
+    drops: Vec<(u64, KeyRange)>,
+    holes: Holes,
 }
 
 struct Version {
@@ -76,12 +81,31 @@ impl MemoryStore {
         Self::default()
     }
 
-    /// An empty store that drops a discarded range at once, also for its views. Other ones keep the
-    /// keys, which is the harder case for their callers.
-    pub fn discarding() -> Self {
-        let store = Self::new();
-        store.inner.write().discards = true;
-        store
+    /// Makes a range unreadable, as a bad block does. Scans fail there, and so do gets of the keys
+    /// that it has now. The store knows of it only after such a read, or after a check.
+    pub fn damage(&self, hole: KeyRange) {
+        let inner = &mut *self.inner.write();
+        inner.holes.add(hole, inner.written);
+    }
+
+    /// Makes a range readable again, with its keys.
+    pub fn mend(&self, range: &KeyRange) {
+        self.inner.write().holes.cut(range, 0);
+    }
+
+    /// Whether a range has a hole, found or not.
+    pub fn has_hole_in(&self, range: &KeyRange) -> bool {
+        let inner = self.inner.read();
+        inner.holes.within(range, inner.written).next().is_some()
+    }
+
+    /// A handle whose reads neither fail in holes nor find them. Tests look at the content with it.
+    #[must_use]
+    pub fn ignoring_holes(&self) -> Self {
+        Self {
+            inner: Arc::clone(&self.inner),
+            ignores_holes: true,
+        }
     }
 
     /// Drops every batch that was not persisted, and clears an earlier failure, as if the store had
@@ -101,6 +125,8 @@ impl MemoryStore {
             versions.retain(|version| version.batch <= last);
             !versions.is_empty()
         });
+        inner.drops.retain(|(batch, _)| *batch <= last);
+        inner.holes.crash(last);
         inner.written = last;
         inner.persisted = last;
         inner.be_repaired();
@@ -154,8 +180,88 @@ impl Inner {
         self.full = false;
     }
 
-    fn get(&self, key: &[u8], state: u64) -> Option<Bytes> {
-        newest(self.entries.get(key)?, state)
+    fn get(
+        &self,
+        key: &[u8],
+        state: u64,
+        ignores_holes: bool,
+    ) -> Result<Option<Bytes>, StoreError> {
+        let versions = self.entries.get(key);
+        let Some(version) = versions.and_then(|it| self.shown(key, it, state)) else {
+            return Ok(None);
+        };
+        if !ignores_holes {
+            self.holes.read(key, version.batch, state)?;
+        }
+        Ok(version.value.clone())
+    }
+
+    /// The version of a key that a state shows.
+    fn shown<'a>(&self, key: &[u8], versions: &'a [Version], state: u64) -> Option<&'a Version> {
+        let newest = versions.iter().rev().find(|it| it.batch <= state)?;
+        let hides = |(batch, range): &(u64, KeyRange)| {
+            newest.batch < *batch && *batch <= state && contains(range, key)
+        };
+        (!self.drops.iter().any(hides)).then_some(newest)
+    }
+
+    /// Whether a drop of this range would change anything.
+    fn has_any_in(&self, range: &KeyRange) -> bool {
+        let bounds = (
+            Bound::Included(&range.start[..]),
+            Bound::Excluded(&range.end[..]),
+        );
+        self.holes.within(range, self.written).next().is_some()
+            || !range.is_empty() && !self.page(bounds, false, self.written).0.is_empty()
+    }
+
+    /// Takes out the dropped versions that no view and no crash can show any more.
+    fn take_dropped(&mut self) -> Vec<(Bytes, Vec<Version>)> {
+        let (wanted, mut taken) = (self.oldest_wanted(), Vec::new());
+        for (batch, range) in self.drops.extract_if(.., |(batch, _)| *batch <= wanted) {
+            let range = Bytes::from(range.start)..Bytes::from(range.end);
+            taken.extend(self.entries.extract_if(range, |_, versions| {
+                let is_gone = versions.iter().all(|it| it.batch < batch);
+                if !is_gone {
+                    versions.retain(|it| it.batch >= batch);
+                }
+                is_gone
+            }));
+        }
+        taken
+    }
+
+    fn write(&mut self, ranges: &[KeyRange], batches: Vec<Batch>) -> Result<(), StoreError> {
+        self.check()?;
+        let ranges = ranges.iter().filter(|it| self.has_any_in(it));
+        let ranges: Vec<_> = ranges.cloned().collect();
+        if ranges.is_empty() && batches.iter().all(Batch::is_empty) {
+            return Ok(());
+        }
+        if let Some(error) = self.write_fault() {
+            self.failed = Some(error.to_string());
+            return Err(StoreError::io("write", error));
+        }
+        self.written += 1;
+        let (number, wanted) = (self.written, self.oldest_wanted());
+        for range in ranges {
+            self.holes.cut(&range, number);
+            self.drops.push((number, range));
+        }
+        for (key, value) in batches.into_iter().flatten() {
+            let entry = self.entries.entry(key);
+            // The first value of a key hides nothing.
+            if value.is_none() || matches!(entry, Entry::Occupied(_)) {
+                self.unpruned.insert(entry.key().clone());
+            }
+            let versions = entry.or_insert_with(|| Vec::with_capacity(1));
+            versions.push(Version {
+                batch: number,
+                value,
+            });
+            prune(versions, wanted);
+        }
+        Ok(())
     }
 
     /// The oldest state that a view, a crash or a new view can still show. Versions hidden from all
@@ -211,17 +317,13 @@ impl Inner {
             }
         });
         let shown = entries.filter_map(|(key, versions)| {
-            newest(versions, state).map(|value| (key.clone(), value))
+            let value = self.shown(key, versions, state)?.value.clone()?;
+            Some((key.clone(), value))
         });
         let page: Vec<_> = shown.take(SCAN_PAGE).collect();
         let complete = page.len() < SCAN_PAGE;
         (page, complete)
     }
-}
-
-fn newest(versions: &[Version], state: u64) -> Option<Bytes> {
-    let version = versions.iter().rev().find(|v| v.batch <= state)?;
-    version.value.clone()
 }
 
 /// Removes the versions that are hidden in every state from `wanted` on.
@@ -235,7 +337,7 @@ fn prune(versions: &mut Vec<Version>, wanted: u64) {
 impl StateStore for MemoryStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let inner = self.inner.read();
-        Ok(inner.get(key, inner.written))
+        inner.get(key, inner.written, self.ignores_holes)
     }
 
     fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
@@ -243,31 +345,11 @@ impl StateStore for MemoryStore {
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
-        let inner = &mut *self.inner.write();
-        inner.check()?;
-        if batches.iter().all(Batch::is_empty) {
-            return Ok(());
-        }
-        if let Some(error) = inner.write_fault() {
-            inner.failed = Some(error.to_string());
-            return Err(StoreError::io("write", error));
-        }
-        inner.written += 1;
-        let (number, wanted) = (inner.written, inner.oldest_wanted());
-        for (key, value) in batches.into_iter().flatten() {
-            let entry = inner.entries.entry(key);
-            // The first value of a key hides nothing.
-            if value.is_none() || matches!(entry, Entry::Occupied(_)) {
-                inner.unpruned.insert(entry.key().clone());
-            }
-            let versions = entry.or_insert_with(|| Vec::with_capacity(1));
-            versions.push(Version {
-                batch: number,
-                value,
-            });
-            prune(versions, wanted);
-        }
-        Ok(())
+        self.inner.write().write(&[], batches)
+    }
+
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
+        self.inner.write().write(ranges, vec![batch])
     }
 
     fn persist(&self) -> Result<(), StoreError> {
@@ -278,7 +360,11 @@ impl StateStore for MemoryStore {
             return Err(StoreError::io("persist", io::Error::other(why)));
         }
         inner.persisted = inner.written;
+        let dropped = inner.take_dropped();
         inner.prune_all();
+        // Freeing them takes longer, and needs no lock.
+        drop(inner);
+        drop(dropped);
         Ok(())
     }
 
@@ -290,19 +376,18 @@ impl StateStore for MemoryStore {
             inner: Arc::clone(&self.inner),
             state,
             crashes: inner.crashes,
+            ignores_holes: self.ignores_holes,
         })
     }
 
-    fn discard(&self, range: &KeyRange) -> Result<(), StoreError> {
-        let mut inner = self.inner.write();
-        if inner.discards && range.start < range.end {
-            let [start, end] = [&range.start, &range.end].map(|it| Bytes::copy_from_slice(it));
-            let dropped: Vec<_> = inner.entries.extract_if(start..end, |_, _| true).collect();
-            // Freeing them takes longer, and needs no lock.
-            drop(inner);
-            drop(dropped);
-        }
-        Ok(())
+    fn soundness(&self) -> Soundness {
+        let inner = self.inner.read();
+        inner.holes.soundness(inner.written)
+    }
+
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
+        let inner = self.inner.read();
+        Ok(inner.holes.check(range, inner.written))
     }
 
     fn stats(&self) -> StoreStats {
@@ -322,23 +407,41 @@ struct MemoryView {
     inner: Arc<RwLock<Inner>>,
     state: u64,
     crashes: u64,
+    ignores_holes: bool,
 }
 
 impl StateView for MemoryView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.inner.read().get(key, self.state))
+        self.inner.read().get(key, self.state, self.ignores_holes)
     }
 
     fn scan(&self, range: &KeyRange) -> Scan {
-        self.pages(range, false)
+        self.until_hole(range, false)
     }
 
     fn scan_back(&self, range: &KeyRange) -> Scan {
-        self.pages(range, true)
+        self.until_hole(range, true)
+    }
+
+    fn first_readable_key(&self, range: &KeyRange) -> Result<Option<Bytes>, StoreError> {
+        let mut keys = self.pages(range, false).flatten().map(|(key, _)| key);
+        Ok(keys.find(|key| self.get(key).is_ok()))
     }
 }
 
 impl MemoryView {
+    /// A scan that ends with an error at its first hole.
+    fn until_hole(&self, range: &KeyRange, back: bool) -> Scan {
+        let hole = self.inner.read().holes.first(range, back, self.state);
+        match hole.filter(|_| !self.ignores_holes) {
+            None => self.pages(range, back),
+            Some((readable, file)) => {
+                let error = std::iter::once_with(move || Err(file.fail()));
+                Box::new(self.pages(&readable, back).chain(error))
+            }
+        }
+    }
+
     /// Reads one page at a time, so that the lock is never held while the caller's code runs.
     fn pages(&self, range: &KeyRange, back: bool) -> Scan {
         let mut start = Bound::Included(range.start.clone());
@@ -394,20 +497,4 @@ impl Drop for MemoryView {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_discarding_store_drops_exactly_the_range() {
-        let store = MemoryStore::discarding();
-        let mut batch = Batch::new();
-        for key in ["a", "b", "bb", "c"] {
-            batch.put(key, "value");
-        }
-        store.write(batch).unwrap();
-        let (start, end) = (b"b".to_vec(), b"c".to_vec());
-        store.discard(&KeyRange { start, end }).unwrap();
-        let has = |key: &str| store.get(key.as_bytes()).unwrap().is_some();
-        assert_eq!(["a", "b", "bb", "c"].map(has), [true, false, false, true]);
-    }
-}
+mod tests;

@@ -15,6 +15,11 @@ pub(super) fn add(text: &mut Exposition, disk_use: &DiskUse) {
             store.table_bytes,
         ),
         (
+            "minidynamo_store_dead_bytes",
+            "An estimate of the deleted and replaced data in these files.",
+            store.dead_bytes,
+        ),
+        (
             "minidynamo_store_memtable_bytes",
             "Memory of the writes that the store has not flushed yet.",
             store.memtable_bytes,

@@ -112,6 +112,7 @@ pub(crate) async fn status(
     notices.extend(held_back(&tables, &cluster));
     notices.extend(upgrade(&cluster));
     notices.extend(repairs(&placed));
+    notices.extend(without_sound_copy(&placed));
     let (splits, about_splits) = splits::examine(&placed, &admin.reports.oversized());
     notices.extend(about_splits);
     notices.extend(without_room(&placed));
@@ -232,6 +233,25 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
     ];
     let mut notices: Vec<String> = all.into_iter().filter_map(say).collect();
     notices.extend(draining(cluster, &needed));
+    notices
+}
+
+/// Names the shards whose holes the controller can't repair.
+fn without_sound_copy(cluster: &Cluster<'_>) -> Vec<String> {
+    let mut notices = Vec::new();
+    for table in cluster.tables() {
+        for (id, shard) in table.shard_ids() {
+            let has_hole = |node: &NodeId| cluster.has_hole(id, *node);
+            let mut running = shard.nodes.iter().filter(|it| cluster.works(id, **it));
+            if shard.nodes.iter().any(has_hole) && running.all(has_hole) {
+                notices.push(format!(
+                    "Shard {} of table {} is damaged, and no sound copy runs: start its other \
+                     nodes, or restore a backup.",
+                    id.number, table.name
+                ));
+            }
+        }
+    }
     notices
 }
 

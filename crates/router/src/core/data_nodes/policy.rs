@@ -15,6 +15,7 @@
 //! | `SHARD_NOT_HOSTED`, the others unreachable | read the table's record again, it may be deleted. Then as for `NO_LEADER` |
 //! | `TRANSACTION_CONFLICT` | pause, then ask the same replica again |
 //! | behind (only for eventual reads) | ask the replica that has applied the most again. Now it answers in any case |
+//! | the leader can't read the item | retry as for silent replicas, because it hands over to a sound one. Then return `CORRUPTION` |
 //! | all damaged | return `CORRUPTION` |
 //!
 //! So an eventual read returns old data only if no replica that can answer has newer data.
@@ -120,7 +121,7 @@ enum Verdict {
     NoLeader,
     NoQuorum,
     NotHosted,
-    /// It has stopped because its data is damaged.
+    /// Its data is damaged, or that of its leader.
     Damaged,
     /// It is overloaded, or its disk is full.
     Overloaded,
@@ -193,6 +194,8 @@ pub(crate) struct Policy {
     wake_at: Duration,
     /// The last refusal, to be returned at the deadline.
     last: Option<Error>,
+    /// The error of a running replica that has met damage.
+    unreadable: Option<Box<Error>>,
 }
 
 impl Policy {
@@ -224,6 +227,7 @@ impl Policy {
             rounds: 0,
             wake_at: Duration::ZERO,
             last: None,
+            unreadable: None,
         }
     }
 
@@ -343,7 +347,12 @@ impl Policy {
                 Verdict::NotHosted
             }
             Reason::Overloaded | Reason::StorageFull => Verdict::Overloaded,
-            Reason::Corruption => Verdict::Damaged,
+            Reason::Corruption => {
+                if error.is_unreadable() {
+                    self.unreadable = Some(Box::new(error.clone()));
+                }
+                Verdict::Damaged
+            }
             Reason::OutcomeUnknown => {
                 self.maybe_applied |= self.kind == Kind::Write;
                 Verdict::Unknown
@@ -475,6 +484,12 @@ impl Policy {
         if some(Verdict::Overloaded) || some(Verdict::NoRoom) {
             return Some(self.give_up(Reason::Overloaded));
         }
+        if let Some(error) = self.unreadable.as_ref().filter(|_| some(Verdict::Damaged)) {
+            let may_hand_over = self.kind != Kind::EventualRead && self.candidates.len() > 1;
+            let waits = (may_hand_over || !all(Verdict::Damaged))
+                && now < self.limits.unreachable_patience * SILENCE_FACTOR;
+            return (!waits).then(|| no_sound_copy(error));
+        }
         if all(Verdict::Damaged) {
             return Some(self.give_up(Reason::Corruption));
         }
@@ -540,6 +555,7 @@ impl Policy {
             {
                 error
             }
+            Some(error) if error.is_unreadable() => return no_sound_copy(&error),
             Some(_) => Error::new(
                 Reason::NoQuorum,
                 "no replica of the shard could answer before the deadline",
@@ -580,6 +596,14 @@ impl Policy {
         let (first, most) = self.limits.backoff;
         (first * 2u32.saturating_pow(self.rounds.saturating_sub(1).min(10))).min(most)
     }
+}
+
+fn no_sound_copy(error: &Error) -> Step {
+    let message = format!(
+        "{}; no sound replica answers: see `minidynamo status`",
+        error.message
+    );
+    Step::Finish(Err(Error::new(Reason::Corruption, message)))
 }
 
 fn overloaded() -> Error {

@@ -1,16 +1,25 @@
 //! Has data nodes create and destroy replicas. An error says why a node has not done it.
 
-use api::internal::{ChangeMembersRequest, DestroyRequest, ExpectRequest, Member, StoredRequest};
+use std::time::Duration;
+
+use api::internal::{
+    ChangeMembersRequest, DestroyRequest, ExpectRequest, Member, StoredRequest, StoredResponse,
+};
 use model::{NodeId, ShardId, TableId};
 
 use super::DataNodes;
+
+/// How long a recovery waits for the check of its source's files.
+const CHECK_TIME: Duration = Duration::from_secs(5);
 
 /// A change of a group's members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     /// Create a replica on this node. It will replace this voter, or be one more.
     Add(NodeId, Option<Member>),
-    /// Withdraw the new replica.
+    /// Stop this damaged voter, and create its successor on the same node.
+    Renew(Member),
+    /// Withdraw the new replica. Without one, this only raises the version.
     Withdraw,
     /// Make this voter the preferred leader.
     Prefer(Member),
@@ -37,31 +46,37 @@ impl DataNodes {
             version,
             ..ChangeMembersRequest::default()
         };
-        match planned.change {
-            Change::Withdraw => {}
-            Change::Prefer(voter) => request.preferred = voter.replica,
-            Change::Add(node, replaces) => {
-                let in_place = replaces.is_some_and(|voter| voter.node == node.0);
-                let expect = ExpectRequest {
-                    table,
-                    shard,
-                    version,
-                    in_place,
-                };
-                let ask = async |mut client: rpc::Client| client.expect(expect).await;
-                let expected = self.pool.call(node, timeout, ask).await;
-                let replica = expected
-                    .map_err(|status| status.message().to_owned())?
-                    .replica;
-                if replica == 0 {
-                    return Err(format!("data node {node} does not accept a new replica"));
-                }
-                request.learner = Some(Member {
-                    replica,
-                    node: node.0,
-                });
-                request.replaces = replaces.map_or(replica, |voter| voter.replica);
+        let new = match planned.change {
+            Change::Withdraw => None,
+            Change::Prefer(voter) => {
+                request.preferred = voter.replica;
+                None
             }
+            Change::Add(node, replaces) => Some((node, replaces)),
+            Change::Renew(voter) => Some((NodeId(voter.node), Some(voter))),
+        };
+        if let Some((node, replaces)) = new {
+            let in_place = replaces.is_some_and(|voter| voter.node == node.0);
+            let expect = ExpectRequest {
+                table,
+                shard,
+                version,
+                in_place,
+                stops_damaged: matches!(planned.change, Change::Renew(_)),
+            };
+            let ask = async |mut client: rpc::Client| client.expect(expect).await;
+            let expected = self.pool.call(node, timeout, ask).await;
+            let replica = expected
+                .map_err(|status| status.message().to_owned())?
+                .replica;
+            if replica == 0 {
+                return Err(format!("data node {node} does not accept a new replica"));
+            }
+            request.learner = Some(Member {
+                replica,
+                node: node.0,
+            });
+            request.replaces = replaces.map_or(replica, |voter| voter.replica);
         }
         let ask = async |mut client: rpc::Client| client.change_members(request).await;
         match self.pool.call(planned.leader, timeout, ask).await {
@@ -71,18 +86,23 @@ impl DataNodes {
         }
     }
 
-    /// The bytes that a node has stored of a shard. `None` if it has no readable state of it.
-    pub(crate) async fn stored(&self, node: NodeId, shard: ShardId) -> Result<Option<u64>, String> {
+    /// What a node has stored of a shard. It first checks the shard's files for a while.
+    pub(crate) async fn stored(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+    ) -> Result<StoredResponse, String> {
         let request = StoredRequest {
             table: shard.table.0,
             shard: shard.number,
+            check_millis: CHECK_TIME.as_millis() as u32,
         };
         let ask = async |mut client: rpc::Client| client.stored(request).await;
         let answer = self
             .pool
-            .call(node, self.timing.describe_timeout, ask)
+            .call(node, self.timing.describe_timeout + CHECK_TIME, ask)
             .await;
-        Ok(answer.map_err(|status| status.message().to_owned())?.bytes)
+        answer.map_err(|status| status.message().to_owned())
     }
 
     /// Has a node destroy its replicas of a table whose deletion is decided.

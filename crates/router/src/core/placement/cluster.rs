@@ -1,8 +1,9 @@
 //! Where the replicas of existing tables are, and which data nodes can take another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::internal::{Configuration, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus};
+use api::v1::FileChecks;
 use model::{Level, NodeId, Shard, ShardId, Table, TableId, TableState, split};
 
 use crate::core::data_nodes::describe::Answers;
@@ -31,6 +32,7 @@ pub(crate) struct Cluster<'a> {
     shards: BTreeMap<ShardId, Reported<'a>>,
     /// The replicas of shards without a row, such as retired parents.
     unlisted: BTreeMap<(TableId, NodeId), Vec<&'a ReplicaStatus>>,
+    holes: BTreeSet<(ShardId, NodeId)>,
     /// The average size of the nodes' disks, in bytes.
     usual_disk: f64,
     /// The part of all weight that stands for bytes, from 0 to 1.
@@ -50,12 +52,16 @@ impl<'a> Cluster<'a> {
             answers,
             shards: BTreeMap::new(),
             unlisted: BTreeMap::new(),
+            holes: BTreeSet::new(),
             usual_disk: sizes.iter().sum::<f64>() / sizes.len().max(1) as f64,
             bytes_share: 0.0,
             weights: BTreeMap::new(),
             reserved: BTreeMap::new(),
         };
         for (&node, answer) in answers {
+            let checks = answer.iter().flat_map(|answer| &answer.file_checks);
+            let damaged = checks.flat_map(FileChecks::damaged_shards);
+            cluster.holes.extend(damaged.map(|id| (id, node)));
             for replica in answer.iter().flat_map(|answer| &answer.replicas) {
                 let id = ShardId::new(replica.table, replica.shard);
                 let shard = cluster.shards.entry(id).or_default();
@@ -184,6 +190,11 @@ impl<'a> Cluster<'a> {
     /// Whether a node answers, and its replica is stopped or missing.
     pub(crate) fn is_damaged(&self, id: ShardId, node: NodeId) -> bool {
         self.answer(node).is_some() && !self.works(id, node)
+    }
+
+    /// Whether a node can't read a part of its replica, which may run nevertheless.
+    pub(crate) fn has_hole(&self, id: ShardId, node: NodeId) -> bool {
+        self.holes.contains(&(id, node))
     }
 
     /// A shard's leader, and the members of its group.

@@ -46,6 +46,8 @@ pub(crate) struct ReplicaReport {
     pub(crate) status: Option<ReplicaStatus>,
     /// What is wrong with the replica, or empty.
     pub(crate) detail: String,
+    /// The damage in its data, or empty.
+    pub(crate) damage: String,
     /// Empty until the replica is verified.
     pub(crate) content_hash: Vec<u8>,
 }
@@ -115,8 +117,11 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
                 }
                 (None, _) => "",
             };
+            let hole = answer.and_then(|it| it.as_ref().ok()?.file_checks.as_ref()?.hole_in(id));
+            let damage = hole.map(|it| format!("the file {} is damaged: {}", it.file, it.detail));
             ReplicaReport {
                 node,
+                damage: damage.unwrap_or_default(),
                 address: member.map(|it| it.address.clone()).unwrap_or_default(),
                 is_reachable: answer.is_some_and(Result::is_ok),
                 status: status.cloned(),

@@ -173,7 +173,16 @@ async fn check_recovery(
             .data_nodes
             .stored(seed, ShardId { number, ..id })
             .await;
-        match stored.map_err(|reason| refused(format!("data node {seed}: {reason}; try again")))? {
+        let stored =
+            stored.map_err(|reason| refused(format!("data node {seed}: {reason}; try again")))?;
+        // The node would stop the replica for good, and then fail to copy it.
+        if !stored.damage.is_empty() && !mutant!(RecoveryFromHole) {
+            return Err(refused(format!(
+                "data node {seed} can't copy the shard, because {}; choose another node, or restore a backup",
+                stored.damage
+            )));
+        }
+        match stored.bytes {
             Some(bytes)
                 if cluster
                     .disk(seed)

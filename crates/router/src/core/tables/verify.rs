@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use api::internal::{VerifyRequest, VerifyResponse};
+use api::internal::{ReplicaState, VerifyRequest, VerifyResponse};
+use api::{Error, Reason};
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use model::{Command, NodeId, Response, Shard, ShardId, Table, TableId};
@@ -28,6 +29,12 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 const POLLS_PER_CHECK: u32 = 10;
 /// Number of failed calls after which a replica counts as unreachable.
 const MAX_FAILURES: u32 = 3;
+
+/// Why a replica has returned no hash.
+enum Unverified {
+    Damaged(String),
+    Unanswered(String),
+}
 
 impl Admin {
     /// The state of the table's replicas. With `compare`, also compares their content.
@@ -104,7 +111,13 @@ async fn verify_shard(
     for (replica, answer) in replicas.iter_mut().zip(answers) {
         match answer {
             Ok(answer) => replica.content_hash = answer.hash.to_vec(),
-            Err(reason) => replica.detail = format!("not verified: {reason}"),
+            Err(Unverified::Damaged(damage)) => {
+                replica.detail = format!("not verified: {damage}");
+                replica.damage = damage;
+            }
+            Err(Unverified::Unanswered(reason)) => {
+                replica.detail = format!("not verified: {reason}");
+            }
         }
     }
     Verification { index, equal }
@@ -158,7 +171,7 @@ async fn hash_of(
     request: VerifyRequest,
     index: u64,
     deadline: Instant,
-) -> Result<VerifyResponse, String> {
+) -> Result<VerifyResponse, Unverified> {
     let (mut failures, mut polls, mut missed) = (0, 0, None);
     let mut last = "it did not reach the checkpoint in time".to_owned();
     while Instant::now() < deadline {
@@ -169,7 +182,8 @@ async fn hash_of(
             Ok(_) => {
                 // It may have applied the checkpoint just before the check, so one more poll follows.
                 if let Some(reason) = missed {
-                    return Err(format!("{reason}: verify the table again"));
+                    last = format!("{reason}: verify the table again");
+                    break;
                 }
                 polls += 1;
                 if polls % POLLS_PER_CHECK == 0 {
@@ -177,6 +191,11 @@ async fn hash_of(
                 }
             }
             Err(status) => {
+                if let Ok(error) = Error::try_from(&status)
+                    && error.reason == Reason::Corruption
+                {
+                    return Err(Unverified::Damaged(error.message));
+                }
                 status.message().clone_into(&mut last);
                 failures += 1;
                 if failures >= MAX_FAILURES {
@@ -186,7 +205,7 @@ async fn hash_of(
         }
         sleep(ASK_EVERY).await;
     }
-    Err(last)
+    Err(Unverified::Unanswered(last))
 }
 
 /// Why a replica that has not applied the checkpoint at `index` won't do so any more.
@@ -203,6 +222,7 @@ async fn why_missed(
         Some(it) if it.applied_index >= index => {
             Some("a snapshot or a restart skipped the checkpoint")
         }
+        Some(it) if it.state() == ReplicaState::Stopped => Some("it has stopped"),
         Some(_) => None,
     }
 }

@@ -51,6 +51,9 @@ pub(crate) async fn describe_table(
             .iter()
             .filter_map(|it| it.verification.as_ref());
         may_repeat |= verified.any(|it| !it.equal) && begin + begin.elapsed() * 3 < call.deadline;
+        // The repair changes the table too, and a repetition would hide what was found.
+        let mut replicas = report.shards.iter().flat_map(|it| &it.replicas);
+        may_repeat &= replicas.all(|it| it.damage.is_empty());
         if !has_changed || !std::mem::take(&mut may_repeat) {
             return Ok(description(table, report, outdated));
         }
@@ -117,6 +120,7 @@ fn replica(report: ReplicaReport) -> ReplicaDescription {
         bytes: status.bytes,
         content_hash: hexadecimal(&report.content_hash),
         detail: report.detail,
+        damage: report.damage,
     }
 }
 

@@ -56,6 +56,7 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         disk_size_bytes: answer.disk.map_or(0, |disk| disk.size_bytes),
         disk_free_bytes: answer.disk.map_or(0, |disk| disk.free_bytes),
         storage: answer.storage.clone(),
+        file_checks: answer.file_checks.clone(),
         ..status
     }
 }

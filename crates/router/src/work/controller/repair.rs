@@ -4,6 +4,7 @@
 //! shards' logs and in ZooKeeper. So the next controller continues where this one ends.
 
 mod balance;
+mod holes;
 mod nodes;
 mod planner;
 pub(crate) mod sample;
@@ -11,13 +12,14 @@ mod step;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::registry;
 use futures::future::join_all;
-use model::Table;
-use tokio::time::Instant;
+use model::{NodeId, ShardId, Table};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use self::planner::Planner;
@@ -29,6 +31,8 @@ use crate::core::session::Session;
 
 /// Pause between two looks at the nodes: initial and maximum.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// How often the nodes are asked for new holes during a longer pause.
+const HOLES_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session) {
@@ -39,8 +43,16 @@ pub(super) async fn run(database: &Database, session: &Session) {
         .min(timing.replace_stopped_after)
         .min(timing.balance_every);
     let mut pace = Pace::new(&database.directory, PAUSE.0, longest);
+    let mut holes = BTreeSet::new();
     loop {
-        pace.wait().await;
+        tokio::select! {
+            biased;
+            () = pace.wait() => {}
+            () = until_new_hole(database, &mut holes) => {
+                pace.rest(true);
+                continue;
+            }
+        }
         let snapshot = Arc::clone(&database.directory.snapshot());
         if !snapshot.complete {
             pace.rest(false);
@@ -67,6 +79,34 @@ pub(super) async fn run(database: &Database, session: &Session) {
             }
         }
         pace.rest(plan.is_busy);
+    }
+}
+
+/// Waits until a node reports a hole that is not `known`. A write could stop that replica, so its
+/// repair must not wait for the next look.
+async fn until_new_hole(database: &Database, known: &mut BTreeSet<(ShardId, NodeId)>) {
+    loop {
+        sleep(HOLES_PAUSE).await;
+        let snapshot = Arc::clone(&database.directory.snapshot());
+        // Every answer has all holes. Naming a table saves the node some work.
+        let Some(table) = snapshot.tables().next().map(|it| it.value.id) else {
+            continue;
+        };
+        let questions = snapshot.live.iter().copied().map(|node| async move {
+            let answer = database.data_nodes.describe(node, Some(table), true).await;
+            let checks = answer
+                .ok()
+                .and_then(|it| it.file_checks)
+                .unwrap_or_default();
+            checks
+                .damaged_shards()
+                .into_iter()
+                .map(move |id| (id, node))
+        });
+        let found = join_all(questions).await.into_iter().flatten().collect();
+        if !std::mem::replace(known, found).is_superset(known) {
+            return;
+        }
     }
 }
 

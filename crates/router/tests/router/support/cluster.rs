@@ -45,6 +45,7 @@ pub struct Cluster {
 /// A data node that keeps its data in memory.
 pub struct Node {
     pub id: NodeId,
+    pub store: MemoryStore,
     options: datanode::Options,
     running: Option<DataNodeService>,
 }
@@ -212,7 +213,8 @@ impl Node {
         let coordination: Arc<dyn Connect> = Arc::new(Flaky::new(store));
         let listen = own_address();
         let mut options = datanode::Options::new(coordination, format!("/{number}").into(), listen);
-        options.storage = Arc::new(InMemory::default());
+        let storage = InMemory::default();
+        options.storage = Arc::new(storage.clone());
         options.environment.network = Arc::new(peers.clone());
         options.log = LogOptions {
             segment_bytes: 1 << 20,
@@ -227,6 +229,7 @@ impl Node {
         tune(&mut options.tuning);
         let mut node = Self {
             id: NodeId(0),
+            store: storage.store,
             options,
             running: None,
         };

@@ -78,6 +78,8 @@ fn obstacle(cluster: &Cluster<'_>, id: ShardId, node: NodeId) -> Option<&'static
     };
     if replica.behind {
         Some("is behind: wait until it has caught up")
+    } else if cluster.has_hole(id, node) {
+        Some("has a damaged replica of it: wait for the repair")
     } else if member.draining {
         Some("is being drained: wait for that")
     } else if replica.copy.is_none() && !cluster.has_room(id, node) {

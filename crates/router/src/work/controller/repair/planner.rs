@@ -10,7 +10,8 @@
 //! |---|---|---|
 //! | is not changing | has other nodes, or an older version | record the present members |
 //! | is not changing | is the same, and a node is lost or lacking | record which node gets a new replica |
-//! | is not changing | is the same, and a replica is damaged | add a new replica on the same node, or elsewhere if it lacks room |
+//! | is not changing | is the same, and a replica is stopped or missing | add a new replica on the same node, or elsewhere if it lacks room |
+//! | is not changing | is the same, and a running replica has a hole | the same, once it [may stop](super::holes) |
 //! | is not changing | names a new node | add a replica there. Withdraw it if the node fails, or if it is no longer needed |
 //! | is getting a new replica | | wait. Withdraw it if its node fails |
 //! | is exchanging a voter | | wait: this can't be withdrawn |
@@ -27,9 +28,9 @@ use api::internal::Configuration;
 use model::split::{self, Fate};
 use model::{NodeId, Shard, ShardId, Table};
 
-use super::balance;
 use super::nodes::Nodes;
 use super::step::Step;
+use super::{balance, holes};
 use crate::core::data_nodes::describe::placed;
 use crate::core::data_nodes::replicas::{Change, PlannedChange};
 use crate::core::directory::{Snapshot, nodes_of};
@@ -111,6 +112,7 @@ impl Planner {
                     group.version == shard.version && new_node(shard, group).is_none()
                 }) && working == replicas
                     && step.is_none()
+                    && !shard.nodes.iter().any(|&node| cluster.has_hole(id, node))
             };
             steps.extend(step.map(|step| (id, step)));
         }
@@ -217,14 +219,17 @@ impl Planner {
             Some(Step::Change(Change::Add(node, replaces.and_then(voter))))
         };
         let is_due = |node: &NodeId| {
-            self.has_lasted(
-                self.damaged.get(&(id, *node)),
-                self.timing.replace_stopped_after,
-            )
+            let since = self.damaged.get(&(id, *node));
+            // No restart mends a hole.
+            since.is_some() && cluster.has_hole(id, *node)
+                || self.has_lasted(since, self.timing.replace_stopped_after)
         };
         let damaged = shard.nodes.iter().copied().find(is_due);
+        let mut nodes = shard.nodes.iter().copied();
+        let with_hole =
+            nodes.find(|&node| cluster.has_hole(id, node) && holes::has_sound_leader(cluster, id));
         // A damaged replica stays until the new one is there, so its node needs room for both.
-        let unfit = damaged.filter(|&node| {
+        let unfit = damaged.or(with_hole).filter(|&node| {
             self.failed.contains_key(&node)
                 || !cluster.has_room(id, node)
                 || cluster.ancestors(id, node).next().is_some()
@@ -258,14 +263,33 @@ impl Planner {
                 ..present
             }));
         }
-        let (node, bytes) = (damaged?, cluster.bytes(id));
+        match damaged {
+            Some(node) => self.admit(cluster, id, node, Change::Add(node, voter(node))),
+            None => match holes::next(cluster, id, group)? {
+                change @ Change::Renew(voter) => {
+                    self.admit(cluster, id, NodeId(voter.node), change)
+                }
+                change => Some(Step::Change(change)),
+            },
+        }
+    }
+
+    /// Replaces a replica on its own node, unless that node gets too many already.
+    fn admit(
+        &mut self,
+        cluster: &Cluster<'_>,
+        id: ShardId,
+        node: NodeId,
+        change: Change,
+    ) -> Option<Step> {
+        let bytes = cluster.bytes(id);
         let arriving = &mut self.nodes.get_mut(node)?.arriving;
         if !arriving.admit(bytes, ARRIVING) {
             return None;
         }
         arriving.add(bytes);
         self.arriving.insert((id, node), self.now);
-        add(node, Some(node))
+        Some(Step::Change(change))
     }
 
     fn has_lasted(&self, since: Option<&Duration>, time: Duration) -> bool {

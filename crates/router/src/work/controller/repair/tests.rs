@@ -1,13 +1,16 @@
 //! The planner against a model of ZooKeeper and of the groups. Replicas have the ids of their
 //! nodes.
 
+mod holes;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::internal::{
-    Configuration, Cut, DescribeResponse, Disk, Member, ReplicaState, ReplicaStatus,
+    Configuration, Cut, DescribeResponse, Disk, Extent, Member, ReplicaState, ReplicaStatus,
 };
+use api::v1::{DamagedFile, DamagedReplica, FileChecks};
 use coordination::records::MemberRecord;
 use model::{Level, NodeId, Table, TableId, TableState};
 
@@ -29,6 +32,8 @@ struct World {
     disks: BTreeMap<u64, Disk>,
     /// Shards and nodes.
     stopped: Vec<(usize, u64)>,
+    /// The nodes with a hole in the first shard.
+    holes: Vec<u64>,
     /// Changes what a node reports.
     report: fn(u64, &mut Vec<ReplicaStatus>),
     /// Whether learners catch up.
@@ -86,6 +91,7 @@ impl World {
             bytes: vec![0; shards.len()],
             disks: BTreeMap::new(),
             stopped: Vec::new(),
+            holes: Vec::new(),
             report: |_, _| {},
             transfers: true,
             planner: Planner::new(Timing::default()),
@@ -117,12 +123,13 @@ impl World {
                     self.snapshot.live.contains(&NodeId(*node))
                         && !self.stopped.contains(&(shard, *node))
                 };
-                let working: Vec<_> = group
+                let mut working: Vec<_> = group
                     .voters
                     .iter()
                     .map(|voter| voter.node)
                     .filter(works)
                     .collect();
+                working.sort_by_key(|node| self.holes.contains(node));
                 let leads = working.iter().position(|one| *one == node)? == 0
                     && 2 * working.len() > group.voters.len();
                 let state = if leads {
@@ -136,13 +143,28 @@ impl World {
                     state: state.into(),
                     bytes: self.bytes[shard],
                     configuration: Some(group.clone()),
+                    extent: Some(Extent {
+                        version: group.version,
+                        ..Extent::default()
+                    }),
                     ..ReplicaStatus::default()
                 })
             });
         let mut replicas = replicas.collect();
         (self.report)(node, &mut replicas);
+        let hole = DamagedFile {
+            replicas: vec![DamagedReplica {
+                table_id: 7,
+                ..DamagedReplica::default()
+            }],
+            ..DamagedFile::default()
+        };
         DescribeResponse {
             replicas,
+            file_checks: self.holes.contains(&node).then(|| FileChecks {
+                findings: vec![hole],
+                ..FileChecks::default()
+            }),
             disk: self.disks.get(&node).copied(),
             ..DescribeResponse::default()
         }
@@ -186,6 +208,10 @@ impl World {
                 assert!(self.table.shards[shard].holders().contains(&node));
                 (group.learner, *replaces) = (Some(member(node.0)), voter);
             }
+            Change::Renew(voter) => {
+                self.stopped.push((shard, voter.node));
+                (group.learner, *replaces) = (Some(voter), Some(voter));
+            }
             Change::Withdraw => group.learner = None,
             Change::Prefer(voter) => group.voters.sort_by_key(|other| *other != voter),
         }
@@ -195,6 +221,7 @@ impl World {
         for (shard, (group, replaces)) in self.groups.iter_mut().enumerate() {
             if let Some(new) = group.learner.take_if(|_| self.transfers) {
                 self.stopped.retain(|stopped| *stopped != (shard, new.node));
+                self.holes.retain(|node| *node != new.node);
                 group.outgoing = group.voters.clone();
                 group.voters.retain(|voter| Some(*voter) != *replaces);
                 group.voters.push(new);

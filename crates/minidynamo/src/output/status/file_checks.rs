@@ -1,0 +1,110 @@
+//! What `status` shows of the checks of files, and of their findings.
+
+use api::v1::{DamagedFile, FileChecks, NodeStatus};
+
+use crate::output::table::{self, Column, cell};
+use crate::output::{by_reason, units};
+
+fn reports(nodes: &[NodeStatus]) -> impl Iterator<Item = (&str, &FileChecks)> {
+    nodes
+        .iter()
+        .filter_map(|node| Some((&*node.address, node.file_checks.as_ref()?)))
+}
+
+/// Each node's last complete check. Until there is a check or a finding, only `wide` shows it.
+pub(super) fn table(nodes: &[NodeStatus], wide: bool) -> Option<String> {
+    reports(nodes).find(|(_, it)| wide || it.checked_at_millis > 0 || it.found > 0)?;
+    let mut shown = table::new(&[
+        Column::Text("FILES CHECKED (UTC)"),
+        Column::Text("ON"),
+        Column::Number("FINDINGS"),
+        Column::Number("UNREPAIRED"),
+    ]);
+    for (address, checks) in reports(nodes) {
+        let checked = match checks.checked_at_millis {
+            0 => "not yet".to_owned(),
+            millis => units::minute(millis),
+        };
+        let unrepaired = checks.unrepaired().count();
+        shown.add_row([
+            cell(checked),
+            cell(address),
+            cell(checks.found),
+            cell(unrepaired),
+        ]);
+    }
+    Some(table::render(&shown))
+}
+
+/// Some lines for each damaged file.
+pub(super) fn findings(nodes: &[NodeStatus]) -> String {
+    let all = reports(nodes)
+        .flat_map(|(address, checks)| checks.findings.iter().map(move |it| finding(address, it)));
+    all.collect()
+}
+
+fn finding(address: &str, finding: &DamagedFile) -> String {
+    let DamagedFile { file, detail, .. } = finding;
+    let (state, repair) = match finding.repaired_at_millis {
+        0 => ("is DAMAGED", "not repaired yet".to_owned()),
+        millis => ("was damaged", format!("repaired {}", units::time(millis))),
+    };
+    let found = units::time(finding.found_at_millis);
+    let replicas = finding
+        .replicas
+        .iter()
+        .map(|it| ((&it.table, it.repaired), it.shard));
+    let replicas = by_reason(replicas, |(table, repaired), shards| {
+        let state = if *repaired {
+            "repaired"
+        } else {
+            "to be replaced"
+        };
+        format!("  table {table}, {shards}: {state}\n")
+    });
+    format!("file {file} on {address} {state}: {detail}\n  found {found}, {repair}\n{replicas}")
+}
+
+#[cfg(test)]
+mod tests {
+    use api::v1::DamagedReplica;
+
+    use super::*;
+    use crate::output::status::{cluster, tests::example};
+
+    #[test]
+    fn a_finding_names_its_file_its_replicas_and_their_repair() {
+        let replica = |shard| DamagedReplica {
+            table: "people".to_owned(),
+            table_id: 1,
+            shard,
+            repaired: shard == 0,
+        };
+        let finding = DamagedFile {
+            file: "store/7".to_owned(),
+            detail: "a bad block".to_owned(),
+            found_at_millis: 1000,
+            replicas: (0..3).map(replica).collect(),
+            ..DamagedFile::default()
+        };
+        let mut status = example();
+        status.nodes[0].file_checks = Some(FileChecks {
+            checked_at_millis: 60_000,
+            found: 4,
+            findings: vec![finding],
+        });
+        let text = cluster(&status, false);
+        let end = "
+file store/7 on 127.0.0.1:1 is DAMAGED: a bad block
+  found 1970-01-01 00:00:01 UTC, not repaired yet
+  table people, shards 1-2: to be replaced
+  table people, shard 0: repaired
+";
+        for part in ["\n2 replicas DAMAGED\n", "\n1970-01-01 00:01  ", end] {
+            assert!(text.contains(part), "{text}");
+        }
+        let json = crate::output::json::status(&status);
+        let part = r#""repaired_at_millis":null,"replicas":[{"table":"people","shard":0,"#;
+        assert!(json.contains(part), "{json}");
+    }
+}
