@@ -83,6 +83,8 @@ pub struct Cluster {
     /// `None` unless the scenario has triggers.
     pub functions: Option<Arc<SimulatedFunctions>>,
     has_jobs: bool,
+    /// The fewest replicas that a table of the workload has.
+    fewest_replicas: Option<u32>,
     is_large: bool,
     split_bytes: u64,
     journal: Option<SharedJournal>,
@@ -145,6 +147,7 @@ impl Cluster {
             seed,
             functions: functions.map(Arc::new),
             backup_store: backups.map(store).map(Arc::new),
+            fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
             is_large: scenario.is_large(),
             split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
@@ -306,6 +309,7 @@ impl Cluster {
         };
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
         let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
+        let has_only_copy = self.fewest_replicas == Some(1);
         let (split_bytes, functions) = (self.split_bytes, self.functions.clone());
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
@@ -315,6 +319,7 @@ impl Cluster {
             options.functions = functions.map(|functions| functions as _);
             options.environment = environment;
             options.fresh_index_reads = true;
+            options.allow_single_replica = has_only_copy;
             options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));
             if has_jobs {
                 settings::allow_jobs(&mut options);

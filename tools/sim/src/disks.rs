@@ -34,6 +34,8 @@ pub enum Death {
 pub struct NodeDisks {
     host: HostId,
     disk: Arc<Mutex<SimDisk>>,
+    with_holes: MemoryStore,
+    /// The same store for the checks, which read through its holes.
     store: MemoryStore,
     /// The store as the current process has opened it.
     opened: Arc<Mutex<Weak<MemoryStore>>>,
@@ -55,10 +57,12 @@ struct Faults {
 
 impl NodeDisks {
     pub fn new(host: HostId) -> Self {
+        let store = MemoryStore::new();
         Self {
             host,
             disk: Arc::default(),
-            store: MemoryStore::new(),
+            store: store.ignoring_holes(),
+            with_holes: store,
             opened: Arc::default(),
             faults: Arc::default(),
         }
@@ -250,7 +254,7 @@ impl Storage for NodeDisks {
             self.store.killed();
             self.still_full();
         }
-        let store = Arc::new(self.store.clone());
+        let store = Arc::new(self.with_holes.clone());
         *opened = Arc::downgrade(&store);
         Ok(store)
     }

@@ -165,6 +165,12 @@ kinds! {
     LateWrites = "coordination writes late",
     /// A bit flips in the log of a stopped data node. At most once per run.
     DamageLog = "log damaged",
+    /// The items of one replica become unreadable. Writes may stop it.
+    HoleInOne = "hole in one replica",
+    /// Two replicas of a shard get a hole that only scans reach.
+    HolesInTwo = "holes in two replicas",
+    /// The same for all replicas, or for an only copy. Their blocks recover after some seconds.
+    HolesInAll = "holes in all replicas",
     /// An operator moves replicas.
     MoveReplicas = "replicas moved",
     /// The record of the table that all clients use is restored from before its replicas moved.

@@ -8,11 +8,14 @@ mod behind;
 mod coordinators;
 mod deletion;
 mod end;
+mod holes;
 mod hunt;
 mod ledger;
 mod splits;
 
 use std::collections::BTreeMap;
+
+use model::ShardId;
 
 use self::behind::Restart;
 use self::coordinators::Coordinators;
@@ -45,6 +48,8 @@ pub struct Nemesis {
     losses: Option<Losses>,
     deletion: Option<Deletion>,
     waiting: Option<Waiting>,
+    /// The shard whose leader dies when a damaged replica has stopped for its successor.
+    doomed_repair: Option<ShardId>,
     counts: BTreeMap<&'static str, u64>,
 }
 
@@ -67,6 +72,8 @@ enum Undo {
     Space(HostId),
     Kill(HostId),
     FailStore(HostId),
+    CheckFiles(HostId, ShardId),
+    Mend(HostId, ShardId),
     Rate(HostId),
     Coordination(HostId),
     Servers,
@@ -89,6 +96,7 @@ impl Nemesis {
             losses: None,
             deletion: None,
             waiting: None,
+            doomed_repair: None,
             counts: BTreeMap::new(),
         }
     }
@@ -126,6 +134,7 @@ impl Nemesis {
             deletion.go_on(cluster, &mut self.rng);
         }
         self.watch_splits(cluster);
+        self.watch_repair(cluster);
         if self.alone && !self.running.is_empty() {
             self.next = now + RECOVERY;
         }

@@ -103,6 +103,7 @@ pub fn all() -> Vec<Scenario> {
         tables::old_caches(),
         disks::disks(),
         disks::lost_log(),
+        disks::bad_blocks(),
         tables::old_backup(),
         tables::operators(),
         transactions::transactions(),
@@ -236,6 +237,7 @@ fn everything() -> Scenario {
         // serves nothing any more, a table that can't be used, lost ledger entries that are
         // harmless only with correct clocks, or tokens forgotten by a clock that is far ahead.
         Kind::LoseLog | Kind::DamageLog | Kind::MoveReplicas | Kind::RestoreTable
+        | Kind::HoleInOne | Kind::HolesInTwo | Kind::HolesInAll
         | Kind::HideTable
         | Kind::ResetTable
         | Kind::LoseTable

@@ -75,7 +75,9 @@ async fn the_request_that_finds_a_hole_on_the_leader_succeeds() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_only_copy_names_its_damage_and_serves_its_other_items() {
     let cluster = Cluster::start(1).await;
-    let router = cluster.router().await;
+    let mut options = cluster.options();
+    options.allow_single_replica = true;
+    let router = Client::start(options).await;
     damaged_table(&cluster, &router, "people").await;
     let shard = router
         .describe("people", true)

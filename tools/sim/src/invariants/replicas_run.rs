@@ -35,7 +35,8 @@ impl Invariant for ReplicasRun {
             }
         }
         let is_lost = |shard: ShardId| self.without_log.contains_key(&(turn.host, shard));
-        let mut stopped = turn.outputs.stopped.iter();
+        // Only the error of a simulated hole has these words.
+        let mut stopped = (turn.outputs.stopped.iter()).filter(|it| !it.1.contains("a bad block"));
         match stopped.find(|(shard, _)| !is_lost(*shard)) {
             Some((shard, detail)) if !turn.disks_failed => Err(format!(
                 "{} stops its replica of shard {shard}: {detail}",

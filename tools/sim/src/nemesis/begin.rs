@@ -58,6 +58,9 @@ impl Nemesis {
             Kind::LoseLog | Kind::DamageLog => {
                 self.harm_log(cluster, at.node, kind == Kind::LoseLog)
             }
+            Kind::HoleInOne | Kind::HolesInTwo | Kind::HolesInAll => {
+                self.make_holes(cluster, kind).is_some()
+            }
             Kind::MoveReplicas => cluster.command(Command::Move, 0),
             Kind::RestoreTable => cluster.restore_table(),
             Kind::HuntLeaders => self.hunt_leaders(cluster),

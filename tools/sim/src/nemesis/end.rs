@@ -1,6 +1,8 @@
 //! Ends faults.
 
 use coordination::simulated::Faults;
+use storage::keys;
+use storage::state::StateStore as _;
 
 use super::{Nemesis, Undo};
 use crate::backup_store::StoreFaults;
@@ -57,6 +59,16 @@ impl Nemesis {
             }
             Undo::FailStore(node) => {
                 self.disk(cluster, Kind::StoreError, node);
+            }
+            Undo::CheckFiles(node, shard) => {
+                if let Some(disks) = cluster.disks(node) {
+                    drop(disks.store().check_files(&keys::shard(shard)));
+                }
+            }
+            Undo::Mend(node, shard) => {
+                if let Some(disks) = cluster.disks(node) {
+                    disks.store().mend(&keys::shard(shard));
+                }
             }
             Undo::Rate(host) => {
                 if let Some(host) = cluster.host(host) {

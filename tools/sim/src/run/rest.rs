@@ -78,6 +78,10 @@ pub(super) fn why_not(cluster: &Cluster) -> Option<String> {
         return Some(format!("only these nodes are registered: {live:?}"));
     }
     for node in cluster.nodes() {
+        let all = Vec::new()..keys::shard(ShardId::new(u64::MAX, u32::MAX)).end;
+        if cluster.disks(node)?.store().has_hole_in(&all) {
+            return Some(format!("damage-heals: host {} has a hole", node.0));
+        }
         let view = cluster.disks(node)?.store().view();
         let held = records_at_rest(&*view, &tables).unwrap_or_default();
         let is_final = |state| matches!(state, ReplicaState::Hosted | ReplicaState::Destroyed);

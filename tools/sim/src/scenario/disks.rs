@@ -4,7 +4,7 @@ use model::limits;
 
 use super::{Scenario, base, table};
 use crate::fault::Kind;
-use crate::workload::Workload;
+use crate::workload::{WorkTable, Workload};
 
 pub(super) fn disks() -> Scenario {
     Scenario {
@@ -40,6 +40,38 @@ pub(super) fn lost_log() -> Scenario {
         ..base(
             "lost-log",
             "a node whose log is lost or damaged, so that its replicas are replaced",
+        )
+    }
+}
+
+pub(super) fn bad_blocks() -> Scenario {
+    let only_copy = WorkTable {
+        replicas: 1,
+        ..table("single", 1)
+    };
+    Scenario {
+        workload: Workload {
+            tables: vec![table("work", 4), only_copy],
+            clients: 6,
+            scans: 0.1,
+            ..base("", "").workload
+        },
+        faults: vec![
+            (Kind::HoleInOne, 3),
+            (Kind::HolesInTwo, 3),
+            (Kind::HolesInAll, 2),
+            (Kind::PowerNode, 1),
+            (Kind::PauseRouter, 1),
+            (Kind::DelayMessages, 1),
+        ],
+        fault_millis: 2_000,
+        seconds: 45,
+        replace_millis: Some(10_000),
+        // A sound replica that needs a snapshot from a damaged one is no sound copy.
+        group_log_bytes: 2 << 20,
+        ..base(
+            "bad-blocks",
+            "holes in one, two and all replicas and in an only copy, and leaders that die during the repair",
         )
     }
 }
