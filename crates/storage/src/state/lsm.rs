@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | the caller's | `writer`, `pending`, `removal`, `scan`, `version` | writes and reads |
 //! | `state-flush` | `flush` | ends memtables, and writes them to tables |
-//! | `state-merge` | `compactor`, `plan`, `garbage`, `merge` | merges and rewrites tables |
+//! | `state-merge` | `compactor`, `plan`, `garbage`, `survey`, `merge` | merges and rewrites tables |
 //! | `state-upkeep` | `upkeep` | syncs the journal, and frees old memtables and tables |
 //! | `state-check` | `check` | looks for damage |
 //! | `state-read` | `lookups` | reads ahead on a slow disk |
@@ -39,6 +39,7 @@ mod recent;
 mod removal;
 mod scan;
 mod shortcuts;
+mod survey;
 mod uncached;
 mod upkeep;
 mod version;
@@ -160,13 +161,13 @@ impl LsmStore {
         let lock = directory::lock(dir)?;
         let (folder, list, tree) = directory::open(dir, options)?;
         let (active, mut drops) = (Memtable::default(), list.drops);
-        let (listed_drop, mut bytes, mut has_removals) = (drops.last, 0, false);
+        let (listed_drop, mut bytes, mut removals) = (drops.last, 0, 0);
         let apply = |seqno, operation| {
             if Some(seqno) <= list.flushed {
                 return;
             }
             bytes += writer::OPERATION_BYTES;
-            has_removals |= !matches!(operation, Operation::Write(_, Some(_)));
+            removals += u64::from(!matches!(operation, Operation::Write(_, Some(_))));
             match operation {
                 Operation::Drop(keys) if seqno > listed_drop => drops.add(keys, seqno),
                 Operation::Drop(_) => {}
@@ -194,7 +195,7 @@ impl LsmStore {
             folder,
             next_id: AtomicU64::new(list.next_id),
             views: Views::new(version, journaled.max(listed).unwrap_or(0) + 1),
-            writer: Mutex::new(Writer::new(journal, bytes, has_removals)),
+            writer: Mutex::new(Writer::new(journal, bytes, removals)),
             changed: Condvar::new(),
             syncing: Mutex::default(),
             listing: Mutex::default(),
@@ -220,6 +221,9 @@ impl LsmStore {
         shared.recall_findings();
         shared.follow(&shared.views.version().tree);
         shared.size_next_memtable(&mut shared.writer.lock());
+        if list.is_damaged {
+            shared.report(&dir.join(list::NAME), "it has a wrong checksum".into());
+        }
         Ok(Self {
             shared,
             threads: Vec::new(),

@@ -242,7 +242,7 @@ impl Shared {
             bytes.extend_from_slice(chunk);
             true
         });
-        let is_intact = read.map(|()| matches!(List::decode(&bytes), Ok((_, true))));
+        let is_intact = read.map(|()| List::decode(&bytes).is_ok_and(|it| !it.is_damaged));
         Ok(self
             .verdict(&path, is_intact)?
             .map(|detail| self.report(&path, detail)))
@@ -263,7 +263,7 @@ impl Shared {
         }
     }
 
-    fn report(&self, path: &Path, detail: String) -> String {
+    pub(super) fn report(&self, path: &Path, detail: String) -> String {
         self.add_finding(
             &mut self.checks.lock().soundness,
             path,

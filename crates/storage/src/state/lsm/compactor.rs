@@ -12,7 +12,7 @@ use super::Shared;
 use super::error::Stop;
 use super::garbage::{Budget, Garbage, MANY_DROPS};
 use super::plan::{Extent, Kind, LEAST_DUE_RUNS, Merge, Plan, Shape};
-use super::version::{Hole, Run};
+use super::version::{Hole, Run, Version};
 use crate::state::StoreError;
 
 /// How often an idle thread looks at the scans and the space.
@@ -23,6 +23,8 @@ const STOPPED_PAUSE: Duration = Duration::from_millis(250);
 const SEEK_BYTES: u64 = 2 << 10;
 /// Surveys take this fraction of the time.
 const SURVEY_PART: u32 = 100;
+/// After a merge, rewrites get this fraction of its time.
+const REWRITE_PART: u32 = 2;
 /// While space is short, the search for garbage is so many times quicker.
 const HASTE: u32 = 10;
 /// Space is short if less than this fraction of the tables' size is spare.
@@ -34,8 +36,13 @@ const OLD_MEMTABLE: u32 = 30;
 
 #[derive(Default)]
 pub(super) struct Compactor {
-    pub(super) garbage: Garbage,
+    garbage: Garbage,
+    /// It lies in the past while surveys catch up after a long merge.
     next_survey: Option<Instant>,
+    /// Until then, rewrites go before merges.
+    rewrites_until: Option<Instant>,
+    /// The oldest journal at the last look, which changes with each flush.
+    journal: u64,
     /// The seeks of scans that an early merge would have saved.
     seeks: u64,
 }
@@ -104,9 +111,25 @@ impl Compactor {
         };
         shared.has_urgent_work.store(false, Relaxed);
         let removal = is_stopped(shared.remove_hidden())?;
-        let rewrite = is_stopped(shared.merge(self.next_rewrite(shared), u64::MAX))?;
-        let plan = self.plan(shared);
-        Ok(is_stopped(shared.merge(plan.merge, plan.table_bytes))? || removal || rewrite)
+        let rewrite = self.next_rewrite(shared);
+        let rewritten = shared.merge(rewrite.clone(), u64::MAX);
+        match (&rewritten, rewrite.as_ref().map(|it| &it.parts[0])) {
+            (Err(Stop::NoRoom), Some((run, at))) => self
+                .garbage
+                .note_stop(&shared.views.version().tree.runs[*run][at.start]),
+            (Ok(()), Some(_))
+                if Some(Instant::now()) < self.rewrites_until
+                    && !shared.writer.lock().has_many_runs() =>
+            {
+                return Ok(removal);
+            }
+            _ => {}
+        }
+        let rewrite = is_stopped(rewritten)?;
+        let (plan, begun) = (self.plan(shared), Instant::now());
+        let merge = is_stopped(shared.merge(plan.merge, plan.table_bytes))?;
+        self.rewrites_until = Some(Instant::now() + begun.elapsed() / REWRITE_PART);
+        Ok(removal || rewrite || merge)
     }
 
     pub(super) fn plan(&mut self, shared: &Shared) -> Plan {
@@ -135,7 +158,8 @@ impl Compactor {
             levels: tree.levels,
             memtable_bytes: shared.memtable_bytes(),
             spare_bytes: shared.spare_bytes.load(Relaxed).min(room),
-            room,
+            // The journal, the log and flushes take space meanwhile.
+            room: room / 3 * 2,
             scans_suffer: self.seeks * SEEK_BYTES > first_bytes,
         };
         let plan = shape.plan();
@@ -151,27 +175,47 @@ impl Compactor {
     }
 
     pub(super) fn next_rewrite(&mut self, shared: &Shared) -> Option<Merge> {
-        let (state, table_bytes) = {
-            let writer = shared.writer.lock();
-            (
-                shared.views.next() + writer.lists,
-                writer.activity.table_bytes,
-            )
+        let mut writer = shared.writer.lock();
+        let (state, removed) = (
+            shared.views.next() + writer.lists,
+            std::mem::take(&mut writer.removed),
+        );
+        let is_short = shared.spare_bytes.load(Relaxed) < writer.activity.table_bytes / SHORT_PART;
+        drop(writer);
+        let (version, haste) = (shared.views.version(), if is_short { HASTE } else { 1 });
+        let budget = Budget {
+            is_short,
+            room: shared.room(shared.kept_free(Kind::Rewrite)),
+            least_gain: shared.options.least_garbage_bytes,
+            rest: shared.options.garbage_delay / haste,
         };
-        let is_short = shared.spare_bytes.load(Relaxed) < table_bytes / SHORT_PART;
-        let haste = if is_short { HASTE } else { 1 };
-        let (begun, delay) = (Instant::now(), shared.options.garbage_delay / haste);
-        if self.next_survey.is_none_or(|it| it <= begun) {
-            let has_surveyed =
-                self.garbage
-                    .survey_next(&shared.views.version(), &shared.pending, state, delay);
-            let pause = (begun.elapsed() * SURVEY_PART / haste).min(delay / 8);
-            self.next_survey = has_surveyed.then(|| Instant::now() + pause);
+        self.garbage.follow(&version.tree, &removed);
+        if std::mem::replace(&mut self.journal, version.tree.journal) != version.tree.journal {
+            self.garbage.note_flush();
         }
-        let version = shared.views.version();
-        let least_gain = shared.options.least_garbage_bytes;
-        let dead_bytes = self.garbage.bytes(&version.tree);
-        let mut gain = self.garbage.gain_of_flush(&version.tree, is_short);
+        let now = Instant::now();
+        self.next_survey.get_or_insert(now);
+        while let Some(due) = self
+            .next_survey
+            .filter(|it| *it <= now && now.elapsed() < IDLE_LOOK)
+        {
+            let begun = Instant::now();
+            let found = self
+                .garbage
+                .survey_next(&version, &shared.pending, state, budget);
+            let pause = (begun.elapsed() * SURVEY_PART / haste).min(budget.rest / 8);
+            self.next_survey = found.map(|has_found| if has_found { due } else { due + pause });
+        }
+        self.flush_garbage(shared, &version, budget);
+        self.garbage.choose(&version, budget)
+    }
+
+    /// Ends the memtable if its deletions and drops keep enough space from coming back.
+    fn flush_garbage(&self, shared: &Shared, version: &Version, budget: Budget) {
+        let (dead_bytes, mut gain) = (
+            self.garbage.bytes(),
+            self.garbage.gain_of_flush(&version.tree, budget),
+        );
         let unflushed = version
             .drops
             .open
@@ -181,30 +225,18 @@ impl Compactor {
         let mut writer = shared.writer.lock();
         writer.activity.dead_bytes = dead_bytes;
         let age = writer.begun.elapsed();
-        // The journal has the removed items too.
-        if writer.has_removals && age >= 3 * delay {
+        // The journal may have the removed items too.
+        if writer.removals > 0 && age >= 3 * budget.rest {
             gain += writer.journal.len();
         }
-        let is_worth = is_short || gain >= table_bytes / FLUSH_PART || age >= OLD_MEMTABLE * delay;
-        if (has_many_drops || gain >= least_gain && is_worth)
-            && age >= delay
-            && writer.sealed_bytes == 0
-            && writer.bytes > 0
-        {
+        let is_worth = budget.is_short
+            || gain >= writer.activity.table_bytes / FLUSH_PART
+            || age >= OLD_MEMTABLE * budget.rest;
+        let can_end = age >= budget.rest && writer.sealed_bytes == 0 && writer.bytes > 0;
+        if can_end && (has_many_drops || gain >= budget.least_gain && is_worth) {
             writer.end_memtable();
             shared.changed.notify_all();
-            self.garbage.expect_flush();
         }
-        drop(writer);
-        let room = shared.room(shared.kept_free(Kind::Rewrite));
-        self.garbage.choose(
-            &version,
-            Budget {
-                is_short,
-                room,
-                least_gain,
-            },
-        )
     }
 }
 

@@ -57,7 +57,7 @@ pub(super) fn open(dir: &Path, options: &LsmOptions) -> Result<(Folder, List, Tr
     let (path, current) = (dir.join(list::NAME), keyspace.join("current"));
     let stored = read(&path)?;
     let mut list = match &stored {
-        Some(bytes) => List::decode(bytes).map_err(opening(&path))?.0,
+        Some(bytes) => List::decode(bytes).map_err(opening(&path))?,
         None => match read(&current)? {
             Some(pointer) => import(&current, &pointer, &found)?,
             None => create(dir, &folder.dir, &found).map_err(opening(&path))?,
@@ -156,7 +156,9 @@ fn import(current: &Path, mut pointer: &[u8], found: &BTreeSet<u64>) -> Result<L
     // If it names exactly the tables that exist, the damage is in a part that does no harm.
     let mut ids: Vec<u64> = runs.iter().flat_map(|it| &it.1).map(|it| it.id).collect();
     ids.sort_unstable();
-    if pointer.try_get_u128_le() != Ok(xxh3_128(&bytes)) {
+    // Other content changes about half of a checksum's bits. With fewer, `current` has the damage.
+    let difference = pointer.try_get_u128_le().unwrap_or(0) ^ xxh3_128(&bytes);
+    if difference.count_ones() > 8 {
         if !ids.iter().eq(found) && !mutant!(ManifestUnchecked) {
             return Err(opening(&path)(invalid("it has a wrong checksum")));
         }

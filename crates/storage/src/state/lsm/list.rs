@@ -37,20 +37,22 @@ pub(super) struct List {
     pub(super) next_id: u64,
     pub(super) drops: Drops,
     pub(super) checks: Checks,
+    /// Whether the file had only one intact half.
+    #[serde(skip)]
+    pub(super) is_damaged: bool,
 }
 
 impl List {
-    /// Also returns whether both halves are intact.
-    pub(super) fn decode(file: &[u8]) -> io::Result<(Self, bool)> {
+    pub(super) fn decode(file: &[u8]) -> io::Result<Self> {
         let (first, second) = file.split_at(file.len() / 2);
         let mut halves = [first, second]
             .into_iter()
             .filter_map(<[u8]>::split_last_chunk);
         match halves.find(|(content, checksum)| xxh3_128(content).to_le_bytes() == **checksum) {
-            Some(([FORMAT, content @ ..], _)) => Ok((
-                postcard::from_bytes(content).map_err(invalid)?,
-                first == second,
-            )),
+            Some(([FORMAT, content @ ..], _)) => Ok(Self {
+                is_damaged: first != second,
+                ..postcard::from_bytes(content).map_err(invalid)?
+            }),
             Some(_) => Err(invalid("it has an unknown format")),
             None => Err(invalid("it has a wrong checksum")),
         }
@@ -154,6 +156,7 @@ impl Shared {
             next_id: self.next_id.load(std::sync::atomic::Ordering::Relaxed),
             drops: Drops::clone(drops),
             checks: self.checks_in(version),
+            is_damaged: false,
         }
     }
 }

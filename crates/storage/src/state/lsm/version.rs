@@ -61,6 +61,12 @@ impl Tree {
         self.runs.iter().flatten()
     }
 
+    /// Each with its run and its position there.
+    pub(super) fn places(&self) -> impl Iterator<Item = (usize, usize, &Arc<Table>)> {
+        let runs = self.runs.iter().enumerate();
+        runs.flat_map(|(run, tables)| tables.iter().enumerate().map(move |(at, it)| (run, at, it)))
+    }
+
     /// Also those of holes, which may repeat.
     pub(super) fn needed_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.tables().chain(self.holes.iter().map(|it| &it.table))
@@ -134,11 +140,7 @@ impl Version {
             .transpose()
     }
 
-    pub(super) fn in_table(
-        &self,
-        table: &Table,
-        probe: Probe<'_>,
-    ) -> Result<Option<Entry>, StoreError> {
+    fn in_table(&self, table: &Table, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
         if self.drops.hides(probe.key, table.listed.applied) {
             return Ok(None);
         }

@@ -37,6 +37,10 @@ pub(super) const LEAST_RATE: u32 = 512 << 10;
 /// A writer may be this far ahead of its rate.
 const BURST: Duration = Duration::from_millis(2);
 
+/// One of so many deleted keys is a sample, and the writer keeps at most so many.
+const SAMPLE_EVERY: u64 = 16;
+const MOST_SAMPLES: usize = 1024;
+
 /// What an operation takes in a memtable besides its key and value: a node of the skip list, and
 /// the counters of its two buffers.
 pub(super) const OPERATION_BYTES: u64 = 176;
@@ -57,9 +61,11 @@ pub(super) struct Writer {
     pub(super) percent: u64,
     /// The memory of the memtable that is being flushed.
     pub(super) sealed_bytes: u64,
-    /// When the active memtable began, and whether it deletes items or drops ranges.
+    /// When the active memtable began, and how many items and ranges it removes.
     pub(super) begun: Instant,
-    pub(super) has_removals: bool,
+    pub(super) removals: u64,
+    /// Samples of removed keys, which lead the surveys to the garbage.
+    pub(super) removed: Vec<Bytes>,
     /// Counts the changes of the list.
     pub(super) lists: u64,
     /// The runs in the first level.
@@ -76,7 +82,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(journal: Journal, bytes: u64, has_removals: bool) -> Self {
+    pub(super) fn new(journal: Journal, bytes: u64, removals: u64) -> Self {
         Self {
             journal,
             unsynced_bytes: 0,
@@ -86,7 +92,8 @@ impl Writer {
             percent: 0,
             sealed_bytes: 0,
             begun: Instant::now(),
-            has_removals,
+            removals,
+            removed: Vec::new(),
             lists: 0,
             runs: 0,
             slow_runs: SLOW_RUNS,
@@ -95,6 +102,13 @@ impl Writer {
             paid_at: Instant::now(),
             cursor: Bytes::new(),
             activity: Activity::default(),
+        }
+    }
+
+    fn note_removal(&mut self, key: &Bytes, sample_every: u64) {
+        self.removals += 1;
+        if self.removals.is_multiple_of(sample_every) && self.removed.len() < MOST_SAMPLES {
+            self.removed.push(key.clone());
         }
     }
 
@@ -162,7 +176,9 @@ impl Shared {
         let mut shortcuts = self.shortcuts.upgradable_read();
         for (key, value) in batches.iter().flat_map(Batch::iter) {
             if self.recent.wants(key) {
-                writer.has_removals |= value.is_none();
+                if value.is_none() {
+                    writer.note_removal(key, SAMPLE_EVERY);
+                }
                 cached.push((key.clone(), value.filter(|_| !is_cold).cloned()));
             }
             if value.is_some() && shortcuts.has_gap_at(key) && !mutant!(GapSurvivesPut) {
@@ -182,7 +198,9 @@ impl Shared {
                 }
             });
             writer.bytes += drops.len() as u64 * OPERATION_BYTES;
-            writer.has_removals = true;
+            for key in drops.iter().flat_map(|it| [&it.start, &it.end]) {
+                writer.note_removal(key, 1);
+            }
         }
         self.recent.wrote(cached);
         self.trim_pending(&mut writer.cursor);
@@ -201,7 +219,13 @@ impl Shared {
         let mut writer = self.writer.lock();
         loop {
             self.failure.check()?;
-            let is_full = writer.bytes >= writer.limit || writer.runs >= MOST_RUNS;
+            // Sealing the memtable takes two syncs, for which writers need not wait.
+            let grace = if writer.sealed_bytes == 0 {
+                writer.limit / 2
+            } else {
+                0
+            };
+            let is_full = writer.bytes >= writer.limit + grace || writer.runs >= MOST_RUNS;
             if !is_full && writer.rate().is_none() {
                 return Ok(writer);
             }
@@ -244,7 +268,7 @@ impl Shared {
         writer.journal = next;
         writer.journal.is_held = true;
         writer.sealed_bytes = std::mem::take(&mut writer.bytes);
-        (writer.begun, writer.has_removals) = (Instant::now(), false);
+        (writer.begun, writer.removals) = (Instant::now(), 0);
         if !mutant!(FlushMissesPending) {
             self.move_all_pending();
         }

@@ -137,6 +137,22 @@ fn space_comes_back_without_further_writes_also_on_a_full_disk() {
 }
 
 #[test]
+fn garbage_is_found_although_each_block_ends_with_a_live_key() {
+    let dir = quick_dir();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    let (mut puts, mut deletes) = (Batch::new(), Batch::new());
+    for key in 0..128 {
+        puts.put(vec![key, 0], random_bytes(key.into(), 3000));
+        puts.put(vec![key, 1], random_bytes(999, 2000));
+        deletes.delete(vec![key, 0]);
+    }
+    store.write_table(puts);
+    store.write_table(deletes);
+    store.settle();
+    assert!(store.activity().table_bytes < 128 * 2200);
+}
+
+#[test]
 fn a_drop_frees_whole_tables_without_any_room_and_shared_ones_with_little() {
     let disk = Disk::new();
     disk.leave(0);

@@ -66,16 +66,39 @@ fn a_bit_in_a_manifest_does_no_harm_or_is_refused() {
 fn a_list_survives_a_bit_in_one_half_and_is_refused_with_more_damage() {
     let dir = older_store();
     let (list, expected) = (dir.path().join(list::NAME), firsts(&dir).unwrap());
-    let half = list.metadata().unwrap().len() / 2;
+    let intact = std::fs::read(&list).unwrap();
+    let half = intact.len() as u64 / 2;
     for at in 0..half {
-        flip(&list, at);
-        assert_eq!(firsts(&dir).unwrap(), expected);
-        flip(&list, half + at);
-        assert_refused(&dir, "list");
-        flip(&list, at);
-        assert_eq!(firsts(&dir).unwrap(), expected);
-        flip(&list, half + at);
+        for positions in [&[at][..], &[half + at], &[at, half + at]] {
+            std::fs::write(&list, &intact).unwrap();
+            for position in positions {
+                flip(&list, *position);
+            }
+            if positions.len() == 2 {
+                assert_refused(&dir, "list");
+            } else {
+                assert_eq!(firsts(&dir).unwrap(), expected);
+                let mended = List::decode(&std::fs::read(&list).unwrap()).unwrap();
+                assert_eq!(
+                    (mended.is_damaged, mended.checks.soundness.found),
+                    (false, 1)
+                );
+            }
+        }
     }
+}
+
+#[test]
+fn a_store_that_has_lost_the_earlier_of_two_journals_is_damaged() {
+    let dir = quick_dir();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    store.write_table(put("a", "flushed"));
+    store.write(put("b", "sealed")).unwrap();
+    store.shared.seal().unwrap();
+    store.write(put("c", "active")).unwrap();
+    drop(store);
+    std::fs::remove_file(journal::path(dir.path(), 1)).unwrap();
+    assert_refused(&dir, "1.jnl");
 }
 
 #[test]

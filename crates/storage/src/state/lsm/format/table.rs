@@ -196,7 +196,13 @@ impl Table {
     ) -> impl Iterator<Item = Result<Entry, StoreError>> {
         let bounds = Slice::from(keys.start)..Slice::from(keys.end);
         let mut entries = directed(self.inner.range(bounds), is_backward);
-        let next = move || self.read(|| entries.next().transpose()).transpose();
+        // An index in one piece that can't be read repeats its error for ever.
+        let mut errors_left = self.inner.metadata.data_block_count + 1;
+        let next = move || {
+            let next = (errors_left > 0).then(|| self.read(|| entries.next().transpose()))?;
+            errors_left -= u64::from(next.is_err());
+            next.transpose()
+        };
         std::iter::from_fn(next).map(|it| it.map(Entry::of))
     }
 
@@ -211,10 +217,9 @@ impl Table {
         }
     }
 
-    /// About `count` keys at even distances in the file, each with the bytes that it stands for.
-    pub(crate) fn samples(&self, count: u64) -> Result<Vec<(Bytes, u64)>, StoreError> {
+    /// Each block of entries: its last key, and where it ends in the file.
+    pub(crate) fn blocks(&self, mut visit: impl FnMut(Bytes, u64)) -> Result<(), StoreError> {
         let (metadata, regions) = (&self.inner.metadata, &self.inner.regions);
-        let (step, mut passed, mut samples) = ((metadata.file_size / count).max(1), 0, Vec::new());
         self.read(|| {
             let file = File::open(self.path())?;
             let load = |at| {
@@ -231,23 +236,19 @@ impl Table {
             for part in parts {
                 stint::give_way();
                 let index = load(part)?;
+                // The crate opens only tables whose index has whole keys.
                 for block in index.iter() {
-                    let end = *block.offset + u64::from(block.size);
-                    if end / step > passed / step {
-                        let key = block.prefix.iter().chain([&block.end_key]);
-                        let key = key.flat_map(|it| &index.as_slice()[it.0..it.1]);
-                        samples.push((key.copied().collect(), end / step - passed / step));
-                    }
-                    passed = end;
+                    let key = index.as_slice().slice(block.end_key.0..block.end_key.1);
+                    visit(key.into(), *block.offset + u64::from(block.size));
                 }
             }
             Ok(())
-        })?;
-        let steps: u64 = samples.iter().map(|it| it.1).sum();
-        let weighed = samples
-            .into_iter()
-            .map(|(key, own)| (key, self.bytes * own / steps));
-        Ok(weighed.collect())
+        })
+    }
+
+    /// Where its last block of entries ends.
+    pub(crate) fn entry_bytes(&self) -> u64 {
+        self.inner.metadata.file_size
     }
 
     fn read<T>(&self, work: impl FnOnce() -> lsm_tree::Result<T>) -> Result<T, StoreError> {

@@ -51,6 +51,16 @@ pub(crate) fn replay(
         std::fs::remove_file(path)?;
         files.pop();
     }
+    // Until its first flush, an imported store does not know its first journal.
+    if let Some((missing, _)) = (first..)
+        .zip(&files)
+        .find(|(number, it)| first > 0 && *number != it.0)
+    {
+        return Err(invalid(format!(
+            "{} is missing",
+            path(dir, missing).display()
+        )));
+    }
     let Some((number, _)) = files.pop() else {
         return Ok((Journal::create(dir, first)?, None));
     };
