@@ -140,7 +140,7 @@ impl Version {
             .transpose()
     }
 
-    fn in_table(&self, table: &Table, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
+    fn in_table(&self, table: &Arc<Table>, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
         if self.drops.hides(probe.key, table.listed.applied) {
             return Ok(None);
         }

@@ -63,7 +63,7 @@ fn a_bit_anywhere_in_a_table_costs_at_most_its_block_until_a_drop_ends_the_hole(
             }
             store => store.unwrap(),
         };
-        unreadable(&store);
+        assert!(unreadable(&store).len() <= 7);
         let found = store.check_files(&everything()).unwrap();
         assert_eq!((found.len(), &*found[0].file), (1, "keyspaces/1/tables/1"));
         (0..3).for_each(|_| store.write_table(put(vec![99], "later")));

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Entries, Entry, SeqNo, archive, directed, guard};
 use crate::Fault;
-use crate::state::lsm::drops::Keys;
+use crate::state::lsm::drops::{Keys, has};
 use crate::state::lsm::error::Alarm;
 use crate::state::lsm::shortcuts::after;
 use crate::state::{LsmOptions, StoreError};
@@ -183,9 +183,26 @@ impl Table {
         self.inner.is_deleted.store(true, Release);
     }
 
-    pub(crate) fn get(&self, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
-        let found = self.read(|| self.inner.get(probe.key, SeqNo::MAX, probe.hash))?;
-        Ok(found.map(Entry::of))
+    /// A failed get may stop a replica. So until its rewrite, a table with a bad block in its filter
+    /// or its index is searched without them.
+    pub(crate) fn get(self: &Arc<Self>, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
+        let Probe { key, hash } = probe;
+        let is_in_hole = || matches!(&*self.health.lock(), Health::Damaged(holes) if holes.iter().any(|it| has(it, key)));
+        match self.read(|| self.inner.get(key, SeqNo::MAX, hash)) {
+            Err(StoreError::Damaged(_)) if !is_in_hole() => {}
+            found => return Ok(found?.map(Entry::of)),
+        }
+        let mut indexed = Arc::clone(self).range(key.to_vec().into()..after(key).into(), false);
+        let scanned = |_| {
+            self.scan()
+                .find(|it| !matches!(it, Ok(entry) if *entry.key < *key))
+                .transpose()
+        };
+        Ok(indexed
+            .next()
+            .transpose()
+            .or_else(scanned)?
+            .filter(|it| it.key == key))
     }
 
     /// The entries of a range. After an error it goes on with the next block.
