@@ -24,6 +24,7 @@
 //!   reload.
 
 mod items;
+mod trial;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};

@@ -5,7 +5,7 @@
 //! the write. If that fails, the router asks the other replicas.
 
 use api::Error;
-use model::{Command, Operation};
+use model::Operation;
 
 use crate::operation::Request;
 use crate::replica_readers::{self, ReplicaReaders};
@@ -24,14 +24,6 @@ fn first_error(readers: &ReplicaReaders, request: &Request) -> Option<Error> {
     let Operation::Command(command) = &request.operation else {
         return None;
     };
-    let writes = match &**command {
-        Command::Write { write, .. } => std::slice::from_ref(write),
-        Command::TransactWrite { writes, .. } | Command::Prepare { writes, .. } => writes,
-        _ => return None,
-    };
-    let reader = readers.get(request.shard)?;
-    let mut errors = writes
-        .iter()
-        .filter_map(|it| replica_readers::get(&reader, &it.key).err());
-    errors.find(Error::is_unreadable)
+    let error = readers.get(request.shard)?.try_reads(command).err()?;
+    Some(replica_readers::unreadable(&error)).filter(Error::is_unreadable)
 }

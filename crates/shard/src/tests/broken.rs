@@ -46,6 +46,27 @@ fn an_entry_that_comes_again_is_passed_over() {
 }
 
 #[test]
+fn a_trial_fails_only_for_the_commands_that_would_reach_a_hole() {
+    let settle = Command::from(model::Upkeep::Settle {
+        settled: Vec::new(),
+        keep_from_millis: 0,
+        max_bytes: 0,
+    });
+    let commands = [put("a", "3", request(NOW, 3)), settle];
+    for (hole, passes) in [
+        (storage::keys::items(SHARD, 1), [false, true]),
+        (storage::keys::changes(SHARD, 1, 0), [true, false]),
+    ] {
+        let replica = replica();
+        replica.store.damage(hole.clone());
+        replica.store.check_files(&hole).unwrap();
+        let reader = replica.machine.reader();
+        let passed = commands.each_ref().map(|it| reader.try_reads(it).is_ok());
+        assert_eq!(passed, passes);
+    }
+}
+
+#[test]
 fn a_gap_in_the_log_stops_the_replica() {
     let mut replica = replica();
     let broken = break_with(&mut replica, &[noop(3, 1), noop(5, 1)]);
