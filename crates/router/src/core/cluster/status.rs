@@ -245,8 +245,8 @@ fn without_sound_copy(cluster: &Cluster<'_>) -> Vec<String> {
             let mut running = shard.nodes.iter().filter(|it| cluster.works(id, **it));
             if shard.nodes.iter().any(has_hole) && running.all(has_hole) {
                 notices.push(format!(
-                    "Shard {} of table {} is damaged, and no sound copy runs: start its other \
-                     nodes, or restore a backup.",
+                    "Shard {} of table {} is damaged, and no sound copy runs: stop its writers. \
+                     Start any of its nodes that are down, or else restore a backup.",
                     id.number, table.name
                 ));
             }
