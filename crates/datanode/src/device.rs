@@ -276,19 +276,10 @@ impl Storage for SizedStorage {
 }
 
 /// Keeps a node's data in memory. It ends with the process.
+#[derive(Default)]
 pub struct MemoryStorage {
     disk: Arc<MemoryDisk>,
     store: MemoryStore,
-}
-
-impl Default for MemoryStorage {
-    fn default() -> Self {
-        Self {
-            disk: Arc::default(),
-            // Tests delete tables all the time, and each reset does.
-            store: MemoryStore::new(),
-        }
-    }
 }
 
 impl Storage for MemoryStorage {

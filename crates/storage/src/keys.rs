@@ -40,11 +40,11 @@ use bytes::Bytes;
 use model::{KeyHash, ShardId, TableId, TransactionId};
 
 pub use derived::Derived;
-pub(crate) use range::generations_from;
 pub use range::{
-    KeyRange, Ordered, changes, commits, contents, generation, items, other_generations, pointer,
-    prepared, replicas, requests, responses, settings, shard, tokens, without,
+    KeyRange, Ordered, changes, commits, contents, generation, items, node, other_generations,
+    pointer, prepared, replicas, requests, responses, settings, shard, tokens, without,
 };
+pub(crate) use range::{contains, generations_from, overlap};
 
 /// Tag of [`Key::Replica`] after the node's prefix.
 const NODE_REPLICA: u8 = 0;

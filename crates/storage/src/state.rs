@@ -122,17 +122,11 @@ pub trait StateStore: Send + Sync + 'static {
     fn view(&self) -> Arc<dyn StateView>;
 
     /// Removes all keys of these ranges, also unreadable ones, and then applies a batch. Together
-    /// they are one [write](StateStore::write). Nobody else may write to the ranges meanwhile.
+    /// they are one [write](StateStore::write). Other callers must not write to the ranges meanwhile.
     ///
     /// It needs little time and space however large the ranges are, and never waits for compaction.
     /// Their space comes back in the background. If there is nothing to do, it writes nothing.
-    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {
-        let mut deletions = Batch::new();
-        for entry in ranges.iter().flat_map(|range| self.view().scan(range)) {
-            deletions.delete(entry?.0);
-        }
-        self.write_all(vec![deletions, batch])
-    }
+    fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError>;
 
     /// [`write_over`](StateStore::write_over) without a batch.
     fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<(), StoreError> {
@@ -141,17 +135,11 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// The damage that checks have confirmed. A failed read starts a check of its file. Cheap, and
     /// never waits for the disk.
-    fn soundness(&self) -> Soundness {
-        Soundness::default()
-    }
+    fn soundness(&self) -> Soundness;
 
     /// Reads the files that this range needs from the disk, past all caches. Returns the damaged
     /// ones, which [`soundness`](StateStore::soundness) then has too.
-    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError> {
-        let mut findings = self.soundness().findings;
-        findings.retain(|it| it.has_hole_in(range));
-        Ok(findings)
-    }
+    fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError>;
 
     /// Whether the store has lacked the space to compact for so long that it will soon block all
     /// writes. Callers should then write only what frees space.

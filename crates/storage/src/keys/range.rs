@@ -20,6 +20,16 @@ pub type KeyRange = Range<Vec<u8>>;
 /// Greater than every tag.
 const ABOVE_TAGS: u8 = 0xff;
 
+/// Whether a range has this key.
+pub(crate) fn contains(range: &Range<impl AsRef<[u8]>>, key: &[u8]) -> bool {
+    range.start.as_ref() <= key && key < range.end.as_ref()
+}
+
+/// Whether some key is in both ranges.
+pub(crate) fn overlap<K: Ord>(one: &Range<K>, other: &Range<K>) -> bool {
+    (&one.start).max(&other.start) < (&one.end).min(&other.end)
+}
+
 /// The parts of `ranges` that are in none of `cuts`.
 pub fn without(ranges: Vec<KeyRange>, cuts: impl IntoIterator<Item = KeyRange>) -> Vec<KeyRange> {
     cuts.into_iter().fold(ranges, |ranges, cut| {
@@ -29,6 +39,11 @@ pub fn without(ranges: Vec<KeyRange>, cuts: impl IntoIterator<Item = KeyRange>) 
         });
         parts.filter(|it| !it.is_empty()).collect()
     })
+}
+
+/// The node's own keys, which sort before those of all shards.
+pub fn node() -> KeyRange {
+    Vec::new()..settings().end
 }
 
 /// All [`Key::Replica`](super::Key::Replica) of the node.

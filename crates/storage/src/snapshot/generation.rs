@@ -150,7 +150,7 @@ pub fn destroy_shard(store: &dyn StateStore, shard: ShardId) -> Result<(), Store
 pub fn stored_shards(view: &dyn StateView) -> Result<Vec<ShardId>, StoreError> {
     let mut shards = Vec::new();
     // Everything after the node's own keys.
-    let mut range = keys::settings().end..vec![0xff; ShardId::ENCODED_LEN + 1];
+    let mut range = keys::node().end..vec![0xff; ShardId::ENCODED_LEN + 1];
     while let Some(key) = view.first_readable_key(&range)? {
         let Some(prefix) = key.first_chunk() else {
             return Err(StoreError::Damaged("a stored key is too short".into()));

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use self::holes::{Holes, contains};
+use self::holes::Holes;
 use super::{Batch, Finding, Scan, Soundness, StateStore, StateView, StoreError, StoreStats};
-use crate::keys::KeyRange;
+use crate::keys::{KeyRange, contains};
 
 /// The number of entries that a scan reads each time it holds the lock.
 const SCAN_PAGE: usize = 64;

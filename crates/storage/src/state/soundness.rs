@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::keys::KeyRange;
+use crate::keys::{KeyRange, overlap};
 
 /// The results of a store's checks. Times are seconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,8 +36,7 @@ pub struct Finding {
 impl Finding {
     /// Whether reads in this range may fail.
     pub fn has_hole_in(&self, range: &KeyRange) -> bool {
-        let overlaps = |it: &KeyRange| it.start < range.end && range.start < it.end;
-        !range.is_empty() && self.holes.iter().any(overlaps)
+        self.holes.iter().any(|it| overlap(it, range))
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn next(
             found_at_millis: millis(finding.found_at),
             repaired_at_millis: finding.repaired_at.map_or(0, millis),
             replicas: hit_by(finding),
-            prevents_start: finding.has_hole_in(&(Vec::new()..keys::settings().end)),
+            prevents_start: finding.has_hole_in(&keys::node()),
         };
         let mut known = before.findings.iter();
         let old = known.find(|it| it.file == new.file && it.found_at_millis == new.found_at_millis);

@@ -1,8 +1,9 @@
 //! Divides the store's holes among the replicas, and drops the rest.
 //!
-//! A hole lasts until all of it is dropped, also where it spans keys of no replica. Nobody may write
-//! there during the drop. A writer of a shard's keys has a record of it, a claim on it as a child, or
-//! its turn for snapshots. Records and claims need the lock of [`Replicas`], which the caller holds.
+//! A hole lasts until all of it is dropped, also where it spans keys of no replica. The node must not
+//! write there during the drop. A writer of a shard's keys has a record of it, a claim on it as a
+//! child, or its turn for snapshots. Records and claims need the lock of [`Replicas`], which the
+//! caller holds.
 
 use api::v1::DamagedReplica;
 use model::ShardId;
@@ -69,7 +70,7 @@ impl Replicas {
 /// The parts of the holes that have keys neither of these shards nor of the node itself.
 fn unused(soundness: &Soundness, shards: &[ShardId]) -> Vec<KeyRange> {
     let holes = soundness.findings.iter().flat_map(|it| it.holes.clone());
-    let own = std::iter::once(Vec::new()..keys::settings().end);
+    let own = std::iter::once(keys::node());
     let used = own.chain(shards.iter().copied().map(keys::shard));
     keys::without(
         holes.collect(),

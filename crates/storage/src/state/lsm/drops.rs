@@ -26,10 +26,6 @@ pub(super) fn owned(keys: &Keys) -> KeyRange {
     keys.start.to_vec()..keys.end.to_vec()
 }
 
-pub(super) fn has(keys: &Keys, key: &[u8]) -> bool {
-    *keys.start <= *key && *key < *keys.end
-}
-
 /// The keys that are in both ranges.
 pub(super) fn common(one: &Keys, other: &Keys) -> Keys {
     (&one.start).max(&other.start).clone()..(&one.end).min(&other.end).clone()

@@ -34,7 +34,7 @@ struct Known {
     at: Instant,
     /// See [`Garbage::survey_next`]. Without one, a survey is due at once.
     state: Option<u64>,
-    /// How many samples of removed keys were in its range since then.
+    /// The samples of removed keys in its range that are newer than the survey.
     hints: u32,
     /// When its rewrite last ran out of room.
     stopped_at: Option<Instant>,

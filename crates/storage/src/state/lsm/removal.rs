@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Shared;
-use super::drops::{Drops, Keys, common, shared};
+use super::drops::{Drops, Keys, shared};
 use super::newest::Newest;
-use crate::keys::KeyRange;
+use crate::keys::{KeyRange, overlap};
 use crate::state::{Batch, StoreError};
 
 impl Shared {
@@ -45,11 +45,7 @@ impl Shared {
     fn few_keys(&self, range: &KeyRange, budget: &mut u64) -> Option<Vec<Bytes>> {
         self.move_pending_in(range);
         let (version, keys) = (self.views.version(), shared(range));
-        if version
-            .tree
-            .holes
-            .iter()
-            .any(|it| !common(&it.keys, &keys).is_empty())
+        if version.tree.holes.iter().any(|it| overlap(&it.keys, &keys))
             || version.tree.tables_in(&keys).any(|it| !it.is_sound())
         {
             return None;

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::drops::{Drops, Keys, common, has, overlapping};
+use super::drops::{Drops, Keys, common, overlapping};
 use super::format::{Entries, Entry, Memtable, Probe, SeqNo, Table, directed};
+use crate::keys::contains;
 use crate::state::StoreError;
 
 #[derive(Clone, Default)]
@@ -85,7 +86,7 @@ impl Tree {
     }
 
     pub(super) fn holes_at(&self, key: &[u8]) -> impl Iterator<Item = &Hole> {
-        self.holes.iter().filter(move |it| has(&it.keys, key))
+        self.holes.iter().filter(move |it| contains(&it.keys, key))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::keys::{self, KeyRange};
+use crate::keys::{self, KeyRange, contains, overlap};
 use crate::state::{Finding, Soundness, StoreError};
 
 /// The time of all findings and repairs. The store has no clock.
@@ -142,12 +142,4 @@ impl Holes {
             findings,
         }
     }
-}
-
-pub(super) fn contains(range: &KeyRange, key: &[u8]) -> bool {
-    (&range.start[..]..&range.end[..]).contains(&key)
-}
-
-fn overlap(a: &KeyRange, b: &KeyRange) -> bool {
-    (&a.start).max(&b.start) < (&a.end).min(&b.end)
 }

@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Entries, Entry, SeqNo, archive, directed, guard};
 use crate::Fault;
-use crate::state::lsm::drops::{Keys, has};
+use crate::keys::contains;
+use crate::state::lsm::drops::Keys;
 use crate::state::lsm::error::Alarm;
 use crate::state::lsm::shortcuts::after;
 use crate::state::{LsmOptions, StoreError};
@@ -187,7 +188,10 @@ impl Table {
     /// or its index is searched without them.
     pub(crate) fn get(self: &Arc<Self>, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
         let Probe { key, hash } = probe;
-        let is_in_hole = || matches!(&*self.health.lock(), Health::Damaged(holes) if holes.iter().any(|it| has(it, key)));
+        let is_in_hole = || match &*self.health.lock() {
+            Health::Damaged(holes) => holes.iter().any(|it| contains(it, key)),
+            _ => false,
+        };
         match self.read(|| self.inner.get(key, SeqNo::MAX, hash)) {
             Err(StoreError::Damaged(_)) if !is_in_hole() => {}
             found => return Ok(found?.map(Entry::of)),
