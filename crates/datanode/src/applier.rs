@@ -364,7 +364,12 @@ impl Applier {
             self.out_of_service = true;
             return None;
         }
-        Some(self.stop(shard, broken.to_string()))
+        let detail = broken.to_string();
+        let stopped = self.stop(shard, detail.clone());
+        Some(match broken {
+            Broken::Store(_) => Input::Unreadable { shard, detail },
+            _ => stopped,
+        })
     }
 
     /// Drops a state machine that can't continue.

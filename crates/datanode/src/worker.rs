@@ -48,6 +48,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod witness;
 
 use model::{NodeId, ShardId};
 
@@ -116,6 +117,7 @@ impl Worker {
                 }
             }
             Input::ApplyFailed { shard, detail } => self.stop(shard, detail, turn),
+            Input::Unreadable { shard, detail } => self.become_witness(shard, detail, turn),
             Input::Fetched {
                 shard,
                 fetch,
@@ -238,12 +240,13 @@ impl Worker {
         let tail_bytes = self.tail_bytes();
         let ticks = self.relied.ticks();
         let mut transfers = preferred_leader::TRANSFERS_PER_TICK;
-        let mut applies = false;
+        let (mut applies, mut witnesses) = (false, Vec::new());
         for shard in shards {
             let now = turn.now;
             let mut news = None;
             self.with_running(shard, turn, |group| {
-                applies |= group.handed > group.replica.applied_index();
+                applies |= group.handed > group.done();
+                witnesses.extend(group.witness.is_some().then_some(shard));
                 // Also in quarantine, so that callers that were waiting when it began get an answer
                 // in time.
                 group.expire(now.monotonic_millis);
@@ -260,8 +263,10 @@ impl Worker {
                 } else {
                     group.return_leadership(tuning.preferred_leader_ticks, &mut transfers);
                 }
+                let done = group.done();
                 news = group.freshness.look(
                     &group.replica,
+                    done,
                     group.installing.is_some(),
                     group.is_quiesced,
                     &tuning,
@@ -270,6 +275,7 @@ impl Worker {
             turn.outputs.ages.extend(news.map(|age| (shard, age)));
             self.quiesce_if_idle(shard);
         }
+        self.tick_witnesses(witnesses, turn);
         self.look_at_disks(applies, turn);
         self.hand_over_unsound(turn);
         self.tick_for_quiesced(turn);

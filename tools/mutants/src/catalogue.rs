@@ -501,6 +501,12 @@ catalogue! {
         needs: "two damaged replicas, and a delayed request",
         caught_by: Test("datanode"),
     }
+    UnreadableReplicaStops "unreadable-replica-stops" {
+        mistake: "A replica that can't read an item for a write stops voting at once.",
+        violates: "a repair leaves a shard its majority",
+        needs: "two damaged replicas, and writes into their holes",
+        caught_by: Test("datanode"),
+    }
     HoleDropTakesUsedKeys "hole-drop-takes-used-keys" {
         mistake: "A node drops a whole hole, also where a replica or the node itself has keys.",
         violates: "damage erases no readable data",
@@ -1686,6 +1692,12 @@ catalogue! {
         mistake: "A view reads the newest tables in place of those of its time.",
         violates: "a view does not change",
         needs: "a view that outlives a merge",
+        caught_by: Test("storage"),
+    }
+    LinkedFileShrinks "linked-file-shrinks" {
+        mistake: "The store cuts a removed file that has another name.",
+        violates: "the store changes no file outside its directory",
+        needs: "a copy by hard links",
         caught_by: Test("storage"),
     }
     TableRemovedUnderScan "table-removed-under-scan" {

@@ -165,11 +165,11 @@ kinds! {
     LateWrites = "coordination writes late",
     /// A bit flips in the log of a stopped data node. At most once per run.
     DamageLog = "log damaged",
-    /// The items of one replica become unreadable. Writes may stop it.
+    /// The items of one replica become unreadable. Writes reach them.
     HoleInOne = "hole in one replica",
-    /// Two replicas of a shard get a hole that only scans reach.
+    /// Two replicas of a shard get such a hole.
     HolesInTwo = "holes in two replicas",
-    /// The same for all replicas, or for an only copy. Their blocks recover after some seconds.
+    /// All replicas, or an only copy, get a hole that only scans reach. It ends after some seconds.
     HolesInAll = "holes in all replicas",
     /// An operator moves replicas.
     MoveReplicas = "replicas moved",

@@ -137,6 +137,9 @@ impl WorkerStage {
             self.readers
                 .set_trouble_of_worker("disks", self.number, trouble);
         }
+        for (shard, reason) in outputs.witnesses {
+            tracing::error!(%shard, reason, "a replica only votes until it is replaced");
+        }
         for (shard, detail) in outputs.stopped {
             crate::applier::show_stopped(&self.readers, shard, &detail);
         }

@@ -1,7 +1,7 @@
 //! Keeps writes away from items that this replica can't read.
 //!
-//! A replica stops if it must apply an entry to an unreadable item, and an only copy then serves
-//! nothing. So a [damaged or suspect](crate::damage) replica reads a write's items before it accepts
+//! A replica serves nothing once it must apply an entry to an unreadable item, even an only copy.
+//! So a [damaged or suspect](crate::damage) replica reads a write's items before it accepts
 //! the write. If that fails, the router asks the other replicas.
 
 use api::Error;

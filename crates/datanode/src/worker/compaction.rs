@@ -20,7 +20,7 @@ use crate::tuning::Tuning;
 
 /// While a snapshot is being sent to a follower, the log keeps the entries after it. The limit is
 /// this many times the group's usual one.
-const PIN_FACTOR: u64 = 4;
+pub(super) const PIN_FACTOR: u64 = 4;
 
 impl Worker {
     /// Regularly asks for the state store to be made durable if it has changed.

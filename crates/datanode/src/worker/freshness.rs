@@ -99,13 +99,13 @@ impl Freshness {
     pub(super) fn look(
         &mut self,
         replica: &Replica,
+        applied: Index,
         installing: bool,
         is_quiesced: bool,
         tuning: &Tuning,
     ) -> Option<DataAge> {
         let ticks = |millis: u64| millis / tuning.tick_millis.max(1);
         let heard = self.hears_leader(replica, tuning);
-        let applied = replica.applied_index();
         self.tick(
             heard && !installing,
             applied,

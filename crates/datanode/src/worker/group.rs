@@ -14,6 +14,7 @@ use super::log_size::LogSize;
 use super::preferred_leader::PreferredLeader;
 use super::status::{ReplicaStatus, ReplicaSummary, has_seal_to_apply};
 use super::throttle::Throttle;
+use super::witness::Witness;
 use crate::operation::Reply;
 use crate::tuning::Tuning;
 use environment::Now;
@@ -64,6 +65,7 @@ pub(super) struct Running {
     pub(super) content: ContentComparison,
     /// Why writes and consistent reads are refused although there is a leader.
     pub(super) distrust: Option<String>,
+    pub(super) witness: Option<Witness>,
     pub(super) preferred_leader: PreferredLeader,
     pub(super) freshness: Freshness,
     pub(super) throttle: Throttle,
@@ -192,7 +194,10 @@ impl Group {
                 voters: group.replica.membership().members().count(),
                 no_quorum: group.distrust.is_some()
                     || group.replica.availability() == Availability::NoQuorum,
-                detail: group.distrust.clone().unwrap_or_default(),
+                detail: match &group.witness {
+                    Some(witness) => format!("it only votes: {}", witness.detail),
+                    None => group.distrust.clone().unwrap_or_default(),
+                },
                 behind: group.freshness.is_behind(group.is_quiesced),
                 seal_in_log: group.quarantined && has_seal_to_apply(&group.replica),
                 removed: group.removed,
@@ -241,6 +246,7 @@ impl Running {
             installing: None,
             content: ContentComparison::new(voters, node),
             distrust: None,
+            witness: None,
             preferred_leader: PreferredLeader::new(preferred_leader),
             freshness: Freshness::default(),
             throttle: Throttle::default(),
@@ -275,6 +281,14 @@ impl Running {
             .map(|learner| learner.member.id)
     }
 
+    /// The last entry that does not wait for the applier.
+    pub(super) fn done(&self) -> Index {
+        match self.witness {
+            Some(_) => self.handed,
+            None => self.replica.applied_index(),
+        }
+    }
+
     /// See [`ReplicaStatus::follower_lag`].
     fn follower_lag(&self) -> u64 {
         let last = self.replica.last_index().0;
@@ -301,9 +315,13 @@ impl Running {
             self.waiting.values().map(Vec::len).sum::<usize>() + reads.map(Vec::len).sum::<usize>();
     }
 
-    /// Updates this group's part of the backlog.
+    /// Updates this group's part of the backlog. A witness must not hold up the other groups.
     pub(super) fn count_backlog(&mut self, disks: &mut Disks, tuning: &Tuning) {
-        let before = std::mem::replace(&mut self.backlog, self.replica.backlog_bytes());
+        let bytes = match self.witness {
+            Some(_) => 0,
+            None => self.replica.backlog_bytes(),
+        };
+        let before = std::mem::replace(&mut self.backlog, bytes);
         disks.count(before, self.backlog, tuning);
     }
 

@@ -35,6 +35,8 @@ pub enum Input {
     Applied(Vec<Applied>),
     /// The applier can't continue with a group, because its state or an entry is invalid.
     ApplyFailed { shard: ShardId, detail: String },
+    /// The same, because the store can't read the group's state.
+    Unreadable { shard: ShardId, detail: String },
     /// Entries for a slow follower were read from the log.
     Fetched {
         shard: ShardId,

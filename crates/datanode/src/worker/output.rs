@@ -34,6 +34,8 @@ pub struct Outputs {
     pub persist_store: Option<Vec<(ShardId, Index)>>,
     /// Groups that have stopped, with the reason for the operator.
     pub stopped: Vec<(ShardId, String)>,
+    /// Replicas that only vote from now on, with the reason.
+    pub witnesses: Vec<(ShardId, String)>,
     /// For readers: replicas whose data has become old or current.
     pub ages: Vec<(ShardId, DataAge)>,
     /// Until this time, the ages that readers know are valid, in milliseconds on the monotonic

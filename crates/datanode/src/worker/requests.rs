@@ -22,6 +22,9 @@ impl Worker {
             Some(Group::Running(group)) if group.quarantined => {
                 request.reply.fail(None, not_hosted());
             }
+            Some(Group::Running(group)) if group.witness.is_some() => {
+                request.reply.fail(None, group.refusal_of_witness());
+            }
             Some(Group::Running(group)) => {
                 if request.deadline_millis <= turn.now.monotonic_millis {
                     request.reply.fail(group.leader(), too_late());

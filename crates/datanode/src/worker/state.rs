@@ -155,6 +155,9 @@ impl Worker {
         let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
             return false;
         };
+        if group.witness.is_some() {
+            fitness = fitness.min(Fitness::Following);
+        }
         turn.touched.insert(shard);
         group.replica.set_time(now);
         group.replica.set_fitness(fitness);

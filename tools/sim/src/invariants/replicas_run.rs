@@ -36,7 +36,8 @@ impl Invariant for ReplicasRun {
         }
         let is_lost = |shard: ShardId| self.without_log.contains_key(&(turn.host, shard));
         // Only the error of a simulated hole has these words.
-        let mut stopped = (turn.outputs.stopped.iter()).filter(|it| !it.1.contains("a bad block"));
+        let mut stopped = (turn.outputs.stopped.iter().chain(&turn.outputs.witnesses))
+            .filter(|it| !it.1.contains("a bad block"));
         match stopped.find(|(shard, _)| !is_lost(*shard)) {
             Some((shard, detail)) if !turn.disks_failed => Err(format!(
                 "{} stops its replica of shard {shard}: {detail}",

@@ -36,7 +36,7 @@ impl Nemesis {
             let first =
                 shard.range.first + self.rng.number() % (shard.range.last - shard.range.first);
             let mut hole = Ordered::items(id, generation).hashes(HashRange { first, last: first });
-            if kind == Kind::HoleInOne {
+            if kind == Kind::HoleInOne || kind == Kind::HolesInTwo {
                 // It reaches into keys of no shard, and may have the pointer.
                 hole.end = [&keys::shard(id).end[..], &[1]].concat();
                 if self.rng.chance(0.3) {

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use api::Reason;
 use model::NodeId;
 
-use super::harness::{Harness, SHARD};
+use super::harness::{Harness, LOG_BYTES, SHARD, get};
 use crate::tuning::Tuning;
+use crate::worker::witness::PATIENCE_MILLIS;
 use crate::worker::{Input, MemberChange};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -64,10 +66,58 @@ fn only_a_follower_stops_and_only_in_the_version_of_the_request() {
     assert_eq!(harness.stopped(), [current]);
 }
 
+fn make_unreadable(harness: &mut Harness, node: NodeId) {
+    let (shard, detail) = (SHARD, "a bad block".to_owned());
+    harness.hold_applier(node, true);
+    harness.input(node, Input::Unreadable { shard, detail });
+}
+
+#[test]
+fn witnesses_keep_a_majority_and_serve_nothing_until_their_patience_ends() {
+    let mut harness = Harness::with(3, 1, Some(NODES[0]));
+    assert_eq!(settled(&mut harness).0, NODES[0]);
+    make_unreadable(&mut harness, NODES[0]);
+    make_unreadable(&mut harness, NODES[1]);
+    let led = settled(&mut harness);
+    assert_eq!(led.0, NODES[2]);
+
+    let half = (PATIENCE_MILLIS / Tuning::default().tick_millis / 2) as usize;
+    harness.ticks(half);
+    harness.settle_write(NODES[2], "a", "1");
+    assert_eq!(settled(&mut harness), led);
+    let read = harness.ask(NODES[0], get("a"));
+    harness.settle();
+    assert_eq!(harness.reason(read), Some(Reason::Corruption));
+    assert!(!harness.status(NODES[0]).behind, "the controller counts it");
+    assert!(harness.hung().is_empty() && harness.stopped().is_empty());
+
+    harness.ticks(half);
+    assert_eq!(harness.stopped(), &NODES[..2]);
+}
+
+#[test]
+fn a_witness_stops_before_its_entries_fill_the_memory() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    let [witness, _] = harness.others(leader);
+    make_unreadable(&mut harness, witness);
+    let value = "v".repeat(LOG_BYTES as usize / 8);
+    let writes = (1..40).find(|_| {
+        harness.settle_write(leader, "a", &value);
+        harness.ticks(1);
+        harness.stopped() == [witness]
+    });
+    assert_eq!(writes, Some(32));
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
+    assert!(is_noticed(
+        Mutant::UnreadableReplicaStops,
+        witnesses_keep_a_majority_and_serve_nothing_until_their_patience_ends
+    ));
     assert!(is_noticed(
         Mutant::DamagedLeaderStays,
         a_sound_replica_leads_and_without_one_the_leader_stays

@@ -37,6 +37,8 @@ const TICK_MILLIS: u64 = 50;
 const START_MILLIS: u64 = 1_000_000;
 /// The limit for entries that wait for a node's disks, in bytes.
 pub(super) const BACKLOG_BYTES: usize = 4 * 1024 * 1024;
+/// The usual limit of a group's log.
+pub(super) const LOG_BYTES: u64 = 2 * 1024 * 1024;
 
 pub(super) struct Harness {
     nodes: BTreeMap<NodeId, Node>,
@@ -108,7 +110,7 @@ impl Harness {
         let voters: Vec<_> = (1..=count).map(NodeId).collect();
         let tuning = Tuning {
             read_mode,
-            group_log_bytes: 2 * 1024 * 1024,
+            group_log_bytes: LOG_BYTES,
             max_backlog_bytes: BACKLOG_BYTES,
             ..Tuning::default()
         };

@@ -82,8 +82,8 @@ pub(super) async fn run(database: &Database, session: &Session) {
     }
 }
 
-/// Waits until a node reports a hole that is not `known`. A write could stop that replica, so its
-/// repair must not wait for the next look.
+/// Waits until a node reports a hole that is not `known`. A write could end that replica's
+/// service, so its repair must not wait for the next look.
 async fn until_new_hole(database: &Database, known: &mut BTreeSet<(ShardId, NodeId)>) {
     loop {
         sleep(HOLES_PAUSE).await;

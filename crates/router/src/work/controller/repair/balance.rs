@@ -84,7 +84,7 @@ impl<'a> Spread<'a> {
         let (mut replicas, mut loads, mut sum) = (Vec::new(), vec![0.0; nodes.all.len()], 0.0);
         for (id, shard) in table.shard_ids() {
             let (weight, bytes) = (cluster.weight(id), cluster.bytes(id));
-            let may_move = shard.incoming.is_none() && !cluster.is_splitting(id);
+            let may_move = shard.incoming.is_none() && may_change(cluster, id, shard);
             for node in after_move(shard).filter_map(|node| nodes.position(node)) {
                 sum += weight;
                 loads[node] += weight / nodes.all[node].capacity;
@@ -252,7 +252,7 @@ pub(super) fn leaders(cluster: &Cluster<'_>) -> Vec<(ShardId, Step)> {
             if let Some(&voter) = best.filter(|voter| gain(voter.node) >= (1, 2))
                 && cluster.level(leader) >= Some(Level::GROWING_GROUPS)
                 && steps.len() < LEADERS_AT_ONCE.max(cluster.snapshot.live.len())
-                && !cluster.is_splitting(id)
+                && may_change(cluster, id, shard)
             {
                 for counts in [&mut led, &mut overall] {
                     *counts.entry(from).or_default() -= 1;
@@ -263,6 +263,11 @@ pub(super) fn leaders(cluster: &Cluster<'_>) -> Vec<(ShardId, Step)> {
         }
     }
     steps
+}
+
+/// A damaged replica can't be copied, and may wait for an operator.
+fn may_change(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> bool {
+    !cluster.is_splitting(id) && !shard.nodes.iter().any(|&it| cluster.has_hole(id, it))
 }
 
 fn count<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> BTreeMap<NodeId, i64> {

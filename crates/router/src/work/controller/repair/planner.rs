@@ -112,7 +112,6 @@ impl Planner {
                     group.version == shard.version && new_node(shard, group).is_none()
                 }) && working == replicas
                     && step.is_none()
-                    && !shard.nodes.iter().any(|&node| cluster.has_hole(id, node))
             };
             steps.extend(step.map(|step| (id, step)));
         }
@@ -231,7 +230,6 @@ impl Planner {
         // A damaged replica stays until the new one is there, so its node needs room for both.
         let unfit = damaged.or(with_hole).filter(|&node| {
             self.failed.contains_key(&node)
-                || damaged.is_none() && holes::lacks_sound_majority(cluster, id, &shard.nodes)
                 || !cluster.has_room(id, node)
                 || cluster.ancestors(id, node).next().is_some()
         });

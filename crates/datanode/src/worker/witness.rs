@@ -1,0 +1,95 @@
+//! A *witness* is a voter that can't apply an entry, because it can't read its state.
+//!
+//! It serves nothing, but goes on voting and logging. So its group keeps the majority that it needs
+//! to replace it, or another damaged replica first. To Raft it is a replica whose applier is slow,
+//! and to the controller a running one with a hole.
+//!
+//! Its entries stay in memory, and deletions and splits may wait for it. So it stops if it has too
+//! many entries, or if no repair begins.
+
+use api::Error;
+use model::ShardId;
+use raft::{Fitness, FollowerState};
+
+use super::compaction::PIN_FACTOR;
+use super::group::{Group, Running, no_leader};
+use super::requests::stopped;
+use super::state::{Turn, Worker};
+
+/// How long a witness waits while the members of its group are not changing.
+pub(super) const PATIENCE_MILLIS: u64 = 5 * 60_000;
+
+pub(super) struct Witness {
+    /// Why it can't apply.
+    pub(super) detail: String,
+    waited_millis: u64,
+}
+
+impl Worker {
+    /// Stops the replica instead if the others can't be a majority, or it has no vote.
+    pub(super) fn become_witness(&mut self, shard: ShardId, detail: String, turn: &mut Turn) {
+        let is_of_use = matches!(self.groups.get(&shard), Some(Group::Running(group))
+            if group.replica.membership().voters.len() > 2
+                && group.learner() != Some(group.replica.id()));
+        if !is_of_use || mutant!(UnreadableReplicaStops) {
+            return self.stop(shard, detail, turn);
+        }
+        turn.outputs.witnesses.push((shard, detail.clone()));
+        self.with_running(shard, turn, |group| {
+            group.witness = Some(Witness {
+                detail,
+                waited_millis: 0,
+            });
+            group.replica.wake();
+        });
+    }
+
+    /// Called once per tick, with all witnesses.
+    pub(super) fn tick_witnesses(&mut self, shards: Vec<ShardId>, turn: &mut Turn) {
+        // A leader slows its writers down, so that a replacement needs no more than this.
+        let mut room = PIN_FACTOR * self.tuning.group_log_bytes;
+        for shard in shards {
+            let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
+                continue;
+            };
+            let Some(witness) = &mut group.witness else {
+                continue;
+            };
+            witness.waited_millis += self.tuning.tick_millis;
+            if !group.replica.membership().is_stable() {
+                witness.waited_millis = 0;
+            }
+            // It can't install a snapshot, so it would never catch up.
+            let may_wait = witness.waited_millis < PATIENCE_MILLIS && group.installing.is_none();
+            match room.checked_sub(group.replica.backlog_bytes() as u64) {
+                Some(rest) if may_wait => {
+                    room = rest;
+                    group.hand_over_as_witness();
+                }
+                _ => {
+                    let detail = witness.detail.clone();
+                    self.stop(shard, detail, turn);
+                }
+            }
+        }
+    }
+}
+
+impl Running {
+    /// A witness stands for election, because it may have the only complete log.
+    fn hand_over_as_witness(&mut self) {
+        let (learner, applied) = (self.learner(), self.replica.applied_index());
+        self.hand_over_to(|it| {
+            let is_ready = it.state == FollowerState::Replicate && Some(it.id) != learner;
+            is_ready && (it.fitness >= Fitness::Damaged || it.applied > applied)
+        });
+    }
+
+    /// The answer of a witness to any request.
+    pub(super) fn refusal_of_witness(&self) -> Error {
+        match &self.witness {
+            Some(witness) if !self.is_leader() => stopped(&witness.detail),
+            _ => no_leader(),
+        }
+    }
+}
