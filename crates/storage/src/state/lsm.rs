@@ -39,6 +39,7 @@ mod recent;
 mod removal;
 mod scan;
 mod shortcuts;
+mod shrinking;
 mod survey;
 mod uncached;
 mod upkeep;

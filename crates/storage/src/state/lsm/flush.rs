@@ -143,6 +143,8 @@ impl Shared {
 
     fn remove_journals(&self, sealed: &Sealed) -> Result<(), StoreError> {
         let removed = journal::remove_before(&self.dir, sealed.next_journal);
-        removed.map_err(|e| StoreError::io("removing a journal", e))
+        let removed = removed.map_err(|e| StoreError::io("removing a journal", e))?;
+        self.retired.lock().files.extend(removed);
+        Ok(())
     }
 }

@@ -33,6 +33,7 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 pub(super) use self::replay::{Operation, replay};
 use super::drops::Keys;
 use super::format::SeqNo;
+use super::shrinking::Shrinking;
 use crate::disk::{Disk as _, RealDisk};
 use crate::state::Batch;
 
@@ -180,9 +181,11 @@ pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
 }
 
 /// Removes the files with lower numbers. If one comes back after a crash, the list says so.
-pub(super) fn remove_before(dir: &Path, number: u64) -> io::Result<()> {
+pub(super) fn remove_before(dir: &Path, number: u64) -> io::Result<Vec<Shrinking>> {
+    let mut removed = Vec::new();
     for (_, path) in files(dir)?.into_iter().filter(|it| it.0 < number) {
+        removed.extend(Shrinking::hold(&path));
         std::fs::remove_file(path)?;
     }
-    Ok(())
+    Ok(removed)
 }

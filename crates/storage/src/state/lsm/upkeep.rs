@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::Shared;
 use super::format::{Memtable, Table};
+use super::shrinking::Shrinking;
 use super::writer::SYNC_BYTES;
 use crate::state::StoreError;
 
@@ -20,6 +21,8 @@ const RELEASE_EVERY: Duration = Duration::from_millis(20);
 pub(super) struct Retired {
     /// Tables that the durable list does not name.
     pub(super) tables: Vec<Arc<Table>>,
+    /// Removed tables and journals that still have blocks.
+    pub(super) files: Vec<Shrinking>,
     /// Sealed memtables with their memory, oldest first.
     pub(super) memtables: Vec<(Arc<Memtable>, u64)>,
 }
@@ -30,7 +33,7 @@ impl Retired {
     }
 
     fn is_empty(&self) -> bool {
-        self.tables.is_empty() && self.memtables.is_empty()
+        self.tables.is_empty() && self.files.is_empty() && self.memtables.is_empty()
     }
 }
 
@@ -51,23 +54,31 @@ impl Shared {
         Ok(())
     }
 
-    /// Frees a table and a memtable that nobody reads. Returns whether there was either.
+    /// Frees a part of a file and a memtable that nobody reads. Returns whether there was either.
     pub(super) fn release(&self) -> bool {
         let mut retired = self.retired.lock();
         let is_free =
             |it: &mut Arc<Table>| Arc::strong_count(it) == 1 || mutant!(TableRemovedUnderScan);
-        let table = retired.tables.extract_if(.., is_free).next();
+        let mut file = retired.files.pop();
+        let table = match file {
+            Some(_) => None,
+            None => retired.tables.extract_if(.., is_free).next(),
+        };
         let memtable = retired
             .memtables
             .extract_if(.., |it| Arc::strong_count(&it.0) == 1)
             .next();
         drop(retired);
-        let has_any = table.is_some() || memtable.is_some();
+        let has_any = file.is_some() || table.is_some() || memtable.is_some();
         if let Some(table) = table {
             if mutant!(TableRemovedUnderScan) {
                 let _ = std::fs::remove_file(table.path());
             }
+            file = Shrinking::hold(table.path());
             table.remove_on_drop();
+        }
+        if let Some(rest) = file.and_then(Shrinking::step) {
+            self.retired.lock().files.push(rest);
         }
         if let Some(memtable) = memtable.and_then(|it| Arc::into_inner(it.0)) {
             memtable.free();
