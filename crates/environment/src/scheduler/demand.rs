@@ -41,6 +41,10 @@ impl Demand {
         (self.0 >> FIRST_FLOOD).count_ones()
     }
 
+    pub(super) fn contains(self, other: Self) -> bool {
+        self | other == self
+    }
+
     pub(super) fn of_clients(self) -> Self {
         Self(self.0 & !Self::FULL.0)
     }

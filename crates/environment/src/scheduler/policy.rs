@@ -145,7 +145,13 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
             self.period_began = Some(now);
             self.own = self.queues.end_period();
         }
-        let near = self.own | self.of_routers.add(observed.of_routers, is_new_period);
+        // Judging a new flow takes up to two periods, in which its requests would be slow.
+        let (newcomers, before) = (std::mem::take(&mut self.queues.newcomers), self.all);
+        let mut heard = observed.of_routers;
+        if before.floods() > 0 && !before.contains(newcomers) {
+            heard = heard | Demand::LIGHT;
+        }
+        let near = self.own | self.of_routers.add(heard, is_new_period);
         self.all = near | self.of_nodes.add(observed.of_nodes, is_new_period);
         let mut for_routers = self.all;
         if observed.is_full && self.all.has_clients() {
@@ -154,6 +160,10 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         }
         let since_full = self.last_full.map_or(CALM, |at| now - at);
         let passed = self.last_tick.replace(now).map_or(TICK, |at| now - at);
+        if self.all.has_light_clients() && !before.has_light_clients() && since_full < CALM {
+            // It begins again at its lower bound.
+            self.queues.window = 0;
+        }
         self.adapt_window(observed.is_full, since_full, passed.clamp(TICK, 2 * TICK));
         self.adapt_share(observed.is_full);
         let is_busy = self.all.floods() > 0 || self.queues.has_waiters() || self.slices.is_active();

@@ -33,6 +33,12 @@ pub struct Flow {
     pub lane: Lane,
 }
 
+impl Flow {
+    fn as_flood(self) -> Demand {
+        Demand::flood(self.tenant ^ u64::from(self.lane >= Lane::Scan))
+    }
+}
+
 /// A kind of request. The large requests of a tenant don't hold up its small ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
@@ -196,6 +202,8 @@ pub(super) struct Queues<W> {
     pub(super) window: u64,
     /// The lanes of the last period's floods.
     pub(super) flooded: BTreeSet<Lane>,
+    /// The flows that have begun since the last tick, as if they were floods.
+    pub(super) newcomers: Demand,
     /// The cost that ends in a period: in this one so far, and on a moving average.
     finished: u64,
     pub(super) usually_finished: u64,
@@ -220,6 +228,7 @@ impl<W: Waiter> Queues<W> {
         Self {
             window,
             flooded: BTreeSet::new(),
+            newcomers: Demand::NONE,
             finished: 0,
             usually_finished: 0,
             allowance: Allowance::default(),
@@ -238,7 +247,10 @@ impl<W: Waiter> Queues<W> {
     /// Counts a new request, and lets it in if it need not wait.
     pub(super) fn pass(&mut self, flow: Flow, cost: Cost) -> Option<Ticket> {
         let (flow, period) = (distinct(flow), self.period);
-        let queue = self.flows.entry(flow).or_insert_with(|| Queue::new(period));
+        let queue = self.flows.entry(flow).or_insert_with(|| {
+            self.newcomers = self.newcomers | flow.as_flood();
+            Queue::new(period)
+        });
         let cost = queue.estimate(cost);
         queue.asked += cost;
         queue.used = period;
@@ -360,8 +372,7 @@ impl<W: Waiter> Queues<W> {
             }
             if queue.has_flooded(FLOOD_PERIODS, period) {
                 self.flooded.insert(flow.lane);
-                let is_bulk = u64::from(flow.lane >= Lane::Scan);
-                demand = demand | Demand::CLIENTS | Demand::flood(flow.tenant ^ is_bulk);
+                demand = demand | Demand::CLIENTS | flow.as_flood();
             } else if queue.born < period && !queue.has_flooded(SUSPECT_PERIODS, period) {
                 demand = demand | Demand::CLIENTS | Demand::LIGHT;
             } else if queue.used == period {

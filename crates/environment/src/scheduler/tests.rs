@@ -157,6 +157,17 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_flood_makes_room_at_the_first_request_of_another_client() {
+    let mut rig = Rig::full();
+    rig.clients(50, 10, (500, 500));
+    sleep(SECOND).await;
+    assert!(rig.scheduler.counts().window > 8 * WAVE);
+    let _turn = turn(&rig.scheduler, 20, 100, 0).await;
+    sleep(7 * MILLI).await;
+    assert_eq!(rig.scheduler.counts().window, WAVE);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lone_flood_on_a_full_machine_queues_behind_the_router_for_a_fixed_time() {
     // The machine needs a millisecond for each of these waves.
     for waves in [1, 4] {
