@@ -507,6 +507,12 @@ catalogue! {
         needs: "two damaged replicas, and writes into their holes",
         caught_by: Test("datanode"),
     }
+    WitnessOverrun "witness-overrun" {
+        mistake: "A leader accepts writes until the witness that it needs has no room for them.",
+        violates: "a repair leaves a shard its majority",
+        needs: "two damaged replicas, and many writes during the first repair",
+        caught_by: Test("datanode"),
+    }
     HoleDropTakesUsedKeys "hole-drop-takes-used-keys" {
         mistake: "A node drops a whole hole, also where a replica or the node itself has keys.",
         violates: "damage erases no readable data",

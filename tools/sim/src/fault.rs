@@ -167,7 +167,7 @@ kinds! {
     DamageLog = "log damaged",
     /// The items of one replica become unreadable. Writes reach them.
     HoleInOne = "hole in one replica",
-    /// Two replicas of a shard get such a hole.
+    /// Two replicas of a shard get holes among their items, which writes reach.
     HolesInTwo = "holes in two replicas",
     /// All replicas, or an only copy, get a hole that only scans reach. It ends after some seconds.
     HolesInAll = "holes in all replicas",

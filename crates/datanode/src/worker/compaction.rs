@@ -84,6 +84,7 @@ impl Running {
         let limit = (PIN_FACTOR - 1) * tuning.group_log_bytes;
         self.throttle
             .refuses(is_sending, ticks, self.log_size.bytes(), limit)
+            || self.spares_witness(tuning)
     }
 
     /// Decides whether a purge is worthwhile, and up to which index.

@@ -193,6 +193,7 @@ impl Group {
                 follower_lag: group.follower_lag(),
                 voters: group.replica.membership().members().count(),
                 no_quorum: group.distrust.is_some()
+                    || group.witness.is_some() && group.is_leader()
                     || group.replica.availability() == Availability::NoQuorum,
                 detail: match &group.witness {
                     Some(witness) => format!("it only votes: {}", witness.detail),

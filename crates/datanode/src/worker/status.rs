@@ -33,7 +33,7 @@ pub struct ReplicaStatus {
     /// The number of voters in the group.
     pub voters: usize,
     /// Either it has not heard from a majority for longer than an election takes, or no majority
-    /// agrees on the content.
+    /// agrees on the content, or it leads as a witness.
     pub no_quorum: bool,
     /// Why it has stopped, or a problem that it has although it runs.
     pub detail: String,

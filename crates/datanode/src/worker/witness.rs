@@ -4,8 +4,7 @@
 //! to replace it, or another damaged replica first. To Raft it is a replica whose applier is slow,
 //! and to the controller a running one with a hole.
 //!
-//! Its entries stay in memory, and deletions and splits may wait for it. So it stops if it has too
-//! many entries, or if no repair begins.
+//! Its entries stay in memory. So it stops if it has too many, or if no repair begins.
 
 use api::Error;
 use model::ShardId;
@@ -15,9 +14,12 @@ use super::compaction::PIN_FACTOR;
 use super::group::{Group, Running, no_leader};
 use super::requests::stopped;
 use super::state::{Turn, Worker};
+use crate::tuning::Tuning;
 
 /// How long a witness waits while the members of its group are not changing.
 pub(super) const PATIENCE_MILLIS: u64 = 5 * 60_000;
+/// The same without a hole, for which the controller could replace it. Confirming one takes less.
+pub(super) const PATIENCE_WITHOUT_HOLE_MILLIS: u64 = 40_000;
 
 pub(super) struct Witness {
     /// Why it can't apply.
@@ -26,10 +28,11 @@ pub(super) struct Witness {
 }
 
 impl Worker {
-    /// Stops the replica instead if the others can't be a majority, or it has no vote.
+    /// Stops the replica instead if the others can't be a majority, or no repair needs its vote.
     pub(super) fn become_witness(&mut self, shard: ShardId, detail: String, turn: &mut Turn) {
         let is_of_use = matches!(self.groups.get(&shard), Some(Group::Running(group))
             if group.replica.membership().voters.len() > 2
+                && !group.is_retired
                 && group.learner() != Some(group.replica.id()));
         if !is_of_use || mutant!(UnreadableReplicaStops) {
             return self.stop(shard, detail, turn);
@@ -46,21 +49,26 @@ impl Worker {
 
     /// Called once per tick, with all witnesses.
     pub(super) fn tick_witnesses(&mut self, shards: Vec<ShardId>, turn: &mut Turn) {
-        // A leader slows its writers down, so that a replacement needs no more than this.
         let mut room = PIN_FACTOR * self.tuning.group_log_bytes;
         for shard in shards {
             let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
                 continue;
             };
+            let follows = group.leader().is_some() && !group.is_leader();
             let Some(witness) = &mut group.witness else {
                 continue;
             };
             witness.waited_millis += self.tuning.tick_millis;
-            if !group.replica.membership().is_stable() {
+            if follows && !group.replica.membership().is_stable() {
                 witness.waited_millis = 0;
             }
+            let patience = if self.unsound.contains(&shard) {
+                PATIENCE_MILLIS
+            } else {
+                PATIENCE_WITHOUT_HOLE_MILLIS
+            };
             // It can't install a snapshot, so it would never catch up.
-            let may_wait = witness.waited_millis < PATIENCE_MILLIS && group.installing.is_none();
+            let may_wait = witness.waited_millis < patience && group.installing.is_none();
             match room.checked_sub(group.replica.backlog_bytes() as u64) {
                 Some(rest) if may_wait => {
                     room = rest;
@@ -83,6 +91,22 @@ impl Running {
             let is_ready = it.state == FollowerState::Replicate && Some(it.id) != learner;
             is_ready && (it.fitness >= Fitness::Damaged || it.applied > applied)
         });
+    }
+
+    /// Whether this leader needs the vote of a witness that has used half of its room. Writers must
+    /// then wait for the learner. A witness looks like a follower that lacks space and lags.
+    pub(super) fn spares_witness(&self, tuning: &Tuning) -> bool {
+        let Some(learner) = self.learner().filter(|_| !mutant!(WitnessOverrun)) else {
+            return false;
+        };
+        let followers = self.replica.progress().into_iter();
+        let voters = followers.filter(|it| it.active && it.id != learner);
+        let (burdened, others): (Vec<_>, Vec<_>) = voters.partition(|it| {
+            let applied = || self.log_size.purgeable(it.applied).map_or(0, |it| it.1);
+            it.fitness == Fitness::Following
+                && self.log_size.bytes() - applied() > PIN_FACTOR / 2 * tuning.group_log_bytes
+        });
+        !burdened.is_empty() && 2 * (others.len() + 1) <= self.replica.membership().voters.len()
     }
 
     /// The answer of a witness to any request.

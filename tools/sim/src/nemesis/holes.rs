@@ -36,7 +36,13 @@ impl Nemesis {
             let first =
                 shard.range.first + self.rng.number() % (shard.range.last - shard.range.first);
             let mut hole = Ordered::items(id, generation).hashes(HashRange { first, last: first });
-            if kind == Kind::HoleInOne || kind == Kind::HolesInTwo {
+            if kind == Kind::HolesInTwo {
+                // A replica can't start without its other records, and two such are no majority.
+                hole = Ordered::items(id, generation).hashes(HashRange {
+                    first,
+                    ..shard.range
+                });
+            } else if kind == Kind::HoleInOne {
                 // It reaches into keys of no shard, and may have the pointer.
                 hole.end = [&keys::shard(id).end[..], &[1]].concat();
                 if self.rng.chance(0.3) {

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use api::Reason;
 use model::NodeId;
 
-use super::harness::{Harness, LOG_BYTES, SHARD, get};
+use super::harness::{Harness, LOG_BYTES, SHARD, get, put};
+use super::members::{add, change};
 use crate::tuning::Tuning;
-use crate::worker::witness::PATIENCE_MILLIS;
+use crate::worker::witness::{PATIENCE_MILLIS, PATIENCE_WITHOUT_HOLE_MILLIS};
 use crate::worker::{Input, MemberChange};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -69,6 +70,7 @@ fn only_a_follower_stops_and_only_in_the_version_of_the_request() {
 fn make_unreadable(harness: &mut Harness, node: NodeId) {
     let (shard, detail) = (SHARD, "a bad block".to_owned());
     harness.hold_applier(node, true);
+    harness.input(node, Input::Unsound([SHARD].into()));
     harness.input(node, Input::Unreadable { shard, detail });
 }
 
@@ -110,10 +112,45 @@ fn a_witness_stops_before_its_entries_fill_the_memory() {
     assert_eq!(writes, Some(32));
 }
 
+#[test]
+fn a_witness_without_a_hole_stops_soon() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    let [witness, _] = harness.others(leader);
+    make_unreadable(&mut harness, witness);
+    harness.input(witness, Input::Unsound(BTreeSet::new()));
+    harness.settle_write(leader, "a", "1");
+    harness.ticks((PATIENCE_WITHOUT_HOLE_MILLIS / Tuning::default().tick_millis) as usize);
+    assert_eq!(harness.stopped(), [witness]);
+}
+
+#[test]
+fn a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait() {
+    let mut harness = Harness::new(3);
+    let leader = harness.elect();
+    let [witness, replaced] = harness.others(leader);
+    harness.cut(replaced);
+    make_unreadable(&mut harness, witness);
+    change(&mut harness, add(replaced.0), 0).unwrap();
+    harness.ticks((PATIENCE_MILLIS / Tuning::default().tick_millis) as usize + 1);
+    let value = "v".repeat(LOG_BYTES as usize / 8);
+    let refusal = (0..40).find_map(|_| {
+        let write = harness.ask(leader, put("a", &value));
+        harness.ticks(1);
+        harness.reason(write)
+    });
+    assert_eq!(refusal, Some(Reason::Overloaded));
+    assert_eq!(harness.stopped(), []);
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
+    assert!(is_noticed(
+        Mutant::WitnessOverrun,
+        a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait
+    ));
     assert!(is_noticed(
         Mutant::UnreadableReplicaStops,
         witnesses_keep_a_majority_and_serve_nothing_until_their_patience_ends

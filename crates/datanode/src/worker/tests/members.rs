@@ -14,14 +14,18 @@ const NEW: Member = Member {
     node: 4,
 };
 
-fn add(replaces: u64) -> MemberChange {
+pub(super) fn add(replaces: u64) -> MemberChange {
     MemberChange::Add(Learner {
         member: NEW,
         replaces: ReplicaId(replaces),
     })
 }
 
-fn change(harness: &mut Harness, change: MemberChange, version: u64) -> Result<(), String> {
+pub(super) fn change(
+    harness: &mut Harness,
+    change: MemberChange,
+    version: u64,
+) -> Result<(), String> {
     let (answer, answered) = std::sync::mpsc::channel();
     let answer = Box::new(move |changed| answer.send(changed).unwrap());
     let leader = harness.leader().unwrap();

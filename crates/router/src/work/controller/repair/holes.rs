@@ -23,6 +23,13 @@ pub(super) fn has_sound_leader(cluster: &Cluster<'_>, id: ShardId) -> bool {
     })
 }
 
+/// After a stop in such a shard, the majority depends on a replica that may stop too. So a
+/// replica rather moves to a free node, and votes until its successor does.
+pub(super) fn lacks_sound_majority(cluster: &Cluster<'_>, id: ShardId, nodes: &[NodeId]) -> bool {
+    let damaged = nodes.iter().filter(|it| cluster.has_hole(id, **it));
+    2 * damaged.count() >= nodes.len()
+}
+
 /// The next change for a group that is not changing, if one of its voters may stop.
 pub(super) fn next(cluster: &Cluster<'_>, id: ShardId, group: &Configuration) -> Option<Change> {
     let may_stop = |voter: &&Member| may_stop(cluster, id, group, NodeId(voter.node));

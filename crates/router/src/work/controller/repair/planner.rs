@@ -230,6 +230,7 @@ impl Planner {
         // A damaged replica stays until the new one is there, so its node needs room for both.
         let unfit = damaged.or(with_hole).filter(|&node| {
             self.failed.contains_key(&node)
+                || damaged.is_none() && holes::lacks_sound_majority(cluster, id, &shard.nodes)
                 || !cluster.has_room(id, node)
                 || cluster.ancestors(id, node).next().is_some()
         });

@@ -20,6 +20,18 @@ fn two_damaged_replicas_of_three_are_replaced_one_after_the_other() {
 }
 
 #[test]
+fn the_first_of_two_damaged_replicas_moves_if_a_node_is_free() {
+    let mut world = World::new("abcd", &[FIRST]);
+    (world.holes, world.transfers) = (vec![2, 3], false);
+    world.run(10);
+    assert_eq!(world.stopped, []);
+    assert_eq!(
+        world.changes,
+        [(0, Change::Add(NodeId(4), Some(member(2))))]
+    );
+}
+
+#[test]
 fn a_shard_without_a_sound_copy_stays_while_the_others_are_balanced() {
     let mut world = World::new("abcd", &[FIRST; 12]);
     world.holes = FIRST.to_vec();
