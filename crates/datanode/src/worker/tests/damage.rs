@@ -78,14 +78,15 @@ fn make_unreadable(harness: &mut Harness, node: NodeId) {
 fn witnesses_keep_a_majority_and_serve_nothing_until_their_patience_ends() {
     let mut harness = Harness::with(3, 1, Some(NODES[0]));
     assert_eq!(settled(&mut harness).0, NODES[0]);
+    harness.persist_stores(true);
     make_unreadable(&mut harness, NODES[0]);
     make_unreadable(&mut harness, NODES[1]);
     let led = settled(&mut harness);
     assert_eq!(led.0, NODES[2]);
+    harness.settle_write(NODES[2], "a", "1");
 
     let half = (PATIENCE_MILLIS / Tuning::default().tick_millis / 2) as usize;
     harness.ticks(half);
-    harness.settle_write(NODES[2], "a", "1");
     assert_eq!(settled(&mut harness), led);
     let read = harness.ask(NODES[0], get("a"));
     harness.settle();
@@ -132,7 +133,7 @@ fn a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait() {
     harness.cut(replaced);
     make_unreadable(&mut harness, witness);
     change(&mut harness, add(replaced.0), 0).unwrap();
-    harness.ticks((PATIENCE_MILLIS / Tuning::default().tick_millis) as usize + 1);
+    harness.ticks(40);
     let value = "v".repeat(LOG_BYTES as usize / 8);
     let refusal = (0..40).find_map(|_| {
         let write = harness.ask(leader, put("a", &value));
@@ -140,6 +141,7 @@ fn a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait() {
         harness.reason(write)
     });
     assert_eq!(refusal, Some(Reason::Overloaded));
+    harness.ticks((PATIENCE_MILLIS / Tuning::default().tick_millis) as usize + 1);
     assert_eq!(harness.stopped(), []);
 }
 
