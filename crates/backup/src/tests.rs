@@ -440,7 +440,7 @@ async fn garbage_collection_keeps_later_changes_under_an_earlier_number() {
 #[test]
 fn garbage_collection_by_file_number_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::GcByFileNumber,
+        mutants::Mutant("GcByFileNumber"),
         garbage_collection_keeps_later_changes_under_an_earlier_number
     ));
 }

@@ -368,7 +368,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         let test = after_a_lost_answer_a_write_never_ends_as_certainly_not_applied;
-        assert!(mutants::is_noticed(mutants::Mutant::ClientDenies, test));
+        assert!(mutants::is_noticed(mutants::Mutant("ClientDenies"), test));
     }
 
     #[test]

@@ -641,7 +641,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::SearchIgnoresMark,
+            mutants::Mutant("SearchIgnoresMark"),
             a_replica_of_an_index_table_answers_alone_only_after_the_mark
         ));
     }

@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::OlderSettingsRecorded,
+            mutants::Mutant("OlderSettingsRecorded"),
             only_changed_settings_that_are_not_older_are_recorded
         ));
     }

@@ -66,23 +66,23 @@ fn the_mutants_are_noticed() {
     use mutants::Mutant;
     let cases: [(Mutant, fn()); 5] = [
         (
-            Mutant::PolicyDenyIgnored,
+            Mutant("PolicyDenyIgnored"),
             decisions::a_deny_in_any_policy_wins_and_is_named,
         ),
         (
-            Mutant::PolicyUnknownKeyAllows,
+            Mutant("PolicyUnknownKeyAllows"),
             documents::an_unknown_key_never_allows,
         ),
         (
-            Mutant::PolicyVariableIsPattern,
+            Mutant("PolicyVariableIsPattern"),
             conditions::variables_are_filled_in_as_plain_text,
         ),
         (
-            Mutant::PolicyOneValueSuffices,
+            Mutant("PolicyOneValueSuffices"),
             conditions::sets_and_absent_keys_follow_the_prefix,
         ),
         (
-            Mutant::PolicyItemRuleAllowsAll,
+            Mutant("PolicyItemRuleAllowsAll"),
             decisions::a_condition_on_items_never_allows_all_items,
         ),
     ];

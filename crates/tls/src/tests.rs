@@ -220,16 +220,16 @@ async fn serves_through_renewal() {
 fn mistakes_in_admission_and_renewal_are_noticed() {
     use mutants::{Mutant, is_noticed};
     assert!(is_noticed(
-        Mutant::AnyCertificateIsMember,
+        Mutant("AnyCertificateIsMember"),
         only_members_reach_nodes
     ));
     assert!(is_noticed(
-        Mutant::FallbackWithoutFlag,
+        Mutant("FallbackWithoutFlag"),
         only_members_reach_nodes
     ));
-    assert!(is_noticed(Mutant::CaNotReloaded, serves_through_renewal));
+    assert!(is_noticed(Mutant("CaNotReloaded"), serves_through_renewal));
     assert!(is_noticed(
-        Mutant::HalfWrittenFilesUsed,
+        Mutant("HalfWrittenFilesUsed"),
         serves_through_renewal
     ));
 }

@@ -392,19 +392,19 @@ fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let tests: [(Mutant, fn()); 4] = [
         (
-            Mutant::PrepareBeforeLedger,
+            Mutant("PrepareBeforeLedger"),
             nothing_is_prepared_before_the_entry_is_confirmed,
         ),
         (
-            Mutant::DecisionBeforeLedger,
+            Mutant("DecisionBeforeLedger"),
             no_shard_hears_of_a_decision_before_the_ledger_has_it,
         ),
         (
-            Mutant::SuccessBeforeApplied,
+            Mutant("SuccessBeforeApplied"),
             success_is_answered_when_all_have_applied,
         ),
         (
-            Mutant::EntryRemovedEarly,
+            Mutant("EntryRemovedEarly"),
             the_entry_stays_until_all_have_applied,
         ),
     ];

@@ -282,9 +282,9 @@ fn what_can_t_be_read_or_written_is_given_up_until_the_next_time() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let pending = a_pending_one_that_nobody_has_committed_is_cancelled;
-    assert!(is_noticed(Mutant::RecoveryCommitsPending, pending));
+    assert!(is_noticed(Mutant("RecoveryCommitsPending"), pending));
     let missing = a_missing_one_is_cancelled_only_after_all_were_asked_and_it_is_written;
-    assert!(is_noticed(Mutant::MissingTakenForCancelled, missing));
+    assert!(is_noticed(Mutant("MissingTakenForCancelled"), missing));
     let forgotten = one_that_may_have_been_committed_is_not_cancelled;
-    assert!(is_noticed(Mutant::ForgottenTakenForCancelled, forgotten));
+    assert!(is_noticed(Mutant("ForgottenTakenForCancelled"), forgotten));
 }

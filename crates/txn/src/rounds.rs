@@ -165,10 +165,10 @@ mod tests {
     fn the_mutants_are_noticed() {
         use mutants::{Mutant, is_noticed};
         assert!(is_noticed(
-            Mutant::SecondRoundSkipped,
+            Mutant("SecondRoundSkipped"),
             one_round_is_never_enough
         ));
         let test = a_lock_in_the_second_round_is_not_accepted;
-        assert!(is_noticed(Mutant::SecondRoundAcceptsLocks, test));
+        assert!(is_noticed(Mutant("SecondRoundAcceptsLocks"), test));
     }
 }

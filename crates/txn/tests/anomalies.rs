@@ -211,6 +211,9 @@ fn an_absent_key_that_came_and_went_is_noticed() {
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
-    assert!(is_noticed(Mutant::SecondRoundSkipped, read_skew));
-    assert!(is_noticed(Mutant::SecondRoundAcceptsLocks, fractured_read));
+    assert!(is_noticed(Mutant("SecondRoundSkipped"), read_skew));
+    assert!(is_noticed(
+        Mutant("SecondRoundAcceptsLocks"),
+        fractured_read
+    ));
 }

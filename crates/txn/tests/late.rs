@@ -220,7 +220,7 @@ fn recovery_finishes_what_died_at_any_step() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let pending = a_pending_one_without_every_prepare;
-    assert!(is_noticed(Mutant::RecoveryCommitsPending, pending));
+    assert!(is_noticed(Mutant("RecoveryCommitsPending"), pending));
     let missing = ledger_entry_gone_of_a_committed_one;
-    assert!(is_noticed(Mutant::MissingTakenForCancelled, missing));
+    assert!(is_noticed(Mutant("MissingTakenForCancelled"), missing));
 }

@@ -8,12 +8,12 @@
 //! ```text
 //! raft/src/replica/replication.rs
 //!     let own = if mutant!(LeaderCountsUnsynced) { last } else { self.log.persisted };
-//!                          └── is_active(Mutant::LeaderCountsUnsynced), or `false` in every product build
+//!                          └── is_active(Mutant("LeaderCountsUnsynced")), or `false` in every product build
 //! ```
 //!
 //! | where | what |
 //! |---|---|
-//! | [`Mutant`] | the catalogue: the mistake, the necessary faults, and what must catch it ([`CaughtBy`]) |
+//! | the crate `catalogue` | each mutant's mistake, the necessary faults, and what must catch it |
 //! | `site.rs` | the macro `mutant!`; each crate that uses it includes the file by its path |
 //! | the feature `mutants` of those crates | enables the mutants; without it, the macro is `false` and no code is generated |
 //! | [`activate`], [`with`] | activate one mutant for this thread |
@@ -31,42 +31,21 @@
 //!   that a build of the binary does not contain this crate.
 //! * Only one mutant can be active at a time, because two could hide each other.
 
-mod catalogue;
-
 use std::cell::Cell;
 use std::fmt;
-use std::str::FromStr;
 
-pub use catalogue::{CaughtBy, Mutant};
+/// A mutant, by the name at its sites. It is text, so that a new one does not change this crate, on
+/// which most others depend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mutant(pub &'static str);
 
 thread_local! {
     static ACTIVE: Cell<Option<Mutant>> = const { Cell::new(None) };
 }
 
-/// The error for an unknown name of a mutant.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnknownMutant(String);
-
-impl fmt::Display for UnknownMutant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "there is no mutant `{}`; there are", self.0)?;
-        for mutant in Mutant::ALL {
-            write!(f, " {mutant}")?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for UnknownMutant {}
-
-/// Activates the mutant with this name for the calling thread, and deactivates any other. `None`
-/// deactivates all.
-///
-/// # Errors
-/// If there is no mutant with this name. The active mutant then stays the same.
-pub fn activate(name: Option<&str>) -> Result<(), UnknownMutant> {
-    ACTIVE.set(name.map(str::parse).transpose()?);
-    Ok(())
+/// Activates this mutant for the calling thread, and deactivates any other. `None` deactivates all.
+pub fn activate(mutant: Option<Mutant>) {
+    ACTIVE.set(mutant);
 }
 
 /// The active mutant of the calling thread.
@@ -116,65 +95,32 @@ pub fn assert_noticed(mutant: Mutant, test: fn(), expected: &str) {
 
 impl fmt::Display for Mutant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl FromStr for Mutant {
-    type Err = UnknownMutant;
-
-    fn from_str(name: &str) -> Result<Self, UnknownMutant> {
-        let found = Mutant::ALL.iter().find(|mutant| mutant.name() == name);
-        found.copied().ok_or_else(|| UnknownMutant(name.to_owned()))
+        f.write_str(self.0)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
-    fn names_are_unique_and_in_kebab_case() {
-        let names: BTreeSet<_> = Mutant::ALL.iter().map(|mutant| mutant.name()).collect();
-        assert_eq!(names.len(), Mutant::ALL.len());
-        for name in names {
-            let plain = |c: char| c.is_ascii_lowercase() || c == '-';
-            assert!(name.chars().all(plain) && name.len() > 5, "{name}");
-        }
-    }
-
-    #[test]
-    fn each_has_a_sentence_that_is_its_own() {
-        let sentences: BTreeSet<_> = Mutant::ALL.iter().map(|m| m.description()).collect();
-        assert_eq!(sentences.len(), Mutant::ALL.len());
-        for mutant in Mutant::ALL {
-            assert!(mutant.description().ends_with('.'), "{mutant}");
-            assert!(!mutant.violates().is_empty(), "{mutant}");
-            assert!(!mutant.needs().is_empty(), "{mutant}");
-        }
-    }
-
-    #[test]
     fn one_at_a_time_and_for_one_thread_only() {
-        activate(Some("vote-before-sync")).unwrap();
-        assert!(is_active(Mutant::VoteBeforeSync) && !is_active(Mutant::VoteTwice));
+        activate(Some(Mutant("VoteBeforeSync")));
+        assert!(is_active(Mutant("VoteBeforeSync")) && !is_active(Mutant("VoteTwice")));
         let elsewhere = std::thread::spawn(active).join().unwrap();
         assert_eq!(elsewhere, None);
-        assert!(activate(Some("vote-before")).is_err());
-        assert_eq!(active(), Some(Mutant::VoteBeforeSync));
-        activate(None).unwrap();
+        assert_eq!(active(), Some(Mutant("VoteBeforeSync")));
+        activate(None);
         assert_eq!(active(), None);
     }
 
     #[test]
     fn what_was_on_before_is_on_again_even_after_a_panic() {
-        let inner = || with(Mutant::VoteTwice, || panic!("for the test"));
-        let outer = with(Mutant::VoteBeforeSync, || {
+        let inner = || with(Mutant("VoteTwice"), || panic!("for the test"));
+        let outer = with(Mutant("VoteBeforeSync"), || {
             assert!(std::panic::catch_unwind(inner).is_err());
             active()
         });
-        assert_eq!((outer, active()), (Some(Mutant::VoteBeforeSync), None));
+        assert_eq!((outer, active()), (Some(Mutant("VoteBeforeSync")), None));
     }
 }

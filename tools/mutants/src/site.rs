@@ -4,11 +4,11 @@
 //! This file belongs to the crate `mutants`. Each crate with mutants includes it by its path,
 //! because importing the macro would make `mutants` a dependency of the product.
 
-/// Whether this mutant is active. See the catalogue in the crate `mutants`.
+/// Whether this mutant is active. The crate `catalogue` describes it.
 #[cfg(feature = "mutants")]
 macro_rules! mutant {
     ($name:ident) => {
-        mutants::is_active(mutants::Mutant::$name)
+        mutants::is_active(mutants::Mutant(stringify!($name)))
     };
 }
 

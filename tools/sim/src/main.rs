@@ -107,9 +107,10 @@ fn check(arguments: &Arguments) -> Result<(), String> {
     if let Some(filter) = &arguments.log {
         log::valid(filter)?;
     }
-    if let Some(name) = &arguments.mutant {
-        name.parse::<mutants::Mutant>()
-            .map_err(|unknown| unknown.to_string())?;
+    if let Some(name) = &arguments.mutant
+        && catalogue::named(name).is_none()
+    {
+        return Err(format!("there is no mutant `{name}`; --list shows them"));
     }
     Ok(())
 }
@@ -128,7 +129,7 @@ fn list() {
         println!("  {:<14} {}", scenario.name, scenario.about);
     }
     println!("mutants:");
-    for mutant in mutants::Mutant::ALL {
-        println!("  {:<40} {}", mutant.name(), mutant.description());
+    for entry in catalogue::ALL {
+        println!("  {:<40} {}", entry.name, entry.mistake);
     }
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use mutants::{CaughtBy, Mutant};
+use catalogue::{CaughtBy, Entry};
 use parking_lot::Mutex;
 use sim::scenario;
 
@@ -26,7 +26,7 @@ pub(crate) enum Selection {
 
 /// The search for one mutant.
 struct Search {
-    mutant: Mutant,
+    mutant: &'static str,
     scenario: &'static str,
     /// The property that must be violated. `None` accepts any.
     property: Option<&'static str>,
@@ -62,7 +62,7 @@ pub(crate) fn run(arguments: &Arguments, selection: Selection) -> ExitCode {
             if matches!(outcome, Outcome::Caught { .. }) {
                 caught.fetch_add(1, Ordering::Relaxed);
             }
-            let (mutant, scenario) = (search.mutant.name(), search.scenario);
+            let (mutant, scenario) = (search.mutant, search.scenario);
             let seconds = begun.elapsed().as_secs_f64();
             println!("{mutant:<30} {scenario:<14} {seconds:>5.1} s  {outcome}");
         }
@@ -95,21 +95,21 @@ pub(crate) fn run(arguments: &Arguments, selection: Selection) -> ExitCode {
 }
 
 fn searches(selection: Selection) -> Vec<Search> {
-    let search = |&mutant: &Mutant| {
-        let (scenario, property, clients_only) = match mutant.caught_by() {
+    let search = |entry: &Entry| {
+        let (scenario, property, clients_only) = match entry.caught_by {
             CaughtBy::Ci(scenario, property) => (scenario, Some(property), false),
             CaughtBy::Clients(scenario, property) => (scenario, Some(property), true),
             CaughtBy::Soak(scenario) if selection == Selection::All => (scenario, None, false),
             CaughtBy::Soak(_) | CaughtBy::Test(_) => return None,
         };
         Some(Search {
-            mutant,
+            mutant: entry.name,
             scenario,
             property,
             clients_only,
         })
     };
-    Mutant::ALL.iter().filter_map(search).collect()
+    catalogue::ALL.iter().filter_map(search).collect()
 }
 
 impl Search {
@@ -119,7 +119,7 @@ impl Search {
             ..arguments.clone()
         };
         let with = Arguments {
-            mutant: Some(self.mutant.name().to_owned()),
+            mutant: Some(self.mutant.to_owned()),
             clients_only: self.clients_only,
             ..without.clone()
         };

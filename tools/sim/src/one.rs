@@ -46,7 +46,7 @@ fn simulate(arguments: &Arguments) -> Report {
     let seed = arguments.from;
     sim::system::seed(seed);
     // The parent process has validated both arguments.
-    let _ = mutants::activate(arguments.mutant.as_deref());
+    mutants::activate(arguments.mutant.as_deref().and_then(catalogue::named));
     let scenario = match &arguments.scenario {
         Some(name) => scenario::named(name),
         None => None,

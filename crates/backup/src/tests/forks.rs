@@ -54,7 +54,7 @@ async fn times_after_a_fork_are_refused() {
 #[test]
 fn a_restore_across_a_fork_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::ForkRestored,
+        mutants::Mutant("ForkRestored"),
         times_after_a_fork_are_refused
     ));
 }

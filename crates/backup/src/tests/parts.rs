@@ -106,7 +106,7 @@ async fn routers_with_different_parts_continue_each_other_and_load_each_item_onc
 #[test]
 fn a_part_that_skips_the_file_it_shares_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::PartSkipsSharedFile,
+        mutants::Mutant("PartSkipsSharedFile"),
         routers_with_different_parts_continue_each_other_and_load_each_item_once
     ));
 }

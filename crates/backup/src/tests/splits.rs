@@ -56,7 +56,7 @@ async fn the_loss_of_a_new_sources_first_files_is_a_gap() {
 #[test]
 fn a_reader_that_ignores_unknown_sources_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::UnknownSourceNoGap,
+        mutants::Mutant("UnknownSourceNoGap"),
         the_loss_of_a_new_sources_first_files_is_a_gap
     ));
 }

@@ -357,7 +357,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::FlippedFrameCutOff,
+            mutants::Mutant("FlippedFrameCutOff"),
             a_flipped_bit_in_the_last_frame_is_corrected
         ));
     }

@@ -583,7 +583,7 @@ async fn joined_writes_survive_lost_answers_as_single_ones_do() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let unchecked = a_decision_stands_whatever_lands_late;
-    assert!(is_noticed(Mutant::DecisionUnchecked, unchecked));
+    assert!(is_noticed(Mutant("DecisionUnchecked"), unchecked));
     let unfenced = a_restoration_that_lands_late_raises_nothing_that_was_deleted_since;
-    assert!(is_noticed(Mutant::RelistUnfenced, unfenced));
+    assert!(is_noticed(Mutant("RelistUnfenced"), unfenced));
 }

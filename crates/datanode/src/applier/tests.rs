@@ -462,11 +462,11 @@ fn the_time_for_a_backlog_adds_up_over_its_turns() {
 #[test]
 fn the_mutants_are_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::ReadPassesEntries,
+        mutants::Mutant("ReadPassesEntries"),
         a_read_sees_what_gathered_before_it_and_nothing_after_it
     ));
     assert!(mutants::is_noticed(
-        mutants::Mutant::LongWorkUntold,
+        mutants::Mutant("LongWorkUntold"),
         of_long_work_the_worker_hears_before_all_of_it_is_done
     ));
 }

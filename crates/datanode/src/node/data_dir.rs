@@ -468,7 +468,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::IdentityNotChecked,
+            mutants::Mutant("IdentityNotChecked"),
             one_flipped_bit_of_an_identity_is_corrected_and_two_are_refused
         ));
     }

@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::ParentRemovedEarly,
+            mutants::Mutant("ParentRemovedEarly"),
             a_parent_stays_until_every_node_has_got_beyond_its_split
         ));
     }

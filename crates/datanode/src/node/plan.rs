@@ -372,11 +372,11 @@ mod tests {
     fn the_mutants_are_noticed() {
         use mutants::{Mutant, is_noticed};
         assert!(is_noticed(
-            Mutant::AbsenceDestroys,
+            Mutant("AbsenceDestroys"),
             a_list_without_the_table_destroys_nothing
         ));
         assert!(is_noticed(
-            Mutant::DestroyedReplicaRebuilt,
+            Mutant("DestroyedReplicaRebuilt"),
             a_destroyed_replica_is_never_built_again
         ));
     }

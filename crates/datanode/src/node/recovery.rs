@@ -313,7 +313,7 @@ pub(super) mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::CondemnedReplicaRuns,
+            mutants::Mutant("CondemnedReplicaRuns"),
             a_replica_with_wrong_contents_stays_stopped_over_restarts
         ));
     }

@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::ReadBlocksHeartbeats,
+            mutants::Mutant("ReadBlocksHeartbeats"),
             consistent_reads_that_need_the_disk_go_to_the_appliers_thread
         ));
     }

@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::PostponedOvertaken,
+            mutants::Mutant("PostponedOvertaken"),
             only_the_entries_of_a_busy_follower_wait_and_nothing_overtakes_them
         ));
     }

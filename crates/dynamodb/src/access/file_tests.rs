@@ -153,7 +153,7 @@ fn a_part_of_an_accepted_file_never_has_other_rights() {
 #[test]
 fn a_file_that_can_be_cut_off_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::CutKeyFileWidens,
+        mutants::Mutant("CutKeyFileWidens"),
         a_part_of_an_accepted_file_never_has_other_rights
     ));
 }

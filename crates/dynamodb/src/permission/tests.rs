@@ -515,21 +515,21 @@ fn the_mutants_are_noticed() {
     use mutants::Mutant;
 
     let tests: [(Mutant, fn()); 6] = [
-        (Mutant::JudgeFirstKeyOnly, every_partition_key_counts),
-        (Mutant::JudgeSkipsConditions, every_attribute_counts),
+        (Mutant("JudgeFirstKeyOnly"), every_partition_key_counts),
+        (Mutant("JudgeSkipsConditions"), every_attribute_counts),
         (
-            Mutant::JudgeIgnoresFailureValues,
+            Mutant("JudgeIgnoresFailureValues"),
             what_a_write_returns_counts,
         ),
         (
-            Mutant::JudgeCopiesDespiteDeny,
+            Mutant("JudgeCopiesDespiteDeny"),
             copies_of_all_items_need_all_items,
         ),
         (
-            Mutant::JudgeGivesOperator,
+            Mutant("JudgeGivesOperator"),
             rights_count_as_an_allow_and_only_they_make_an_operator,
         ),
-        (Mutant::JudgeOwnTagsUnguarded, tags_need_their_own_actions),
+        (Mutant("JudgeOwnTagsUnguarded"), tags_need_their_own_actions),
     ];
     for (mutant, test) in tests {
         assert!(mutants::is_noticed(mutant, test), "{mutant:?}");

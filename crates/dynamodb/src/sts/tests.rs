@@ -506,24 +506,24 @@ fn the_mutants_of_temporary_keys_are_noticed() {
     let web_token = a_web_token_needs_its_issuers_signature_the_audience_and_the_time;
     let all: [(Mutant, fn()); 7] = [
         (
-            Mutant::TokenOfOtherKey,
+            Mutant("TokenOfOtherKey"),
             a_changed_cut_or_foreign_token_is_refused,
         ),
         (
-            Mutant::TokenOutlivesItsEnd,
+            Mutant("TokenOutlivesItsEnd"),
             a_temporary_key_ends_in_time_and_with_its_key,
         ),
         (
-            Mutant::TokenRevived,
+            Mutant("TokenRevived"),
             a_temporary_key_needs_its_secret_role_trust_and_key,
         ),
         (
-            Mutant::TagsWithoutTagSession,
+            Mutant("TagsWithoutTagSession"),
             the_trust_and_the_keys_own_policies_decide,
         ),
-        (Mutant::WebTokenUnsigned, web_token),
-        (Mutant::WebTokenAnyAudience, web_token),
-        (Mutant::WebTokenEnded, web_token),
+        (Mutant("WebTokenUnsigned"), web_token),
+        (Mutant("WebTokenAnyAudience"), web_token),
+        (Mutant("WebTokenEnded"), web_token),
     ];
     for (mutant, test) in all {
         assert!(mutants::is_noticed(mutant, test), "{mutant}");

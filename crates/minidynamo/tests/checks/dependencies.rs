@@ -106,6 +106,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     // Only with the feature of the same name, see `a_plain_build_has_no_mutants`.
     ("mutants", &[], &["tokio", "tonic", "futures", "rand"]),
+    ("catalogue", &["mutants"], &[]),
     (
         "rpc",
         &["api", "environment", "model", "mutants"],
@@ -198,6 +199,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &[
             "api",
             "backup",
+            "catalogue",
             "client",
             "coordination",
             "datanode",

@@ -53,7 +53,7 @@ macro_rules! caught {
     ($run:ident: $($test:ident: $mutant:ident,)*) => {$(
         #[test]
         fn $test() {
-            is_caught(Mutant::$mutant, $run);
+            is_caught(Mutant(stringify!($mutant)), $run);
         }
     )*};
 }

@@ -23,10 +23,10 @@ fn is_caught(mutant: Mutant) {
 
 #[test]
 fn a_lease_from_the_receipt() {
-    is_caught(Mutant::LeaseFromReceipt);
+    is_caught(Mutant("LeaseFromReceipt"));
 }
 
 #[test]
 fn a_lease_after_a_transfer() {
-    is_caught(Mutant::LeaseAfterTransfer);
+    is_caught(Mutant("LeaseAfterTransfer"));
 }

@@ -167,7 +167,7 @@ fn what_is_not_applied_or_not_durable_is_the_backlog() {
 #[test]
 fn a_state_that_leaves_the_term_as_it_was_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::SnapshotLeavesTerm,
+        mutants::Mutant("SnapshotLeavesTerm"),
         the_state_of_a_deposed_leader_brings_the_term_of_its_last_entry
     ));
 }

@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn a_missing_second_question_is_noticed() {
         let test = only_a_shard_that_may_have_better_hits_is_asked_again;
-        assert!(mutants::is_noticed(mutants::Mutant::SearchAsksOnce, test));
+        assert!(mutants::is_noticed(mutants::Mutant("SearchAsksOnce"), test));
     }
 
     #[test]

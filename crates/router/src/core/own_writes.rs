@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::OwnWritesForgotten,
+            mutants::Mutant("OwnWritesForgotten"),
             an_answer_without_the_routers_own_write_is_outdated_for_a_while
         ));
     }

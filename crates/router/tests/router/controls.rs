@@ -273,8 +273,12 @@ async fn a_reset_replaces_only_what_has_changed_and_forgets_tokens() {
 #[test]
 fn a_reset_that_keeps_something_is_noticed() {
     let test = a_reset_replaces_only_what_has_changed_and_forgets_tokens;
-    mutants::assert_noticed(mutants::Mutant::ResetKeepsChangedItems, test, "the items");
-    mutants::assert_noticed(mutants::Mutant::ResetKeepsTokens, test, "idempotent token");
+    mutants::assert_noticed(mutants::Mutant("ResetKeepsChangedItems"), test, "the items");
+    mutants::assert_noticed(
+        mutants::Mutant("ResetKeepsTokens"),
+        test,
+        "idempotent token",
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -145,5 +145,5 @@ async fn no_shard_is_recovered_from_a_replica_with_a_hole() {
 #[test]
 fn the_mutant_is_noticed() {
     let test = no_shard_is_recovered_from_a_replica_with_a_hole;
-    mutants::assert_noticed(mutants::Mutant::RecoveryFromHole, test, "it has begun");
+    mutants::assert_noticed(mutants::Mutant("RecoveryFromHole"), test, "it has begun");
 }

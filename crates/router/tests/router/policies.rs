@@ -494,12 +494,12 @@ async fn a_tables_tags_change_what_a_policy_allows() {
 fn ways_around_a_policy_are_noticed() {
     use mutants::{Mutant, assert_noticed};
     assert_noticed(
-        Mutant::RetriesSharedByCallers,
+        Mutant("RetriesSharedByCallers"),
         a_repeated_write_is_applied_once_for_each_caller,
         "not once for each caller",
     );
     assert_noticed(
-        Mutant::HiddenTableByPolicy,
+        Mutant("HiddenTableByPolicy"),
         a_policy_reaches_an_index_only_through_its_table,
         "reached by its own name",
     );

@@ -194,7 +194,7 @@ pub fn keys_without(right: Right) -> &'static [&'static str] {
 #[test]
 fn tables_that_are_not_checked_are_noticed() {
     use mutants::{Mutant, assert_noticed};
-    for mutant in [Mutant::IndexUnchecked, Mutant::RestoreSourceUnchecked] {
+    for mutant in [Mutant("IndexUnchecked"), Mutant("RestoreSourceUnchecked")] {
         assert_noticed(mutant, rights_hold_for_every_operation, "is not authorized");
     }
 }

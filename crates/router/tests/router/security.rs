@@ -516,28 +516,28 @@ async fn limits_hold() {
 fn mistakes_with_keys_are_noticed() {
     use mutants::{Mutant, assert_noticed};
     assert_noticed(
-        Mutant::MissingKeysOpen,
+        Mutant("MissingKeysOpen"),
         rights_hold_for_every_route,
         "operator:wrong",
     );
     assert_noticed(
-        Mutant::StreamCheckedOnce,
+        Mutant("StreamCheckedOnce"),
         revoked_keys_stay_out,
         "PutResponse",
     );
     assert_noticed(
-        Mutant::KeysNotReloaded,
+        Mutant("KeysNotReloaded"),
         revoked_keys_stay_out,
         "PutResponse",
     );
-    assert_noticed(Mutant::DebtIgnored, limits_hold, "served in debt");
+    assert_noticed(Mutant("DebtIgnored"), limits_hold, "served in debt");
     assert_noticed(
-        Mutant::DecisionThrottled,
+        Mutant("DecisionThrottled"),
         limits_hold,
         "ThrottlingException",
     );
     assert_noticed(
-        Mutant::TopUnchecked,
+        Mutant("TopUnchecked"),
         top_and_status_cover_all_routers_within_the_callers_rights,
         "existing:private",
     );

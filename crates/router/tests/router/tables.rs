@@ -417,7 +417,7 @@ async fn a_deletion_seals_the_unlisted_children_of_a_split() {
 #[test]
 fn a_deletion_that_misses_a_split_is_noticed() {
     mutants::assert_noticed(
-        mutants::Mutant::DeletionMissesChildren,
+        mutants::Mutant("DeletionMissesChildren"),
         a_deletion_seals_the_unlisted_children_of_a_split,
         "left: {0}",
     );

@@ -484,10 +484,10 @@ fn wrong_answers_to_a_repeated_transaction_are_noticed() {
         let runtime = runtime.enable_all().build().unwrap();
         runtime.block_on(repeated_while_a_shard_is_late());
     };
-    assert_noticed(Mutant::RepeatConfirmedEarly, late, "an `Ok` value");
+    assert_noticed(Mutant("RepeatConfirmedEarly"), late, "an `Ok` value");
     let silent = a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answered;
     assert_noticed(
-        Mutant::CancelledUnasked,
+        Mutant("CancelledUnasked"),
         silent,
         "left: TransactionCancelled",
     );

@@ -341,5 +341,5 @@ async fn a_transport_that_is_idle_is_woken_when_the_multiplexer_retires() {
 #[test]
 fn the_mutant_is_noticed() {
     let test = answers_in_any_order_find_their_operations_and_doubled_ones_nobody;
-    assert!(mutants::is_noticed(mutants::Mutant::AnswersByOrder, test));
+    assert!(mutants::is_noticed(mutants::Mutant("AnswersByOrder"), test));
 }

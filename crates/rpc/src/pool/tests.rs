@@ -306,7 +306,7 @@ async fn a_client_connects_again_only_after_it_has_reached_another_node() {
 #[test]
 fn a_node_that_answers_for_another_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::AnswersForAnotherNode,
+        mutants::Mutant("AnswersForAnotherNode"),
         a_client_connects_again_only_after_it_has_reached_another_node
     ));
 }

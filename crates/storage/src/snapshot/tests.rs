@@ -782,26 +782,26 @@ fn a_snapshot_goes_from_disk_to_disk() {
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
-    for mutant in [Mutant::GenerationKeepsHole, Mutant::SwitchKeepsHole] {
+    for mutant in [Mutant("GenerationKeepsHole"), Mutant("SwitchKeepsHole")] {
         assert!(is_noticed(
             mutant,
             a_snapshot_leaves_no_hole_wherever_it_was
         ));
     }
     assert!(is_noticed(
-        Mutant::SnapshotDropsUsedState,
+        Mutant("SnapshotDropsUsedState"),
         a_running_replica_with_a_damaged_pointer_keeps_its_state
     ));
     assert!(is_noticed(
-        Mutant::SnapshotSwitchNotDurable,
+        Mutant("SnapshotSwitchNotDurable"),
         the_old_state_stays_until_the_new_one_is_durable
     ));
     assert!(is_noticed(
-        Mutant::SnapshotForgetsRequests,
+        Mutant("SnapshotForgetsRequests"),
         a_snapshot_carries_the_whole_state_and_nothing_of_the_old_one
     ));
     assert!(is_noticed(
-        Mutant::IntentsNotInSnapshot,
+        Mutant("IntentsNotInSnapshot"),
         a_snapshot_carries_the_whole_state_and_nothing_of_the_old_one
     ));
 }

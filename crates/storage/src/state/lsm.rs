@@ -235,11 +235,11 @@ impl LsmStore {
     fn start(&mut self, name: &'static str, work: Work) -> Result<(), StoreError> {
         let shared = Arc::clone(&self.shared);
         #[cfg(feature = "mutants")]
-        let mutant = mutants::active().map(mutants::Mutant::name);
+        let mutant = mutants::active();
         let run = move || {
             // A mutant is active only on one thread, unless it is passed on.
             #[cfg(feature = "mutants")]
-            let _ = mutants::activate(mutant);
+            mutants::activate(mutant);
             let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
                 stint::long_work(|| work(&shared))
             }));

@@ -73,11 +73,11 @@ fn a_loss_of_power_shows_each_missing_sync() {
         }
     }
     for mutant in [
-        Mutant::JournalEndsUnsynced,
-        Mutant::JournalRemovedBeforeFlush,
-        Mutant::ListUnsynced,
-        Mutant::ListNameUnsynced,
-        Mutant::DropListedUnsynced,
+        Mutant("JournalEndsUnsynced"),
+        Mutant("JournalRemovedBeforeFlush"),
+        Mutant("ListUnsynced"),
+        Mutant("ListNameUnsynced"),
+        Mutant("DropListedUnsynced"),
     ] {
         assert_noticed(mutant, search, "no valid prefix");
     }
@@ -163,7 +163,7 @@ fn what_is_persisted_after_a_failed_sync_and_a_start_survives() {
 #[test]
 fn a_start_that_trusts_the_cache_is_noticed() {
     let test = what_is_persisted_after_a_failed_sync_and_a_start_survives;
-    mutants::assert_noticed(mutants::Mutant::JournalNotCopied, test, "no valid prefix");
+    mutants::assert_noticed(mutants::Mutant("JournalNotCopied"), test, "no valid prefix");
 }
 
 /// The child of these tests wrote these stores with the code of releases 0.2.0 and 0.3.0. They have

@@ -15,7 +15,7 @@ macro_rules! catches {
         mod $test {
             #[test]
             fn catches_its_mutants() {
-                for mutant in [$(mutants::Mutant::$mutant),+] {
+                for mutant in [$(mutants::Mutant(stringify!($mutant))),+] {
                     assert!(mutants::is_noticed(mutant, super::$test), "{mutant} survives");
                 }
             }

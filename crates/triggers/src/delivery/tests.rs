@@ -291,6 +291,6 @@ fn every_record_is_delivered_or_reported_in_the_order_of_its_key() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let test = every_record_is_delivered_or_reported_in_the_order_of_its_key;
-    assert!(is_noticed(Mutant::TriggerSkipsRecord, test));
-    assert!(is_noticed(Mutant::TriggerReordersRecords, test));
+    assert!(is_noticed(Mutant("TriggerSkipsRecord"), test));
+    assert!(is_noticed(Mutant("TriggerReordersRecords"), test));
 }

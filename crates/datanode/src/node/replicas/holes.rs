@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::HoleDropTakesUsedKeys,
+            mutants::Mutant("HoleDropTakesUsedKeys"),
             the_keys_of_replicas_and_of_the_node_are_never_dropped
         ));
     }

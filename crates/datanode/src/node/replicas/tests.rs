@@ -307,15 +307,15 @@ async fn children_that_run_after_a_split_survive_a_power_failure() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let durable = children_that_run_after_a_split_survive_a_power_failure;
-    assert!(is_noticed(Mutant::ChildRunsBeforeDurable, durable));
+    assert!(is_noticed(Mutant("ChildRunsBeforeDurable"), durable));
     let scoped = a_plan_leaves_the_tables_outside_its_scope_alone;
-    assert!(is_noticed(Mutant::PlanBeyondScope, scoped));
+    assert!(is_noticed(Mutant("PlanBeyondScope"), scoped));
     let waits = a_replica_is_not_gone_before_its_applier_has_finished;
-    assert!(is_noticed(Mutant::CompletionForSuccessor, waits));
+    assert!(is_noticed(Mutant("CompletionForSuccessor"), waits));
     for mutant in [
-        Mutant::FirstSnapshotBeforeEntry,
-        Mutant::WithdrawnIdReturns,
-        Mutant::ReplicaIdIsNodeId,
+        Mutant("FirstSnapshotBeforeEntry"),
+        Mutant("WithdrawnIdReturns"),
+        Mutant("ReplicaIdIsNodeId"),
     ] {
         assert!(
             is_noticed(

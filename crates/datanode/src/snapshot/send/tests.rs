@@ -148,7 +148,7 @@ async fn a_transfer_to_a_follower_that_never_accepts_the_connection_fails() {
 #[test]
 fn the_mutant_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::SnapshotWaitsForEver,
+        mutants::Mutant("SnapshotWaitsForEver"),
         a_transfer_to_a_follower_that_never_reads_releases_the_store_and_ends
     ));
 }

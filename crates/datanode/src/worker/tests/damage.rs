@@ -150,19 +150,19 @@ fn a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     assert!(is_noticed(
-        Mutant::WitnessOverrun,
+        Mutant("WitnessOverrun"),
         a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait
     ));
     assert!(is_noticed(
-        Mutant::UnreadableReplicaStops,
+        Mutant("UnreadableReplicaStops"),
         witnesses_keep_a_majority_and_serve_nothing_until_their_patience_ends
     ));
     assert!(is_noticed(
-        Mutant::DamagedLeaderStays,
+        Mutant("DamagedLeaderStays"),
         a_sound_replica_leads_and_without_one_the_leader_stays
     ));
     assert!(is_noticed(
-        Mutant::LateStopObeyed,
+        Mutant("LateStopObeyed"),
         only_a_follower_stops_and_only_in_the_version_of_the_request
     ));
 }

@@ -217,7 +217,7 @@ async fn large_answers_are_counted_until_they_are_gone() {
 #[test]
 fn the_mutant_is_noticed() {
     assert!(mutants::is_noticed(
-        mutants::Mutant::MessageBeyondBudget,
+        mutants::Mutant("MessageBeyondBudget"),
         a_message_waits_for_room_and_is_refused_if_there_comes_none
     ));
 }

@@ -147,11 +147,11 @@ mod tests {
     fn wider_clearances_are_noticed() {
         use mutants::{Mutant, is_noticed};
         assert!(is_noticed(
-            Mutant::UnjudgedTableOpens,
+            Mutant("UnjudgedTableOpens"),
             only_judged_tables_open_and_only_with_the_judged_right
         ));
         assert!(is_noticed(
-            Mutant::ReplacedTableKeepsVerdict,
+            Mutant("ReplacedTableKeepsVerdict"),
             a_verdict_does_not_hold_for_a_later_table_of_the_name
         ));
     }

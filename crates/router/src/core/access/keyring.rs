@@ -334,7 +334,7 @@ mod tests {
     #[cfg(feature = "mutants")]
     #[test]
     fn a_key_that_outlives_its_end_is_noticed() {
-        let mutant = mutants::Mutant::KeyOutlivesItsEnd;
+        let mutant = mutants::Mutant("KeyOutlivesItsEnd");
         assert!(mutants::is_noticed(mutant, a_key_ends_on_every_port));
     }
 }

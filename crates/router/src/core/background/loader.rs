@@ -252,7 +252,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::LoadSortedAcrossCommands,
+            mutants::Mutant("LoadSortedAcrossCommands"),
             two_routers_with_commands_of_different_sizes_apply_each_write_once_and_in_order
         ));
     }

@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn work_for_a_router_that_cannot_do_it_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::ShareIgnoresAbilities,
+            mutants::Mutant("ShareIgnoresAbilities"),
             work_goes_only_to_the_routers_that_suit_it_best
         ));
     }

@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn a_forgotten_attempt_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::FirstAttemptForgotten,
+            mutants::Mutant("FirstAttemptForgotten"),
             a_write_that_continues_alone_remembers_that_it_may_have_been_applied
         ));
     }

@@ -720,11 +720,11 @@ mod properties {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let test = a_consistent_read_outlasts_a_leader_that_hangs;
-    assert!(is_noticed(Mutant::SilenceIsAbsence, test));
+    assert!(is_noticed(Mutant("SilenceIsAbsence"), test));
     let test = a_write_that_still_waits_for_an_answer_is_unknown_at_the_deadline;
-    assert!(is_noticed(Mutant::RouterDenies, test));
+    assert!(is_noticed(Mutant("RouterDenies"), test));
     let test = a_child_does_not_deny_what_its_parent_may_have_applied;
-    assert!(is_noticed(Mutant::MovedForgetsAttempt, test));
+    assert!(is_noticed(Mutant("MovedForgetsAttempt"), test));
 }
 
 fn moved() -> Outcome {

@@ -431,15 +431,15 @@ mod tests {
     fn the_mutants_are_noticed() {
         use mutants::{Mutant, is_noticed};
         assert!(is_noticed(
-            Mutant::ListedWithoutLeader,
+            Mutant("ListedWithoutLeader"),
             children_are_listed_when_both_have_a_leader
         ));
         assert!(is_noticed(
-            Mutant::ListedWithOnlyVoters,
+            Mutant("ListedWithOnlyVoters"),
             a_shard_that_is_listed_during_a_move_names_every_member
         ));
         assert!(is_noticed(
-            Mutant::RecoversAGrandparent,
+            Mutant("RecoversAGrandparent"),
             only_the_newest_shards_can_be_recovered
         ));
     }

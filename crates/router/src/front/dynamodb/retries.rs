@@ -513,19 +513,19 @@ mod tests {
     fn the_mutants_are_noticed() {
         use mutants::{Mutant, is_noticed};
         assert!(is_noticed(
-            Mutant::InvocationForgotten,
+            Mutant("InvocationForgotten"),
             all_attempts_have_one_identity
         ));
         assert!(is_noticed(
-            Mutant::InvocationsDisplaced,
+            Mutant("InvocationsDisplaced"),
             a_full_memory_throttles_new_calls_and_forgets_none
         ));
         assert!(is_noticed(
-            Mutant::ResultOfEarlierCall,
+            Mutant("ResultOfEarlierCall"),
             a_new_call_with_the_same_id_never_gets_the_result_of_an_earlier_one
         ));
         assert!(is_noticed(
-            Mutant::ThrottlingClearsDoubt,
+            Mutant("ThrottlingClearsDoubt"),
             a_call_gets_a_new_identity_only_if_all_attempts_were_throttled
         ));
     }

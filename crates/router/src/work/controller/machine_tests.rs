@@ -468,23 +468,23 @@ fn the_end_of_one_table_leaves_its_room_for_seals_to_the_others() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     assert!(is_noticed(
-        Mutant::AvailableWithoutLeaders,
+        Mutant("AvailableWithoutLeaders"),
         a_table_becomes_available_when_every_shard_has_had_a_leader
     ));
     assert!(is_noticed(
-        Mutant::SealSkipped,
+        Mutant("SealSkipped"),
         a_deletion_seals_then_destroys_then_removes
     ));
     assert!(is_noticed(
-        Mutant::SealGivenUp,
+        Mutant("SealGivenUp"),
         a_shard_that_is_not_sealed_is_waited_for_and_tried_again_less_and_less_often
     ));
     assert!(is_noticed(
-        Mutant::FailurePassesForDone,
+        Mutant("FailurePassesForDone"),
         a_live_node_that_does_not_answer_is_asked_again_and_then_left_a_tombstone
     ));
     assert!(is_noticed(
-        Mutant::TombstonesForgotten,
+        Mutant("TombstonesForgotten"),
         a_node_that_is_not_alive_gets_a_tombstone_at_once
     ));
 }

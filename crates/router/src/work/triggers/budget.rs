@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn a_bound_for_each_trigger_alone_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::TriggerIgnoresBudget,
+            mutants::Mutant("TriggerIgnoresBudget"),
             stuck_triggers_stay_within_the_budget_and_leave_room_for_another
         ));
     }

@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn a_child_before_its_parent_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::TriggerChildBeforeParent,
+            mutants::Mutant("TriggerChildBeforeParent"),
             a_recovered_shard_follows_all_that_had_its_keys
         ));
     }
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn a_look_at_the_parent_alone_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::TriggerAwaitsOnlyParent,
+            mutants::Mutant("TriggerAwaitsOnlyParent"),
             a_shard_waits_for_older_ancestors_if_its_parent_was_lost
         ));
     }

@@ -608,17 +608,17 @@ async fn archives_follow_two_generations_of_splits_in_one_round() {
 fn mistakes_that_cost_a_history_are_noticed() {
     use mutants::{Mutant, assert_noticed};
     assert_noticed(
-        Mutant::ResolvedDespiteUnread,
+        Mutant("ResolvedDespiteUnread"),
         no_time_is_offered_whose_changes_could_not_be_read,
         "things.latest()",
     );
     assert_noticed(
-        Mutant::SourceEntersWithChanges,
+        Mutant("SourceEntersWithChanges"),
         archives_follow_two_generations_of_splits_in_one_round,
         "header.before",
     );
     assert_noticed(
-        Mutant::GcOfAllClusters,
+        Mutant("GcOfAllClusters"),
         a_cluster_collects_only_its_own_garbage,
         "left: []",
     );

@@ -94,7 +94,7 @@ pub async fn create_stream(router: &RouterService) -> Value {
 #[test]
 fn an_update_that_is_not_checked_is_noticed() {
     mutants::assert_noticed(
-        mutants::Mutant::TriggerUpdateUnchecked,
+        mutants::Mutant("TriggerUpdateUnchecked"),
         rights_hold_for_every_call_of_lambda,
         "left: \"202\"",
     );

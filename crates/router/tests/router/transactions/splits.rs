@@ -219,9 +219,9 @@ async fn a_recovery_with_an_old_record_commits_in_both_children() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, assert_noticed};
     let once = a_transaction_that_the_parent_has_not_answered_takes_effect_once;
-    assert_noticed(Mutant::OneShardCommitDenied, once, "was cancelled");
+    assert_noticed(Mutant("OneShardCommitDenied"), once, "was cancelled");
     let both = a_decision_for_the_parent_goes_to_both_children;
-    assert_noticed(Mutant::DecidedByOneChild, both, "{0, 1, 4096}");
+    assert_noticed(Mutant("DecidedByOneChild"), both, "{0, 1, 4096}");
     let own = a_router_with_an_old_record_asks_each_child_about_its_own_keys;
-    assert_noticed(Mutant::StatusWithForeignKeys, own, "left: {(4096");
+    assert_noticed(Mutant("StatusWithForeignKeys"), own, "left: {(4096");
 }

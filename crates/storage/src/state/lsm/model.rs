@@ -346,16 +346,16 @@ fn a_store_has_what_a_map_has() {
 fn the_model_notices_each_broken_rule() {
     use mutants::Mutant;
     for mutant in [
-        Mutant::DeletionGoesEarly,
-        Mutant::DeletionGoesInHole,
-        Mutant::DropEndsEarly,
-        Mutant::HoleNotAsked,
-        Mutant::MergeSkipsError,
-        Mutant::NewestRunsGoDown,
-        Mutant::NumbersIgnoreList,
-        Mutant::RewriteTrustsMemtable,
-        Mutant::TableRemovedUnderScan,
-        Mutant::ViewReadsLatestVersion,
+        Mutant("DeletionGoesEarly"),
+        Mutant("DeletionGoesInHole"),
+        Mutant("DropEndsEarly"),
+        Mutant("HoleNotAsked"),
+        Mutant("MergeSkipsError"),
+        Mutant("NewestRunsGoDown"),
+        Mutant("NumbersIgnoreList"),
+        Mutant("RewriteTrustsMemtable"),
+        Mutant("TableRemovedUnderScan"),
+        Mutant("ViewReadsLatestVersion"),
     ] {
         assert!(mutants::is_noticed(mutant, || run(0..100)), "{mutant}");
     }

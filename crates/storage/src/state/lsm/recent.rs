@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::StaleReadFillsCache,
+            mutants::Mutant("StaleReadFillsCache"),
             a_read_fills_the_cache_unless_a_write_has_overtaken_it
         ));
     }

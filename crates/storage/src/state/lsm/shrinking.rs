@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn the_mutant_is_noticed() {
         assert!(mutants::is_noticed(
-            mutants::Mutant::LinkedFileShrinks,
+            mutants::Mutant("LinkedFileShrinks"),
             a_file_shrinks_in_parts_but_only_without_any_name
         ));
     }

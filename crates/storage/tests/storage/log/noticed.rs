@@ -9,19 +9,19 @@ use super::{crashes, damage, failures};
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
         (
-            Mutant::DamagedBatchSkipped,
+            Mutant("DamagedBatchSkipped"),
             damage::a_flipped_bit_anywhere_is_refused_or_without_effect,
         ),
         (
-            Mutant::ChecksumSkipped,
+            Mutant("ChecksumSkipped"),
             damage::a_flipped_bit_anywhere_is_refused_or_without_effect,
         ),
         (
-            Mutant::FailedSyncIgnored,
+            Mutant("FailedSyncIgnored"),
             failures::known_bug_16_a_failed_write_or_sync_is_never_followed_by_business_as_usual,
         ),
         (
-            Mutant::SegmentNamedBeforeSync,
+            Mutant("SegmentNamedBeforeSync"),
             crashes::a_power_cut_while_starting_leaves_either_end,
         ),
     ];

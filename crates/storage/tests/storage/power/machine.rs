@@ -47,7 +47,7 @@ impl Machine {
             .env(workload::SEED, seed.to_string())
             .env(workload::BATCHES, batches.to_string());
         #[cfg(feature = "mutants")]
-        command.envs(mutants::active().map(|it| (workload::MUTANT, it.name())));
+        command.envs(mutants::active().map(|it| (workload::MUTANT, it.0)));
         let output = command.output().expect("these tests need strace");
         let calls = trace::parse(&std::fs::read_to_string(recording).unwrap());
         for mark in calls.iter().filter_map(Call::mark) {

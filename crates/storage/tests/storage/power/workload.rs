@@ -102,7 +102,11 @@ fn batch(seed: u64, number: u64) -> Batch {
 fn child() {
     let variable = |name| std::env::var(name).expect("only for the other tests");
     #[cfg(feature = "mutants")]
-    mutants::activate(std::env::var(MUTANT).ok().as_deref()).unwrap();
+    mutants::activate(
+        std::env::var(MUTANT)
+            .ok()
+            .map(|name| mutants::Mutant(name.leak())),
+    );
     std::panic::set_hook(Box::new(|panic| mark(&format!("panic {panic}"))));
     std::thread::spawn(|| {
         std::thread::sleep(Duration::from_secs(120));

@@ -268,11 +268,11 @@ mod tests {
     fn open_doors_are_noticed() {
         use mutants::{Mutant, is_noticed};
         assert!(is_noticed(
-            Mutant::ControlsFollowCors,
+            Mutant("ControlsFollowCors"),
             only_pages_of_this_machine_are_let_in_whatever_cors_says
         ));
         assert!(is_noticed(
-            Mutant::ResetWithoutConsent,
+            Mutant("ResetWithoutConsent"),
             data_on_disk_is_deleted_only_with_consent
         ));
     }

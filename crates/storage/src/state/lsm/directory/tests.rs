@@ -135,9 +135,9 @@ fn tables_without_compression_are_rewritten() {
 fn a_careless_start_is_noticed() {
     use mutants::{Mutant, is_noticed};
     assert!(is_noticed(
-        Mutant::ManifestUnchecked,
+        Mutant("ManifestUnchecked"),
         a_bit_in_a_manifest_does_no_harm_or_is_refused
     ));
     let outdated = a_store_with_an_outdated_list_or_without_one_is_damaged_and_keeps_its_tables;
-    assert!(is_noticed(Mutant::StartRemovesFirst, outdated));
+    assert!(is_noticed(Mutant("StartRemovesFirst"), outdated));
 }

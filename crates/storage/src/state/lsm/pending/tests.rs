@@ -128,10 +128,10 @@ fn lost_operations_are_noticed() {
     use mutants::Mutant;
     let reads = gets_and_scans_return_what_their_views_have;
     let cases: [(Mutant, fn()); 3] = [
-        (Mutant::ViewLosesReplaced, reads),
-        (Mutant::ScanMissesPending, reads),
+        (Mutant("ViewLosesReplaced"), reads),
+        (Mutant("ScanMissesPending"), reads),
         (
-            Mutant::FlushMissesPending,
+            Mutant("FlushMissesPending"),
             a_flush_takes_the_pending_operations_of_its_journal,
         ),
     ];

@@ -155,15 +155,15 @@ fn gaps_that_hide_keys_are_noticed() {
     use mutants::Mutant;
     let scans = scans_with_shortcuts_return_what_their_views_have;
     let cases: [(Mutant, fn()); 5] = [
-        (Mutant::GapForOlderView, scans),
-        (Mutant::GapSurvivesPut, scans),
-        (Mutant::GapUnverified, scans),
+        (Mutant("GapForOlderView"), scans),
+        (Mutant("GapSurvivesPut"), scans),
+        (Mutant("GapUnverified"), scans),
         (
-            Mutant::WatchedRangeSurvivesPut,
+            Mutant("WatchedRangeSurvivesPut"),
             a_key_that_is_put_while_its_range_is_watched_stays_out_of_the_gap,
         ),
         (
-            Mutant::JoinedGapTakesOlderView,
+            Mutant("JoinedGapTakesOlderView"),
             a_joined_gap_holds_only_for_the_views_that_both_parts_hold_for,
         ),
     ];

@@ -93,14 +93,17 @@ fn controllers_that_see_different_holes_stop_only_one_replica_in_a_version() {
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
-    for mutant in [Mutant::StopWithoutMajority, Mutant::StopWithoutSoundLeader] {
+    for mutant in [
+        Mutant("StopWithoutMajority"),
+        Mutant("StopWithoutSoundLeader"),
+    ] {
         assert!(is_noticed(
             mutant,
             no_replica_stops_unless_the_others_can_replace_it
         ));
     }
     assert!(is_noticed(
-        Mutant::StopOutOfTurn,
+        Mutant("StopOutOfTurn"),
         controllers_that_see_different_holes_stop_only_one_replica_in_a_version
     ));
 }

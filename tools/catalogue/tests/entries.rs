@@ -1,10 +1,10 @@
-//! Checks that the catalogue and the product's code name the same mutants, independent of features.
+//! Checks the entries, and that the product's code names the same mutants, independent of features.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use mutants::{CaughtBy, Mutant};
+use catalogue::{ALL, CaughtBy};
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -17,7 +17,7 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The names in `mutant!(…)` in the code (not in comments) of all other crates.
+/// The names in `mutant!(…)` in the code (not in comments) of all crates.
 fn named_in_code() -> BTreeSet<String> {
     let own = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
@@ -25,7 +25,7 @@ fn named_in_code() -> BTreeSet<String> {
         for entry in std::fs::read_dir(own.join(parent)).unwrap() {
             let entry = entry.unwrap();
             let folder = entry.path().join("src");
-            if folder.is_dir() && Some(entry.file_name().as_os_str()) != own.file_name() {
+            if folder.is_dir() {
                 sources(&folder, &mut files);
             }
         }
@@ -46,24 +46,46 @@ fn named_in_code() -> BTreeSet<String> {
 }
 
 #[test]
+fn names_are_unique_and_in_kebab_case() {
+    let names = ALL.iter().flat_map(|entry| [entry.name, entry.mutant.0]);
+    assert_eq!(names.collect::<BTreeSet<_>>().len(), 2 * ALL.len());
+    for name in ALL.iter().map(|entry| entry.name) {
+        let plain = |c: char| c.is_ascii_lowercase() || c == '-';
+        assert!(name.chars().all(plain) && name.len() > 5, "{name}");
+    }
+}
+
+#[test]
+fn each_has_a_sentence_that_is_its_own() {
+    let sentences: BTreeSet<_> = ALL.iter().map(|entry| entry.mistake).collect();
+    assert_eq!(sentences.len(), ALL.len());
+    for entry in ALL {
+        assert!(entry.mistake.ends_with('.'), "{entry:?}");
+        assert!(!entry.violates.is_empty(), "{entry:?}");
+        assert!(!entry.needs.is_empty(), "{entry:?}");
+    }
+}
+
+#[test]
 fn every_mutant_has_a_site_and_every_site_a_mutant() {
-    let catalogue = Mutant::ALL.iter().map(|mutant| format!("{mutant:?}"));
+    let catalogue = ALL.iter().map(|entry| entry.mutant.to_string());
     assert_eq!(catalogue.collect::<BTreeSet<_>>(), named_in_code());
 }
 
 #[test]
 fn a_crate_that_must_catch_a_mutant_has_a_test_that_names_it() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
-    for mutant in Mutant::ALL {
-        let CaughtBy::Test(name) = mutant.caught_by() else {
+    for entry in ALL {
+        let CaughtBy::Test(name) = entry.caught_by else {
             continue;
         };
         let mut files = Vec::new();
         sources(&crates.join(name), &mut files);
-        let (variant, site) = (format!("{mutant:?}"), format!("mutant!({mutant:?})"));
+        let mutant = entry.mutant.0;
+        let site = format!("mutant!({mutant})");
         let named = files.iter().any(|file| {
             let text = std::fs::read_to_string(file).unwrap();
-            text.replace(&site, "").contains(&variant) || text.contains(mutant.name())
+            text.replace(&site, "").contains(mutant)
         });
         assert!(named, "no test of `{name}` activates {mutant}");
     }

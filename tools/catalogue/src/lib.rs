@@ -1,5 +1,32 @@
-//! The catalogue. Each entry has the mistake, the promise that it violates, the necessary faults,
-//! what catches it, and a known system with the same mistake.
+//! The catalogue of [`mutants`].
+//!
+//! Only the simulation depends on it, so a new entry rebuilds no crate of the product. A test checks
+//! that the entries and the product's code have the same names.
+
+use mutants::Mutant;
+
+/// The description of a mutant.
+#[derive(Debug)]
+pub struct Entry {
+    pub mutant: Mutant,
+    /// The name for command lines and reports.
+    pub name: &'static str,
+    /// The mistake, in one sentence.
+    pub mistake: &'static str,
+    /// The promises that it violates, in words.
+    pub violates: &'static str,
+    /// The load, faults and circumstances that are necessary to trigger it.
+    pub needs: &'static str,
+    pub caught_by: CaughtBy,
+    /// Real systems that are known to have had this mistake. It may be empty.
+    pub seen_in: &'static str,
+}
+
+/// The mutant with this [`Entry::name`].
+pub fn named(name: &str) -> Option<Mutant> {
+    let found = ALL.iter().find(|entry| entry.name == name);
+    found.map(|entry| entry.mutant)
+}
 
 /// What must catch a mutant. No entry names a seed, because seeds move with every change of timing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,62 +52,16 @@ macro_rules! catalogue {
         caught_by: $kind:ident $details:tt,
         $(seen_in: $seen_in:literal,)?
     })*) => {
-        /// A deliberate fault in the product's code.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Mutant {
-            $(#[doc = $mistake] #[doc = ""] #[doc = concat!("Violates: ", $violates, "; needs ", $needs, ".")] $variant,)*
-        }
-
-        impl Mutant {
-            /// All mutants, ordered by layer.
-            pub const ALL: &[Self] = &[$(Self::$variant,)*];
-
-            /// The name for command lines and reports.
-            #[must_use]
-            pub const fn name(self) -> &'static str {
-                match self { $(Self::$variant => $name,)* }
-            }
-
-            /// The mistake, in one sentence.
-            #[must_use]
-            pub const fn description(self) -> &'static str {
-                match self { $(Self::$variant => $mistake,)* }
-            }
-
-            /// The promises that it violates, in words.
-            #[must_use]
-            pub const fn violates(self) -> &'static str {
-                match self { $(Self::$variant => $violates,)* }
-            }
-
-            /// What must catch it.
-            #[must_use]
-            #[allow(clippy::match_same_arms)] // One arm for each entry.
-            pub const fn caught_by(self) -> CaughtBy {
-                match self { $(Self::$variant => CaughtBy::$kind $details,)* }
-            }
-
-            /// The load, faults and circumstances that are necessary to trigger it.
-            #[must_use]
-            pub const fn needs(self) -> &'static str {
-                match self { $(Self::$variant => $needs,)* }
-            }
-
-            /// A real system that is known to have had this mistake.
-            #[must_use]
-            pub const fn seen_in(self) -> Option<&'static str> {
-                match self { $(Self::$variant => seen!($($seen_in)?),)* }
-            }
-        }
-    };
-}
-
-macro_rules! seen {
-    () => {
-        None
-    };
-    ($who:literal) => {
-        Some($who)
+        /// All entries, ordered by layer.
+        pub static ALL: &[Entry] = &[$(Entry {
+            mutant: Mutant(stringify!($variant)),
+            name: $name,
+            mistake: $mistake,
+            violates: $violates,
+            needs: $needs,
+            caught_by: CaughtBy::$kind $details,
+            seen_in: concat!($($seen_in)?),
+        },)*];
     };
 }
 
