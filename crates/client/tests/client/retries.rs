@@ -1,7 +1,7 @@
 //! The client against routers that fail in every way listed in the crate's documentation.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::Reason;
 use client::{Client, Consistency, Error, Options};
@@ -145,12 +145,12 @@ async fn a_refused_connection_leads_to_the_next_router_even_for_tables() {
 
 #[tokio::test]
 async fn routers_that_all_refuse_are_reported_at_once_as_not_sent() {
-    let client = Client::connect([nobody().await, nobody().await]).unwrap();
-    let started = Instant::now();
-    let error = client.put("people", "ada", "v").await.unwrap_err();
+    let timeout = Duration::from_secs(60);
+    let client = impatient(&[&nobody().await, &nobody().await], timeout);
+    let put = tokio::time::timeout(timeout / 2, client.put("people", "ada", "v")).await;
+    let error = put.expect("it waits for its deadline").unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
     assert_eq!(error.exit_code(), 5);
-    assert!(started.elapsed() < Duration::from_secs(4));
 }
 
 #[tokio::test]
@@ -206,16 +206,17 @@ async fn the_deadline_travels_with_the_request_and_holds_on_this_side_too() {
     let router = FakeRouter::start(vec![Act::Hang; 100]).await;
     let timeout = Duration::from_millis(400);
     let client = impatient(&[&router.url()], timeout);
-    let started = Instant::now();
-    let error = client.put("people", "ada", "v").await.unwrap_err();
+    // Timers fire in their order, however busy the machine is.
+    let put = tokio::time::timeout(5 * timeout, client.put("people", "ada", "v"));
+    let error = put.await.unwrap().unwrap_err();
     assert_eq!(error.reason(), Some(Reason::OutcomeUnknown));
-    let error = client
-        .with_timeout(timeout)
-        .get("people", "ada", Consistency::Eventual)
+    let client = client.with_timeout(timeout);
+    let get = client.get("people", "ada", Consistency::Eventual);
+    let error = tokio::time::timeout(5 * timeout, get)
         .await
+        .unwrap()
         .unwrap_err();
     assert!(matches!(error, Error::Unanswered { .. }), "{error}");
-    assert!(started.elapsed() < Duration::from_secs(4));
     for sent in router.script.timeouts.lock().unwrap().iter() {
         assert!(*sent <= timeout && !sent.is_zero(), "{sent:?}");
     }

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -45,6 +45,48 @@ fn store_on(file: impl LogFile + 'static, directory: &Path) -> Embedded {
         Some(lock),
     )
     .unwrap()
+}
+
+/// A journal file that counts its syncs. They wait until the sender of `gate` is dropped.
+struct Gated {
+    gate: std::sync::mpsc::Receiver<()>,
+    syncs: Arc<AtomicUsize>,
+}
+
+impl LogFile for Gated {
+    fn append(&mut self, _bytes: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        let _ = self.gate.recv();
+        self.syncs.fetch_add(1, Ordering::SeqCst);
+        Ok(())
+    }
+}
+
+/// The ledger of transactions needs more writes a second than a disk has syncs.
+#[tokio::test]
+async fn writes_that_wait_share_one_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let (closed, gate) = std::sync::mpsc::channel();
+    let syncs = Arc::new(AtomicUsize::new(0));
+    let file = Gated {
+        gate,
+        syncs: Arc::clone(&syncs),
+    };
+    let store = store_on(file, directory.path());
+    let session = store.session();
+    let paths: Vec<_> = (0..64).map(|number| format!("/{number}")).collect();
+    let mut writes = Vec::new();
+    for path in &paths {
+        let mut write = session.create(path, Bytes::new(), CreateMode::Persistent);
+        assert!(futures::poll!(&mut write).is_pending());
+        writes.push(write);
+    }
+    drop(closed);
+    futures::future::try_join_all(writes).await.unwrap();
+    assert!(matches!(syncs.load(Ordering::SeqCst), 1 | 2), "{syncs:?}");
 }
 
 #[tokio::test]

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use coordination::embedded::Embedded;
 use coordination::{CreateMode, MultiOp};
 use futures::future::join_all;
-use tokio::time::{Duration, Instant};
 
 const DIRECTORY: &str = "COORDINATION_TEST_DIRECTORY";
 
@@ -134,41 +133,4 @@ impl ReadCounter for coordination::SharedCoordination {
             znode.stat.version
         })
     }
-}
-
-/// The throughput that the transaction ledger needs, even in an unoptimised build.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn at_least_1000_conditional_writes_per_second() {
-    const WRITERS: u32 = 64;
-    const EACH: i32 = 50;
-    // Use the disk of the build directory, because the system's temporary directory may be in
-    // memory.
-    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let store = Embedded::open(directory.path()).unwrap();
-    let started = Instant::now();
-    let writers = (0..WRITERS).map(|writer| {
-        let session = store.session();
-        tokio::spawn(async move {
-            let path = format!("/{writer}");
-            let create = session.create(&path, Bytes::new(), CreateMode::Persistent);
-            create.await.unwrap();
-            for version in 0..EACH {
-                session
-                    .set(&path, vec![b'x'; 200].into(), version)
-                    .await
-                    .unwrap();
-            }
-        })
-    });
-    for writer in join_all(writers).await {
-        writer.unwrap();
-    }
-    let elapsed = started.elapsed();
-    let count = WRITERS * EACH as u32;
-    let per_second = f64::from(count) / elapsed.as_secs_f64();
-    println!("{per_second:.0} conditional writes per second");
-    assert!(
-        elapsed < Duration::from_secs(1) * count / 1000,
-        "{per_second}"
-    );
 }

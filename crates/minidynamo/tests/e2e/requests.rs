@@ -1,7 +1,7 @@
 //! Invalid requests: each gets a clear error and has no effect.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use api::v1::{BatchPutRequest, GetRequest, PutRequest, RequestId};
 use api::{Error, Reason};
@@ -359,14 +359,14 @@ async fn a_write_issued_in_the_future_is_refused(cluster: &Cluster) {
 async fn a_write_older_than_a_shards_memory_is_not_applied_and_said_at_once(cluster: &Cluster) {
     let mut raw = cluster.kv(0).raw();
     for issued_at_millis in [0, now_millis() - 600_000] {
-        let asked = Instant::now();
-        let status = raw.put(put_issued_at(issued_at_millis)).await.unwrap_err();
+        let mut put = tonic::Request::new(put_issued_at(issued_at_millis));
+        put.set_timeout(Duration::from_secs(60));
+        let answer = tokio::time::timeout(Duration::from_secs(30), raw.put(put)).await;
+        let status = answer.expect("it waits for its deadline").unwrap_err();
         let error = Error::try_from(&status).unwrap();
         // An earlier attempt may have been applied, and the shard may have forgotten it since. So
         // the outcome is unknown.
         assert_eq!(error.reason, Reason::OutcomeUnknown, "{error}");
-        let took = asked.elapsed();
-        assert!(took < Duration::from_secs(1), "after {took:?}: {error}");
     }
     assert_eq!(cluster.kv(0).get("people", "k").await.unwrap(), None);
 }

@@ -72,13 +72,10 @@ async fn routers_that_are_stopped_leave_no_operation_of_a_stream_open() {
         goes_on().await;
         // First the router that the client uses, then the other one.
         let router = &mut cluster.routers[restart % 2];
-        let begin = Instant::now();
         router.terminate().await;
-        assert!(
-            begin.elapsed() < Duration::from_secs(5),
-            "{:?}",
-            begin.elapsed()
-        );
+        // Open streams don't keep it until its grace period ends.
+        let log = router.stderr();
+        assert!(!log.contains("not finished in time"), "{log}");
         goes_on().await;
         router.start().await;
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::{Reason, v1};
 use model::limits::MAX_VALUE_BYTES;
@@ -12,7 +12,7 @@ use model::{Consistency, Operation, Read};
 use crate::support::cluster::{Client, Cluster};
 use crate::support::flaky::Flaky;
 use crate::support::relay::Fate;
-use crate::support::{error, eventually, now_millis, reason, within};
+use crate::support::{LONGEST, error, eventually, now_millis, promptly, reason, within};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -168,7 +168,7 @@ async fn writes_go_to_the_leader_unless_it_is_silent() {
 #[tokio::test]
 async fn without_a_majority_no_quorum_is_said_promptly_and_eventual_gets_see_old_data() {
     let cluster = Cluster::start(3).await;
-    let client = cluster.router().await;
+    let mut client = cluster.router().await;
     client.create("people", 1).await.unwrap();
     client.put("people", "k", "v").await.unwrap();
     cluster.peers.cut(true);
@@ -178,8 +178,8 @@ async fn without_a_majority_no_quorum_is_said_promptly_and_eventual_gets_see_old
         status.behind_replicas == 3 && status.nodes.iter().all(says_so)
     })
     .await;
-    let begin = Instant::now();
-    for _ in 0..3 {
+    client.deadline = LONGEST;
+    let calls = async || {
         let put = client.put("people", "k", "w").await;
         assert_eq!(reason(put), Reason::NoQuorum);
         assert_eq!(reason(client.get("people", "k").await), Reason::NoQuorum);
@@ -190,14 +190,17 @@ async fn without_a_majority_no_quorum_is_said_promptly_and_eventual_gets_see_old
             keys,
             consistent: false,
         };
+        let request = within(LONGEST, request);
         let batch = client.key_value().batch_get(request).await.unwrap();
         let mut results = batch.into_inner().results.into_iter();
         assert!(results.all(|result| matches!(
             result.result,
             Some(v1::batch_get_result::Result::Item(item)) if item.value == "v"
         )));
+    };
+    for _ in 0..3 {
+        promptly(calls()).await;
     }
-    assert!(begin.elapsed() < 5 * SECOND, "{:?}", begin.elapsed());
     cluster.peers.cut(false);
     eventually("writes succeed again", async || {
         client.put("people", "k", "w").await.is_ok()
@@ -211,16 +214,20 @@ async fn a_callers_deadline_is_kept_and_a_malformed_one_refused() {
     let client = cluster.router().await;
     client.create("people", 1).await.unwrap();
     cluster.relay.hold_all();
-    let begin = Instant::now();
-    let (put, get) = tokio::join!(
-        client.put_within("people", "k", "v", SECOND / 2),
-        client.get_with("people", "k", true, SECOND / 2),
-    );
+    let short = async {
+        let ended = tokio::join!(
+            client.put_within("people", "k", "v", SECOND / 2),
+            client.get_with("people", "k", true, SECOND / 2),
+        );
+        cluster.relay.pass_all();
+        ended
+    };
+    let (long, (put, get)) = tokio::join!(client.put_within("people", "l", "v", LONGEST), short);
+    long.expect("it outlasts the calls with a short deadline");
     let unknown = error(&put.unwrap_err());
     assert_eq!(unknown.reason, Reason::OutcomeUnknown);
     assert_eq!(unknown.metadata["table"], "people");
     assert_eq!(reason(get), Reason::NoQuorum);
-    assert!(begin.elapsed() < 5 * SECOND, "{:?}", begin.elapsed());
     let mut request = within(SECOND, v1::GetRequest::default());
     let malformed = "soon".parse().unwrap();
     request.metadata_mut().insert("grpc-timeout", malformed);

@@ -1,7 +1,5 @@
 //! The life cycle of a router: start, loss of the coordination store, shutdown.
 
-use std::time::{Duration, Instant};
-
 use api::Reason;
 use router::{Options, StartError};
 use tonic::transport::Channel;
@@ -10,9 +8,7 @@ use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus}
 
 use crate::support::cluster::{Client, Cluster};
 use crate::support::flaky::Flaky;
-use crate::support::{eventually, reason};
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::support::{LONGEST, eventually, promptly, reason};
 
 #[tokio::test]
 async fn a_port_in_use_and_an_address_that_nobody_could_find_are_errors() {
@@ -59,37 +55,39 @@ async fn it_starts_before_the_store_can_be_reached_and_says_why_it_is_not_ready(
 async fn without_the_store_data_is_served_and_administration_refused_promptly() {
     let cluster = Cluster::start(3).await;
     let way = Flaky::new(&cluster.store);
-    let client = Client::start(cluster.options_through(&way)).await;
+    let mut client = Client::start(cluster.options_through(&way)).await;
     client.create("people", 2).await.unwrap();
     way.cut();
-    let begin = Instant::now();
-    client.put("people", "k", "v").await.unwrap();
-    assert_eq!(
-        client.get("people", "k").await.unwrap(),
-        Some("v".to_owned())
-    );
-    let refused = Reason::CoordinationUnavailable;
-    assert_eq!(reason(client.create("others", 1).await), refused);
-    assert_eq!(reason(client.drop_table("people").await), refused);
-    assert_eq!(reason(client.describe("others", false).await), refused);
-    // The router answers from its directory, and says so.
-    let table = client.describe("people", false).await.unwrap();
-    assert!(table.outdated.contains("lost"), "{}", table.outdated);
-    assert!(table.shards.iter().all(|shard| !shard.leader.is_empty()));
-    let list = client.list("", 0).await.unwrap();
-    assert_eq!((list.tables.len(), list.outdated), (1, table.outdated));
-    assert!(client.list("people", 0).await.unwrap().tables.is_empty());
-    let status = client.status().await.unwrap();
-    assert!(status.outdated.contains("lost"), "{}", status.outdated);
-    assert_eq!((status.tables, status.nodes.len()), (1, 3));
-    assert!(!status.cluster_id.is_empty());
-    eventually("no node has a problem", async || {
-        client.status().await.unwrap().problems.is_empty()
-    })
-    .await;
-    // Without the store, the router can't tell whether this table exists.
-    assert_eq!(reason(client.get("nobody", "k").await), refused);
-    assert!(begin.elapsed() < 5 * SECOND, "{:?}", begin.elapsed());
+    client.deadline = LONGEST;
+    let calls = async {
+        client.put("people", "k", "v").await.unwrap();
+        assert_eq!(
+            client.get("people", "k").await.unwrap(),
+            Some("v".to_owned())
+        );
+        let refused = Reason::CoordinationUnavailable;
+        assert_eq!(reason(client.create("others", 1).await), refused);
+        assert_eq!(reason(client.drop_table("people").await), refused);
+        assert_eq!(reason(client.describe("others", false).await), refused);
+        // The router answers from its directory, and says so.
+        let table = client.describe("people", false).await.unwrap();
+        assert!(table.outdated.contains("lost"), "{}", table.outdated);
+        assert!(table.shards.iter().all(|shard| !shard.leader.is_empty()));
+        let list = client.list("", 0).await.unwrap();
+        assert_eq!((list.tables.len(), list.outdated), (1, table.outdated));
+        assert!(client.list("people", 0).await.unwrap().tables.is_empty());
+        let status = client.status().await.unwrap();
+        assert!(status.outdated.contains("lost"), "{}", status.outdated);
+        assert_eq!((status.tables, status.nodes.len()), (1, 3));
+        assert!(!status.cluster_id.is_empty());
+        eventually("no node has a problem", async || {
+            client.status().await.unwrap().problems.is_empty()
+        })
+        .await;
+        // Without the store, the router can't tell whether this table exists.
+        assert_eq!(reason(client.get("nobody", "k").await), refused);
+    };
+    promptly(calls).await;
     let health = client.router.health().borrow().clone();
     assert!(health.ready);
     assert!(health.reason.contains("lost"), "{}", health.reason);

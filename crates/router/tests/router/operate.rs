@@ -11,7 +11,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Status, Streaming};
 
 use crate::support::cluster::{Client, Cluster};
-use crate::support::{error, eventually};
+use crate::support::{LONGEST, error, eventually, promptly};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -213,11 +213,12 @@ async fn a_deadline_is_kept_for_each_operation() {
         ],
         cancelled: Vec::new(),
     });
-    let begin = std::time::Instant::now();
     stream.until(2).await;
-    assert!(begin.elapsed() < 5 * SECOND, "{:?}", begin.elapsed());
     assert_eq!(stream.reason(2), Reason::OutcomeUnknown);
     assert!(stream.results[&3].is_err());
+    cluster.relay.pass_all();
+    stream.until(3).await;
+    assert!(stream.results[&1].is_ok());
 }
 
 #[tokio::test]
@@ -289,7 +290,11 @@ async fn a_message_of_too_many_is_refused_with_its_field() {
 
 #[tokio::test]
 async fn a_router_that_goes_down_says_so_and_leaves_nothing_without_a_result() {
-    let (cluster, client) = cluster().await;
+    let cluster = Cluster::start(3).await;
+    let mut options = cluster.options();
+    options.timing.shutdown_grace = LONGEST;
+    let client = Client::start(options).await;
+    client.create("people", 3).await.unwrap();
     let mut stream = Stream::open(&client).await;
     cluster.relay.hold_all();
     let before = cluster.relay.operations();
@@ -301,7 +306,6 @@ async fn a_router_that_goes_down_says_so_and_leaves_nothing_without_a_result() {
     let Client {
         router, transport, ..
     } = client;
-    let began = std::time::Instant::now();
     let address = router.address();
     let down = tokio::spawn(router.shutdown());
     while !stream.closing {
@@ -320,9 +324,7 @@ async fn a_router_that_goes_down_says_so_and_leaves_nothing_without_a_result() {
     assert_eq!(stream.results.keys().collect::<Vec<_>>(), [&1, &2]);
     assert!(stream.results.values().all(Result::is_ok));
     drop(transport);
-    down.await.unwrap();
-    // The grace period is three seconds.
-    assert!(began.elapsed() < 5 * SECOND / 2, "{:?}", began.elapsed());
+    promptly(down).await.unwrap();
     std::net::TcpListener::bind(address).unwrap();
 }
 

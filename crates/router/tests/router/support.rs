@@ -20,6 +20,15 @@ pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
+/// The longest deadline that a router allows for data.
+pub const LONGEST: Duration = Duration::from_millis(model::limits::MAX_DATA_DEADLINE_MILLIS);
+
+/// Asserts that none of these calls waits for its deadline, which must be [`LONGEST`].
+pub async fn promptly<T>(calls: impl Future<Output = T>) -> T {
+    let ended = tokio::time::timeout(LONGEST / 2, Box::pin(calls)).await;
+    ended.expect("a call waits for its deadline")
+}
+
 /// Makes a call again if tonic has ended it. On a busy machine its timer can be faster than the
 /// router's answer.
 pub async fn answered<T>(call: impl AsyncFn() -> Result<T, Status>) -> Result<T, Status> {

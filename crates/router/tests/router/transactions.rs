@@ -18,7 +18,7 @@ use tonic::Status;
 use crate::support::cluster::{Client, Cluster};
 use crate::support::flaky::Flaky;
 use crate::support::relay::Fate;
-use crate::support::{answered, error, eventually, reason, within};
+use crate::support::{LONGEST, answered, error, eventually, promptly, reason, within};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 const SHARDS: u32 = 4;
@@ -379,12 +379,9 @@ async fn a_refused_transaction_does_not_wait_for_a_silent_shard() {
         _ => Fate::Pass,
     });
     let items = vec![only_if_absent(item(0, "x")), item(1, "x"), item(2, "x")];
-    let begin = std::time::Instant::now();
-    let refused = transact(&client, items).await;
+    let refused = promptly(transact_with(&client, items, "", LONGEST)).await;
     assert_eq!(reasons(refused), "CONDITION_FAILED,NONE,NONE");
     client.put("people", &key(2), "free").await.unwrap();
-    // Waiting for the silent shard would take until the deadline.
-    assert!(begin.elapsed() < DEADLINE / 2, "{:?}", begin.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]

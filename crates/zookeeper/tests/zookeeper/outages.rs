@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use coordination::{Change, Coordination, CreateMode, Error, SessionState};
 use futures::future::join_all;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use zookeeper::testing::{Ensemble, Proxy, ZooKeeperServer, eventually};
 use zookeeper::{ConnectOptions, ZooKeeper};
 
@@ -25,6 +25,13 @@ async fn connect(hosts: impl Into<String>) -> ZooKeeper {
     ZooKeeper::connect(options(hosts)).await.unwrap()
 }
 
+/// Asserts that a call ends by a timer of at most two seconds. That timer fires before this one,
+/// however busy the machine is.
+async fn in_time<T>(call: impl Future<Output = T>) -> T {
+    let ended = timeout(Duration::from_secs(4), call).await;
+    ended.expect("the call ignores its timeout")
+}
+
 #[tokio::test]
 async fn connecting_to_nobody_ends_in_time_and_names_the_hosts() {
     // One server that refuses connections, and one that accepts them but does not respond.
@@ -32,9 +39,7 @@ async fn connecting_to_nobody_ends_in_time_and_names_the_hosts() {
     let hosts = format!("127.0.0.1:1,{}", silent.local_addr().unwrap());
     let mut options = options(format!("{hosts}/x"));
     options.connect_timeout = Duration::from_secs(1);
-    let started = Instant::now();
-    let error = ZooKeeper::connect(options).await.err().unwrap();
-    assert!(started.elapsed() < Duration::from_secs(3));
+    let error = in_time(ZooKeeper::connect(options)).await.err().unwrap();
     assert!(matches!(error, Error::Unavailable { .. }), "{error}");
     assert!(error.to_string().contains(&hosts), "{error}");
 }
@@ -72,14 +77,12 @@ async fn calls_end_in_time_while_zookeeper_is_down_and_the_session_goes_on_when_
     let mut state = session.session();
     let disconnected = state.wait_for(|state| *state == SessionState::Disconnected);
     assert!(timeout(DEADLINE, disconnected).await.unwrap().is_ok());
-    let started = Instant::now();
     let (read, write, sync, watching) = tokio::join!(
-        session.get("/a"),
-        session.set("/a", "2".into(), 0),
-        session.sync("/"),
-        session.watch("/a"),
+        in_time(session.get("/a")),
+        in_time(session.set("/a", "2".into(), 0)),
+        in_time(session.sync("/")),
+        in_time(session.watch("/a")),
     );
-    assert!(started.elapsed() < Duration::from_secs(4));
     for error in [
         read.unwrap_err(),
         write.unwrap_err(),
@@ -197,9 +200,8 @@ async fn a_killed_leader_costs_no_confirmed_write_and_no_session() {
 
     // Without a majority, calls fail within their timeout.
     ensemble.kill_leader().await;
-    let started = Instant::now();
-    assert!(session.set("/a", "x".into(), version).await.is_err());
-    assert!(started.elapsed() < Duration::from_secs(4));
+    let write = in_time(session.set("/a", "x".into(), version)).await;
+    assert!(write.is_err());
     ensemble.start_again().await;
 }
 

@@ -291,13 +291,13 @@ pub struct Client {
     pub router: RouterService,
     pub transport: Transport,
     pub origin: Uri,
+    /// For calls that name none.
+    pub deadline: Duration,
 }
 
 /// Unlike tonic's `Channel`, it has no timer that can be faster than the router's answer on a busy
 /// machine.
 type Transport = legacy::Client<legacy::connect::HttpConnector, tonic::body::Body>;
-
-const DEADLINE: Duration = Duration::from_secs(20);
 
 impl Client {
     pub async fn start(options: Options) -> Self {
@@ -313,6 +313,7 @@ impl Client {
             router,
             transport,
             origin,
+            deadline: Duration::from_secs(20),
         }
     }
 
@@ -329,7 +330,7 @@ impl Client {
     }
 
     pub async fn status(&self) -> Result<v1::StatusResponse, Status> {
-        let request = within(DEADLINE, v1::StatusRequest {});
+        let request = within(self.deadline, v1::StatusRequest {});
         self.operator()
             .status(request)
             .await
@@ -337,7 +338,7 @@ impl Client {
     }
 
     pub async fn create(&self, name: &str, shards: u32) -> Result<TableDescription, Status> {
-        self.create_with(name, shards, 3, DEADLINE).await
+        self.create_with(name, shards, 3, self.deadline).await
     }
 
     pub async fn create_with(
@@ -361,14 +362,14 @@ impl Client {
     pub async fn split(&self, table: &str, shard: u32, at: u64) {
         eventually("the shard splits", async || {
             let (table, at) = (table.to_owned(), Some(at));
-            let request = within(DEADLINE, v1::SplitShardRequest { table, shard, at });
+            let request = within(self.deadline, v1::SplitShardRequest { table, shard, at });
             self.operator().split_shard(request).await.is_ok()
         })
         .await;
     }
 
     pub async fn drop_table(&self, name: &str) -> Result<(), Status> {
-        self.drop_table_within(name, DEADLINE).await
+        self.drop_table_within(name, self.deadline).await
     }
 
     pub async fn drop_table_within(&self, name: &str, deadline: Duration) -> Result<(), Status> {
@@ -379,20 +380,20 @@ impl Client {
 
     pub async fn describe(&self, name: &str, verify: bool) -> Result<TableDescription, Status> {
         let name = name.to_owned();
-        let request = within(DEADLINE, v1::DescribeTableRequest { name, verify });
+        let request = within(self.deadline, v1::DescribeTableRequest { name, verify });
         let answer = self.tables().describe_table(request).await;
         answer.map(Response::into_inner)
     }
 
     pub async fn list(&self, after: &str, limit: u32) -> Result<v1::ListTablesResponse, Status> {
         let after = after.to_owned();
-        let request = within(DEADLINE, v1::ListTablesRequest { after, limit });
+        let request = within(self.deadline, v1::ListTablesRequest { after, limit });
         let answer = self.tables().list_tables(request).await;
         answer.map(Response::into_inner)
     }
 
     pub async fn put(&self, table: &str, key: &str, value: &str) -> Result<u64, Status> {
-        self.put_within(table, key, value, DEADLINE).await
+        self.put_within(table, key, value, self.deadline).await
     }
 
     pub async fn put_within(
@@ -419,11 +420,11 @@ impl Client {
     }
 
     pub async fn get(&self, table: &str, key: &str) -> Result<Option<String>, Status> {
-        self.get_with(table, key, true, DEADLINE).await
+        self.get_with(table, key, true, self.deadline).await
     }
 
     pub async fn get_eventual(&self, table: &str, key: &str) -> Result<Option<String>, Status> {
-        self.get_with(table, key, false, DEADLINE).await
+        self.get_with(table, key, false, self.deadline).await
     }
 
     pub async fn get_with(
@@ -455,7 +456,7 @@ impl Client {
             condition: None,
         };
         self.key_value()
-            .delete(within(DEADLINE, request))
+            .delete(within(self.deadline, request))
             .await
             .map(drop)
     }
