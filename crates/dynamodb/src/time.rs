@@ -1,5 +1,7 @@
 //! Times as text, in UTC.
 
+use chrono::{DateTime, Datelike, Timelike, Utc};
+
 /// Milliseconds since the Unix epoch like `2015-08-30T12:36:00.123Z`.
 pub fn utc(millis: u64) -> String {
     format(
@@ -10,20 +12,13 @@ pub fn utc(millis: u64) -> String {
 }
 
 /// Seconds since the Unix epoch like `2015-08-30T12:36:00`, with these separators in place of `-`
-/// and `:`, and followed by `end`.
-///
-/// The calendar is that of Howard Hinnant's `civil_from_days`.
+/// and `:`, and followed by `end`. The calendar ends in the year 262142.
 pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> String {
-    let days = seconds / 86_400 + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    // The year begins in March, so that a leap day is its last day.
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let year = era * 400 + year + month / 10;
-    let month = (month + 2) % 12 + 1;
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+    let time = i64::try_from(seconds)
+        .ok()
+        .and_then(|it| DateTime::from_timestamp(it, 0));
+    let time = time.unwrap_or(DateTime::<Utc>::MAX_UTC).naive_utc();
+    let year = time.year().unsigned_abs();
     // Each signature needs two of these, and `format!` takes several times as long.
     let mut text = String::with_capacity(32);
     if year >= 10_000 {
@@ -32,11 +27,11 @@ pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> Strin
     let parts = [
         (year / 100 % 100, ""),
         (year % 100, dash),
-        (month, dash),
-        (day, "T"),
-        (hour, colon),
-        (minute, colon),
-        (second, end),
+        (time.month(), dash),
+        (time.day(), "T"),
+        (time.hour(), colon),
+        (time.minute(), colon),
+        (time.second(), end),
     ];
     for (number, after) in parts {
         for digit in [number / 10, number % 10] {
@@ -56,5 +51,6 @@ mod tests {
         assert_eq!(utc(0), "1970-01-01T00:00:00.000Z");
         assert_eq!(utc(253_402_300_799_999), "9999-12-31T23:59:59.999Z");
         assert_eq!(utc(253_402_300_800_000), "10000-01-01T00:00:00.000Z");
+        assert_eq!(utc(u64::MAX), "262142-12-31T23:59:59.615Z");
     }
 }

@@ -146,18 +146,16 @@ pub(super) fn expires<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Opti
     seconds.map(Some).ok_or_else(|| de::Error::custom(rule))
 }
 
-/// Seconds since the Unix epoch, or 0 for earlier times. The calendar is that of Howard Hinnant's
-/// `days_from_civil`.
+/// Seconds since the Unix epoch, or 0 for earlier times.
 fn seconds(moment: Datetime) -> Option<u64> {
     let (date, time) = (moment.date?, moment.time?);
     let offset = match moment.offset? {
         Offset::Z => 0,
         Offset::Custom { minutes } => i64::from(minutes),
     };
-    // The year begins in March, so that a leap day is its last day.
-    let year = i64::from(date.year) - i64::from(date.month <= 2);
-    let day = (153 * ((i64::from(date.month) + 9) % 12) + 2) / 5 + i64::from(date.day) - 1;
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + day - 719_468;
+    let date =
+        chrono::NaiveDate::from_ymd_opt(date.year.into(), date.month.into(), date.day.into())?;
+    let days = i64::from(date.to_epoch_days());
     let minutes = (days * 24 + i64::from(time.hour)) * 60 + i64::from(time.minute) - offset;
     let seconds = minutes * 60 + i64::from(time.second.unwrap_or(0));
     Some(u64::try_from(seconds).unwrap_or(0))
