@@ -1,5 +1,5 @@
-# For a tag such as v0.4.0: runs the soak, builds and tries all packages and images, and attaches them to a draft of a
-# release. It uploads nothing to a registry.
+# For a tag such as v0.4.0: runs CI and the soak, builds and tries all packages and images, and attaches them to a
+# draft of a release. It uploads nothing to a registry.
 name: release
 
 on:
@@ -26,12 +26,16 @@ jobs:
       - name: Compare the tag with the version in Cargo.toml
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
 
+  ci:
+    needs: version
+    uses: ./.github/workflows/ci.yml
+
   soak:
     needs: version
     uses: ./.github/workflows/soak.yml
 
   build:
-    needs: soak
+    needs: [ci, soak]
     strategy:
       matrix:
         include:
