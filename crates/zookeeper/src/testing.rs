@@ -29,6 +29,7 @@ mod ports;
 mod process;
 mod proxy;
 mod server;
+mod shared;
 
 use std::future::Future;
 use std::time::Duration;
@@ -39,6 +40,7 @@ pub use ports::free_port;
 pub use process::Served;
 pub use proxy::Proxy;
 pub use server::ZooKeeperServer;
+pub use shared::{SharedServer, unused_chroot};
 
 /// Polls a condition every few milliseconds until it holds. After the deadline, panics with `what`.
 pub async fn eventually<F>(what: &str, deadline: Duration, mut condition: impl FnMut() -> F)

@@ -4,7 +4,7 @@ pub(crate) mod going_down;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ use tonic::{Request, Response, Status, Streaming};
 /// Returns a loopback address that no other test uses. Tests run concurrently, and some need a port
 /// to refuse connections after its listener was closed, so no other test may take it.
 pub(crate) fn fresh_address() -> SocketAddr {
-    static NEXT: AtomicU16 = AtomicU16::new(1);
-    let [high, low] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-    SocketAddr::from(([127, 1, high, low], 0))
+    // At random, because tests run in separate processes.
+    let host = rand::random_range(0x7f01_0000..0x7fff_0000_u32);
+    SocketAddr::from((host.to_be_bytes(), 0))
 }
 
 /// What the router does with its next request.

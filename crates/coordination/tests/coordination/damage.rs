@@ -18,7 +18,7 @@ use coordination::tree::Node;
 use coordination::{ANY_VERSION, Coordination, CreateMode, SharedCoordination};
 use model::{NodeId, RouterId, Table, TableId, TableState};
 use tokio::time::timeout;
-use zookeeper::testing::ZooKeeperServer;
+use zookeeper::testing::SharedServer;
 use zookeeper::{ConnectOptions, ZooKeeper};
 
 use crate::support::register_member;
@@ -38,8 +38,8 @@ const GARBAGE: [&[u8]; 5] = [
 async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F) {
     let directory = tempfile::tempdir().unwrap();
     let embedded = Embedded::open(directory.path()).unwrap();
-    let server = ZooKeeperServer::start().await;
-    let zookeeper = ZooKeeper::connect(ConnectOptions::new(server.hosts())).await;
+    let server = SharedServer::join().await;
+    let zookeeper = ZooKeeper::connect(ConnectOptions::new(server.empty_tree())).await;
     let sessions: [SharedCoordination; 2] = [embedded.session(), Arc::new(zookeeper.unwrap())];
     for session in sessions {
         initialise(&*session).await.unwrap();

@@ -21,7 +21,7 @@ use futures::future::join_all;
 use model::{Decision, Key, Participant, RouterId, TableId, Timestamp, TransactionId};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
-use zookeeper::testing::ZooKeeperServer;
+use zookeeper::testing::SharedServer;
 use zookeeper::{ConnectOptions, ZooKeeper};
 
 /// Runs a test on an initialised store of each kind.
@@ -30,8 +30,8 @@ async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F)
     let embedded = Embedded::open(directory.path()).unwrap().session();
     initialise(&*embedded).await.unwrap();
     test(embedded).await;
-    let server = ZooKeeperServer::start().await;
-    let options = ConnectOptions::new(format!("{}/ledger", server.hosts()));
+    let server = SharedServer::join().await;
+    let options = ConnectOptions::new(server.empty_tree());
     let zookeeper = Arc::new(ZooKeeper::connect(options).await.unwrap());
     initialise(&*zookeeper).await.unwrap();
     test(zookeeper).await;

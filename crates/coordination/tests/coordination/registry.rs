@@ -20,7 +20,7 @@ use futures::future::join_all;
 use model::{NodeId, RouterId, Table, TableId, TableState};
 use tokio::sync::watch;
 use tokio::time::timeout;
-use zookeeper::testing::{Proxy, ZooKeeperServer, eventually};
+use zookeeper::testing::{Proxy, SharedServer, ZooKeeperServer, eventually};
 use zookeeper::{ConnectOptions, ZooKeeper};
 
 use crate::support::register_member;
@@ -62,8 +62,8 @@ async fn on_both<F: Future<Output = ()>>(test: impl Fn(Stores) -> F) {
     let directory = tempfile::tempdir().unwrap();
     let embedded = Stores::Embedded(Arc::default(), directory.path().to_owned());
     test(embedded).await;
-    let server = ZooKeeperServer::start().await;
-    test(Stores::ZooKeeper(server.hosts())).await;
+    let server = SharedServer::join().await;
+    test(Stores::ZooKeeper(server.empty_tree())).await;
 }
 
 fn table(id: u64, name: &str) -> Table {

@@ -98,6 +98,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     // Generates the code of `api`, so it must work while `api` does not compile.
     ("api-codegen", &[], &["lsm-tree", "zookeeper-client"]),
     ("commit", &[], &[]),
+    ("features", &[], &[]),
     ("stint", &[], &["tokio"]),
     (
         "environment",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chrono::DateTime;
 use serde_json::{Value, json};
 
-use crate::support::{Cli, Directory, Http, Machine, Output, Process, eventually};
+use crate::support::{Cli, Directory, Http, Output, Process, eventually};
 
 async fn start(directory: &Directory, name: &str, store: &str) -> (Process, Cli) {
     let flags = ["local", "-port", "0", "-inMemory", "--backup-store", store];
@@ -34,7 +34,6 @@ async fn lines(cli: &Cli, line: &str) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restores_share_one_time_continue_overwrite_nothing_and_name_damaged_files() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let folder = directory.path().join("store");
     fs::create_dir(&folder).unwrap();
@@ -141,7 +140,6 @@ async fn restores_share_one_time_continue_overwrite_nothing_and_name_damaged_fil
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_share_that_is_not_mounted_takes_no_backup_until_it_is_adopted() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let folder = directory.path().join("store");
     fs::create_dir(&folder).unwrap();
@@ -179,7 +177,6 @@ async fn a_share_that_is_not_mounted_takes_no_backup_until_it_is_adopted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_was_rolled_back_begins_its_own_history_and_leaves_the_other_one_whole() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let [store, original, copy] =
         ["store", "original", "copy"].map(|it| directory.path().join(it).display().to_string());

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use crate::support::{ClusterOptions, Directory, Machine, Output, admin_address, dev, eventually};
+use crate::support::{ClusterOptions, Directory, Output, admin_address, dev, eventually};
 
 const KEYS: &str = r#"
 [[key]]
@@ -57,7 +57,6 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_keys_only_the_consoles_own_page_gets_answers() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory);
     dev.start().await;

@@ -6,10 +6,9 @@ use std::path::Path;
 
 use tokio::process::Command;
 
-use crate::support::{BINARY, Machine, Output, Scale};
+use crate::support::{BINARY, Output, Scale};
 
 async fn check(arguments: &[&str]) {
-    let _machine = Machine::shared().await;
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut pytest = Command::new("python3");
     pytest

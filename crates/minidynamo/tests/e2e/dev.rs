@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::support::{Cli, Directory, Http, Machine, Process, free_port};
+use crate::support::{Cli, Directory, Http, Process, free_port};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dev_is_quiet_says_that_it_runs_already_and_leaves_nothing_behind() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let temporary = directory.path().join("temporary");
     fs::create_dir(&temporary).unwrap();
@@ -72,7 +71,6 @@ async fn dev_is_quiet_says_that_it_runs_already_and_leaves_nothing_behind() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn several_small_clusters_run_side_by_side_with_only_a_port() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut clusters = Vec::new();
     for name in ["first", "second"] {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::support::{
-    Cli, ClusterOptions, Directory, Http, Machine, Output, dev, eventually, free_port, node_id_in,
+    Cli, ClusterOptions, Directory, Http, Output, dev, eventually, free_port, node_id_in,
 };
 
 /// `ADD n :one` on the item `a`.
@@ -59,7 +59,6 @@ async fn an_update_that_an_sdk_repeats_counts_once_and_is_read_through_the_same_
 /// Sends what Terraform's provider for AWS (version 6) sends for an `aws_dynamodb_table`.
 #[tokio::test(flavor = "multi_thread")]
 async fn terraform_creates_reads_changes_and_destroys_a_table() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory).with_variable("MINIDYNAMO_NODES", "1");
     dev.start().await;
@@ -166,7 +165,6 @@ async fn terraform_creates_reads_changes_and_destroys_a_table() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_reports_the_capacity_for_its_items() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory).with_variable("MINIDYNAMO_NODES", "1");
     dev.start().await;
@@ -193,7 +191,6 @@ async fn a_transaction_reports_the_capacity_for_its_items() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_access_key_allows_what_its_file_says() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let keys = directory.path().join("keys.toml");
     let file = "[[key]]\nid = \"ADMIN\"\nsecret = \"s1\"\nrights = \"admin\"\n\

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{BINARY, Cli, Directory, Http, Machine, Process, eventually};
+use crate::support::{BINARY, Cli, Directory, Http, Process, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let path = |name| directory.path().join(name).to_str().unwrap().to_owned();
     let (seed, rows, data) = (path("birds.json"), path("rows.csv"), path("data"));
@@ -46,7 +45,6 @@ async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_example_calls_its_handler_and_a_faulty_template_creates_nothing() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/lambda");
     let binaries = Path::new(BINARY).parent().unwrap().display();

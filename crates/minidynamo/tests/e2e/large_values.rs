@@ -6,11 +6,10 @@ use client::{Client, Consistency};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::support::{BINARY, Cli, Directory, Http, Machine, dev};
+use crate::support::{BINARY, Cli, Directory, Http, dev};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_value_survives_export_and_import_but_put_item_refuses_it() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory).with_variable("MINIDYNAMO_NODES", "1");
     dev.start().await;

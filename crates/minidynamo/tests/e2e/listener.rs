@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::support::{Cli, Directory, Http, Machine, Process, dev};
+use crate::support::{Cli, Directory, Http, Process, dev};
 
 const MAX_BODY_BYTES: usize = 16 << 20;
 const WITHIN: Duration = Duration::from_secs(60);
@@ -165,7 +165,6 @@ async fn a_failed_put_returns_the_item_on_request(http: &Http) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_listener_refuses_bad_requests_and_then_serves_good_ones() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory).with_variable("MINIDYNAMO_NODES", "1");
     dev.start().await;
@@ -180,7 +179,6 @@ async fn the_listener_refuses_bad_requests_and_then_serves_good_ones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_insecure_listener_serves_any_host_name_but_no_foreign_page() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory).with_variable("MINIDYNAMO_INSECURE_LISTEN", "true");
     dev.start().await;
@@ -196,7 +194,6 @@ async fn an_insecure_listener_serves_any_host_name_but_no_foreign_page() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_exits_if_the_address_that_it_was_given_is_taken() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
@@ -210,7 +207,6 @@ async fn a_process_exits_if_the_address_that_it_was_given_is_taken() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_warns_and_continues_if_the_default_address_is_taken() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let taken = TcpListener::bind("127.0.0.1:8000");
     if let Err(error) = &taken {

@@ -9,9 +9,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::dev::disk_use;
-use crate::support::{
-    BINARY, Directory, Http, Machine, Output, Process, eventually, free_port, http_get,
-};
+use crate::support::{BINARY, Directory, Http, Output, Process, eventually, free_port, http_get};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -54,7 +52,6 @@ async fn count(http: &Http) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn in_memory_it_serves_from_its_first_answer_expires_items_and_leaves_nothing() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let (folder, port) = (directory.path().join("project"), free_port());
     let flags = format!(
@@ -112,7 +109,6 @@ async fn in_memory_it_serves_from_its_first_answer_expires_items_and_leaves_noth
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_disk_it_is_small_and_a_confirmed_write_survives_a_kill() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let (folder, port) = (directory.path().join("project"), free_port());
     let mut local = local(&directory, &folder, &format!("--port {port}"));
@@ -131,7 +127,6 @@ async fn on_disk_it_is_small_and_a_confirmed_write_survives_a_kill() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seed_of_cdk_keeps_its_replicas_its_encryption_and_the_names_of_its_constructs() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let (folder, port) = (directory.path().join("project"), free_port());
     let flags =
@@ -180,7 +175,6 @@ async fn a_seed_of_cdk_keeps_its_replicas_its_encryption_and_the_names_of_its_co
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mistake_gets_one_line_of_advice_and_changes_nothing() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let folder = directory.path().join("project");
     fs::create_dir_all(folder.join("old")).unwrap();

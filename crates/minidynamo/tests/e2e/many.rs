@@ -33,7 +33,8 @@ async fn a_table_of_1024_shards_is_available_within_a_minute() {
 #[tokio::test(flavor = "multi_thread")]
 async fn many_tables_cost_a_router_and_zookeeper_little() {
     let count = Scale::from_environment().count(40, 1000);
-    let cluster = ClusterOptions::new(3, 1).start().await;
+    let options = ClusterOptions::new(3, 1).own_zookeeper();
+    let cluster = options.start().await;
     let before = cluster.zookeeper.counters().await;
     let tables = cluster.tables(0).within(Duration::from_secs(60));
     let creations = (0..count).map(|n| {

@@ -6,7 +6,7 @@ use api::v1::DynamodbRequest;
 use futures::future::join_all;
 
 use crate::support::{
-    ClusterOptions, Directory, Machine, Process, eventually, free_port, http_get, metrics_of,
+    ClusterOptions, Directory, Process, eventually, free_port, http_get, metrics_of,
 };
 
 const DOCUMENTS: [&str; 2] = [
@@ -150,7 +150,6 @@ async fn metrics_of_routers_and_data_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_of_dev_name_the_router_or_data_node() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let admin = format!("127.0.0.1:{}", free_port());
     let mut dev = Process::new(&directory, "dev", ["dev", "--routers=2"])

@@ -9,7 +9,7 @@ use coordination::CreateMode;
 use serde_json::json;
 
 use crate::support::{
-    BINARY, Cli, ClusterOptions, Directory, Http, Machine, Output, Sample, dev, eventually,
+    BINARY, Cli, ClusterOptions, Directory, Http, Output, Sample, dev, eventually,
 };
 
 /// When each file and directory was last changed.
@@ -24,7 +24,6 @@ fn changes(path: &Path) -> BTreeMap<PathBuf, SystemTime> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_cluster_of_format_1_is_migrated_with_all_its_writes() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("0bad24e", &directory);
     let data = sample.data.to_str().unwrap();
@@ -97,7 +96,6 @@ async fn a_killed_cluster_of_format_1_is_migrated_with_all_its_writes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_that_only_the_logs_have_are_migrated() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("0bad24e", &directory);
     // Without their journals, the stores lack most of `accounts`, all deletes and the transaction.

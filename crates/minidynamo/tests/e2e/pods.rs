@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use crate::support::{BINARY, Machine, Output};
+use crate::support::{BINARY, Output};
 
 /// The exit code of `check.py` if this machine can't run the pods.
 const SKIPPED: i32 = 77;
@@ -12,7 +12,6 @@ const SKIPPED: i32 = 77;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes: scripts/soak runs it"]
 async fn the_pods_of_the_chart_get_new_addresses_and_lose_no_write() {
-    let _machine = Machine::alone().await;
     let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/pods/check.py");
     let mut python = tokio::process::Command::new("python3");
     python.arg("-B").arg(check).args(["--binary", BINARY]);

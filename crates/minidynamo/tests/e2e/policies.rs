@@ -6,11 +6,10 @@ use std::path::Path;
 
 use tokio::process::Command;
 
-use crate::support::{BINARY, Machine, Output};
+use crate::support::{BINARY, Output};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_recipes_work_as_printed() {
-    let _machine = Machine::shared().await;
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut check = Command::new("python3");
     check

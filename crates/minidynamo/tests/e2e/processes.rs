@@ -169,7 +169,8 @@ async fn a_port_in_use_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_tells_live_from_ready() {
-    let mut cluster = ClusterOptions::new(1, 1).prepare().await;
+    let options = ClusterOptions::new(1, 1).own_zookeeper();
+    let mut cluster = options.prepare().await;
     cluster.zookeeper.kill();
     let zookeeper = format!("--zookeeper={}", cluster.connect_string());
     let data = format!("--data-dir={}", cluster.data_dir(0).display());

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::support::{Cli, Directory, Machine, Output, Process, dev};
+use crate::support::{Cli, Directory, Output, Process, dev};
 
 const README: &str = include_str!("../../../../README.md");
 const PAGE: &str = include_str!("../../../../docs/programs.md");
@@ -63,7 +63,6 @@ async fn check(directory: &Directory, dev: &Process, heading: &str, interpreter:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_in_python_and_javascript_do_what_the_documentation_shows() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory);
     dev.start().await;

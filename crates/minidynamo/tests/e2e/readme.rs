@@ -1,6 +1,6 @@
 //! Runs the console sessions of the documentation unchanged, with `scripts/console-session`.
 
-use crate::support::{BINARY, ClusterOptions, Directory, Machine, Output, free_port};
+use crate::support::{BINARY, ClusterOptions, Directory, Output, free_port};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
@@ -23,7 +23,6 @@ async fn check(directory: &Directory, pages: &[&str], options: &[&str]) {
 
 /// Runs a session that starts its own `dev`.
 async fn check_with_dev(pages: &[&str]) {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let [grpc, dynamodb] = [(); 2].map(|()| free_port().to_string());
     check(&directory, pages, &["--ports", &grpc, &dynamodb]).await;

@@ -54,7 +54,8 @@ async fn routers_killed_and_restarted_under_load_lose_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_zookeeper_existing_tables_are_read_and_written() {
-    let mut cluster = ClusterOptions::new(3, 2).start().await;
+    let options = ClusterOptions::new(3, 2).own_zookeeper();
+    let mut cluster = options.start().await;
     cluster.tables(0).create("people", 4, 3).await.unwrap();
     let mut workload = Workload::start(load(usize::MAX), cluster.router_addresses());
     workload.reach(200, Duration::from_secs(30)).await;
@@ -106,7 +107,8 @@ async fn without_zookeeper_existing_tables_are_read_and_written() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_router_without_requests_sees_a_new_table_within_a_second() {
-    let mut cluster = ClusterOptions::new(3, 2).start().await;
+    let options = ClusterOptions::new(3, 2).own_zookeeper();
+    let mut cluster = options.start().await;
     cluster.tables(0).create("people", 2, 3).await.unwrap();
     let created = Instant::now();
     // A request for an unknown table would make the router read ZooKeeper. So send the first one
@@ -121,7 +123,8 @@ async fn a_router_without_requests_sees_a_new_table_within_a_second() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_steady_load_reads_nothing_from_zookeeper() {
-    let cluster = ClusterOptions::new(3, 2).start().await;
+    let options = ClusterOptions::new(3, 2).own_zookeeper();
+    let cluster = options.start().await;
     cluster.tables(0).create("people", 4, 3).await.unwrap();
     let mut workload = Workload::start(load(usize::MAX), cluster.router_addresses());
     workload.reach(500, Duration::from_secs(30)).await;

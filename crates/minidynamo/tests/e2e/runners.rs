@@ -6,11 +6,10 @@ use std::path::Path;
 
 use tokio::process::Command;
 
-use crate::support::{BINARY, Directory, Machine, Output};
+use crate::support::{BINARY, Directory, Output};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_installed_packages_serve_jest_vitest_and_pytest_and_leave_no_process() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let packages = directory.path().join("packages");
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -8,12 +8,11 @@ use rustix::process::Signal;
 use tokio::process::Command;
 
 use crate::metrics::CERTIFICATE_EXPIRY;
-use crate::support::{BINARY, Directory, Machine, Output, dev, eventually, metrics_of};
+use crate::support::{BINARY, Directory, Output, dev, eventually, metrics_of};
 
 #[tokio::test(flavor = "multi_thread")]
 #[allow(clippy::too_many_lines)] // One session, step by step.
 async fn one_switch_secures_dev_and_its_files_are_read_again() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let path = |name: &str| directory.path().join(name);
     let run = async |line: &str, variables: &[(&str, &str)]| {

@@ -39,7 +39,7 @@ fn bytes_below(directory: &Path) -> u64 {
 async fn a_follower_whose_log_is_gone_comes_back_by_snapshot_though_killed_twice_on_the_way() {
     let state_bytes = Scale::from_environment().count(100 << 20, 2 << 30);
     let keys = state_bytes / VALUE_BYTES + 1;
-    let mut cluster = ClusterOptions::new(3, 1).alone().start().await;
+    let mut cluster = ClusterOptions::new(3, 1).start().await;
     let table = cluster.tables(0).create("large", 1, 3).await.unwrap();
     let shard = table.all()[0];
     let kv = cluster.kv(0).within(Duration::from_secs(30));

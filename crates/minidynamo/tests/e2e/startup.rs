@@ -42,7 +42,8 @@ fn new_processes(cluster: &mut Cluster, round: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_may_start_at_once_on_an_empty_zookeeper() {
     let rounds = Scale::from_environment().count(6, 200);
-    let mut cluster = ClusterOptions::new(0, 0).prepare().await;
+    let options = ClusterOptions::new(0, 0).own_zookeeper();
+    let mut cluster = options.prepare().await;
     for round in 0..rounds {
         new_processes(&mut cluster, round);
         cluster.start_all().await;
@@ -83,7 +84,8 @@ async fn everything_may_start_at_once_while_zookeepers_leader_dies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn processes_wait_for_a_zookeeper_that_is_not_there_yet() {
-    let mut cluster = ClusterOptions::new(3, 1).prepare().await;
+    let options = ClusterOptions::new(3, 1).own_zookeeper();
+    let mut cluster = options.prepare().await;
     cluster.zookeeper.kill();
     let [node, router] = [&mut cluster.nodes[0], &mut cluster.routers[0]];
     for process in [node, router] {

@@ -1,6 +1,6 @@
 //! The shared code of the end-to-end tests.
 //!
-//! A test starts a [`Cluster`]: its own ZooKeeper with one or three servers, and data nodes and
+//! A test starts a [`Cluster`]: a ZooKeeper, shared or its own, and data nodes and
 //! routers as separate processes of the real binary, all on loopback. It uses routers like any gRPC
 //! client ([`Kv`]), data nodes like a router ([`Direct`]), or the command line ([`Cli`]). It
 //! injects failures by sending signals to processes ([`Process`]).
@@ -23,7 +23,6 @@ mod directory;
 mod eventually;
 mod http;
 mod kv;
-mod machine;
 mod node;
 mod process;
 mod residue;
@@ -40,7 +39,6 @@ pub(crate) use directory::Directory;
 pub(crate) use eventually::{eventually, now_and_then};
 pub(crate) use http::{Http, admin_address, http_get, metrics_of};
 pub(crate) use kv::{Failure, Kv, Tables};
-pub(crate) use machine::Machine;
 pub(crate) use node::Direct;
 pub(crate) use process::{BINARY, Process, dev};
 pub(crate) use residue::{OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on};

@@ -2,14 +2,13 @@
 //!
 //! The tests themselves are the cases of `sync/check.py`, because their client is boto3.
 
-use crate::support::{BINARY, Machine, Output};
+use crate::support::{BINARY, Output};
 
 const CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/sync/check.py");
 /// The exit code of `check.py` if this machine can't run the case.
 const SKIPPED: i32 = 77;
 
 async fn check(case: &str) {
-    let _machine = Machine::shared().await;
     let mut python = tokio::process::Command::new("python3");
     python.args(["-B", CHECK, case, "--binary", BINARY]);
     // The program has its own time limits, at which it prints the logs.

@@ -4,14 +4,13 @@
 
 use std::path::Path;
 
-use crate::support::{BINARY, Machine, Output, Scale};
+use crate::support::{BINARY, Output, Scale};
 
 /// The exit code of `check.py` if this user or kernel can't create the machines.
 const SKIPPED: i32 = 77;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_leads_to_a_cluster_that_survives_a_dead_machine_and_admits_no_stranger() {
-    let _machine = Machine::alone().await;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/three_machines");
     let mut python = tokio::process::Command::new("python3");
     python.arg("-B").arg(folder.join("check.py")).arg(BINARY);

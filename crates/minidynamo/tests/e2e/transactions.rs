@@ -451,7 +451,8 @@ mod requests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_token_takes_effect_once_through_whichever_router() {
-        let mut cluster = ClusterOptions::new(3, 2).start().await;
+        let options = ClusterOptions::new(3, 2).own_zookeeper();
+        let mut cluster = options.start().await;
         cluster.tables(0).create("people", 4, 3).await.unwrap();
         let routers = cluster.router_addresses();
         let (one, other) = (client_of(&routers, 0), client_of(&routers, 1));

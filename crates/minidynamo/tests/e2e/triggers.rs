@@ -15,9 +15,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::splits::split;
-use crate::support::{
-    Cli, ClusterOptions, Directory, Http, Machine, Process, eventually, metrics_of,
-};
+use crate::support::{Cli, ClusterOptions, Directory, Http, Process, eventually, metrics_of};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const KEYS: usize = 8;
@@ -227,7 +225,6 @@ async fn serve_as_sam(listener: TcpListener, paths: Arc<Mutex<Vec<String>>>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sam_is_called_by_logical_id_and_its_empty_answer_is_a_failure() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -28,8 +28,8 @@ use self::orders::Orders;
 use crate::replacing::{TABLE, all_work, load};
 use crate::splits::split;
 use crate::support::{
-    BINARY, Cli, Cluster, ClusterOptions, Directory, Http, Machine, Process, Sample,
-    create_until_there, eventually, node_id_in,
+    BINARY, Cli, Cluster, ClusterOptions, Directory, Http, Process, Sample, create_until_there,
+    eventually, node_id_in,
 };
 
 const WITHIN: Duration = Duration::from_secs(60);
@@ -61,7 +61,6 @@ fn tar(arguments: &[&str], data: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_of_the_version_before_is_opened() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let data = directory.path().join("data");
     std::fs::create_dir(&data).unwrap();
@@ -81,7 +80,6 @@ async fn a_data_directory_of_the_version_before_is_opened() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn indexes_a_stream_and_expiry_of_the_version_before_go_on() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("263a3af", &directory);
     open_and_write(&sample, crate::support::dev(&directory)).await;
@@ -89,7 +87,6 @@ async fn indexes_a_stream_and_expiry_of_the_version_before_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backups_of_the_version_before_are_restored_and_its_histories_go_on() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("1df121f6", &directory);
     let dev = open_and_write(&sample, crate::support::dev(&directory)).await;
@@ -98,7 +95,6 @@ async fn backups_of_the_version_before_are_restored_and_its_histories_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn splits_vectors_a_trigger_and_a_sync_of_the_version_before_go_on() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("0331e01e", &directory);
     let grown = Grown::of(&sample).await;
@@ -109,7 +105,6 @@ async fn splits_vectors_a_trigger_and_a_sync_of_the_version_before_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn compressed_files_keys_and_policies_of_the_version_before_go_on() {
-    let _machine = Machine::shared().await;
     let directory = Directory::of_this_test();
     let sample = Sample::of("3e297d6a", &directory);
     let grown = Grown::of(&sample).await;

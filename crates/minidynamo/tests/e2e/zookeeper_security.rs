@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zookeeper::testing::{Authority, ZooKeeperServer};
 
-use crate::support::{Directory, Kv, Machine, Process, Tables, eventually};
+use crate::support::{Directory, Kv, Process, Tables, eventually};
 
 const PASSWORD: &str = "Only-In-The-File";
 const SOON: Duration = Duration::from_secs(30);
@@ -17,18 +17,15 @@ struct Setting {
     zookeeper: ZooKeeperServer,
     authority: Authority,
     directory: Directory,
-    _machine: Machine,
 }
 
 impl Setting {
     async fn new() -> Self {
-        let machine = Machine::shared().await;
         let authority = Authority::new();
         Self {
             zookeeper: ZooKeeperServer::start_with_tls(&authority).await,
             authority,
             directory: Directory::of_this_test(),
-            _machine: machine,
         }
     }
 

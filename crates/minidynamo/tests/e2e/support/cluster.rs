@@ -8,24 +8,21 @@ use api::v1::TableDescription;
 use coordination::SharedCoordination;
 use model::{Key, NodeId, ShardId};
 
-use super::{
-    Cli, Direct, Directory, Kv, Machine, Process, Tables, ZooKeeper, eventually, free_port,
-};
+use super::{Cli, Direct, Directory, Kv, Process, Tables, ZooKeeper, eventually, free_port};
 
 /// The cluster to start.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClusterOptions {
     nodes: usize,
     routers: usize,
-    alone: bool,
+    own_zookeeper: bool,
     ensemble: bool,
     session_timeout: Option<&'static str>,
 }
 
 /// ZooKeeper, data nodes and routers, each as a process.
 pub(crate) struct Cluster {
-    // Fields are dropped in this order: our processes, ZooKeeper, their files, the lock on the
-    // machine.
+    // Fields are dropped in this order: our processes, ZooKeeper, their files.
     pub(crate) nodes: Vec<Process>,
     pub(crate) routers: Vec<Process>,
     pub(crate) zookeeper: ZooKeeper,
@@ -33,7 +30,6 @@ pub(crate) struct Cluster {
     /// The cluster's path in ZooKeeper. Each path is a separate cluster.
     pub(crate) chroot: String,
     session_timeout: Option<&'static str>,
-    _machine: Machine,
 }
 
 impl ClusterOptions {
@@ -41,7 +37,7 @@ impl ClusterOptions {
         Self {
             nodes,
             routers,
-            alone: false,
+            own_zookeeper: false,
             ensemble: false,
             session_timeout: None,
         }
@@ -61,34 +57,30 @@ impl ClusterOptions {
         self
     }
 
-    /// Run no other test at the same time. For tests that need all processors.
+    /// Use a server that no other test shares, to kill or pause it, or to read its counters.
     #[must_use]
-    pub(crate) fn alone(mut self) -> Self {
-        self.alone = true;
+    pub(crate) fn own_zookeeper(mut self) -> Self {
+        self.own_zookeeper = true;
         self
     }
 
     /// Starts ZooKeeper and describes the other processes without starting them.
     pub(crate) async fn prepare(self) -> Cluster {
-        let machine = if self.alone {
-            Machine::alone().await
-        } else {
-            Machine::shared().await
-        };
         let directory = Directory::of_this_test();
         let zookeeper = if self.ensemble {
             ZooKeeper::start_ensemble().await
-        } else {
+        } else if self.own_zookeeper {
             ZooKeeper::start().await
+        } else {
+            ZooKeeper::shared().await
         };
         let mut cluster = Cluster {
             nodes: Vec::new(),
             routers: Vec::new(),
             zookeeper,
             directory,
-            chroot: "minidynamo".to_owned(),
+            chroot: zookeeper::testing::unused_chroot(),
             session_timeout: self.session_timeout,
-            _machine: machine,
         };
         for _ in 0..self.nodes {
             cluster.add_node(&[]);

@@ -8,10 +8,12 @@ use std::time::Duration;
 use coordination::SharedCoordination;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use zookeeper::testing::{Ensemble, ZooKeeperServer};
+use zookeeper::testing::{Ensemble, SharedServer, ZooKeeperServer};
 use zookeeper::{ConnectOptions, ZooKeeper as Session};
 
-/// A real ZooKeeper with one or several servers. Dropping it kills them.
+const NOT_OWN: &str = "this test shares its ZooKeeper: use `ClusterOptions::own_zookeeper`";
+
+/// A real ZooKeeper with one or several servers. Dropping it kills those of this test.
 pub(crate) struct ZooKeeper {
     servers: Servers,
 }
@@ -19,6 +21,7 @@ pub(crate) struct ZooKeeper {
 // There is one per test, so its size does not matter.
 #[allow(clippy::large_enum_variant)]
 enum Servers {
+    Shared(SharedServer),
     One(ZooKeeperServer),
     Several(Ensemble),
 }
@@ -35,6 +38,12 @@ pub(crate) struct Counters {
 }
 
 impl ZooKeeper {
+    /// A server that the test must not disturb.
+    pub(crate) async fn shared() -> Self {
+        let servers = Servers::Shared(SharedServer::join().await);
+        Self { servers }
+    }
+
     /// Starts a single server.
     pub(crate) async fn start() -> Self {
         let servers = Servers::One(ZooKeeperServer::start().await);
@@ -50,13 +59,16 @@ impl ZooKeeper {
     /// The servers of an ensemble.
     pub(crate) fn ensemble(&mut self) -> &mut Ensemble {
         match &mut self.servers {
-            Servers::One(_) => panic!("this test has a ZooKeeper of one server"),
+            Servers::Shared(_) | Servers::One(_) => {
+                panic!("this test has a ZooKeeper of one server")
+            }
             Servers::Several(ensemble) => ensemble,
         }
     }
 
     fn hosts(&self) -> String {
         match &self.servers {
+            Servers::Shared(server) => server.hosts(),
             Servers::One(server) => server.hosts(),
             Servers::Several(ensemble) => ensemble.hosts(),
         }
@@ -82,7 +94,7 @@ impl ZooKeeper {
     /// `SIGKILL` of all servers. Confirmed writes are kept.
     pub(crate) fn kill(&mut self) {
         match &mut self.servers {
-            Servers::One(server) => server.kill(),
+            Servers::Shared(_) | Servers::One(_) => self.server().kill(),
             Servers::Several(ensemble) => ensemble.kill_all(),
         }
     }
@@ -90,7 +102,7 @@ impl ZooKeeper {
     /// Restarts every killed server with its old data.
     pub(crate) async fn start_again(&mut self) {
         match &mut self.servers {
-            Servers::One(server) => server.start_again().await,
+            Servers::Shared(_) | Servers::One(_) => self.server().start_again().await,
             Servers::Several(ensemble) => ensemble.start_again().await,
         }
     }
@@ -104,6 +116,7 @@ impl ZooKeeper {
 
     fn server(&mut self) -> &mut ZooKeeperServer {
         match &mut self.servers {
+            Servers::Shared(_) => panic!("{NOT_OWN}"),
             Servers::One(server) => server,
             Servers::Several(_) => panic!("this test has a ZooKeeper of several servers"),
         }
@@ -120,6 +133,7 @@ impl ZooKeeper {
     }
 
     pub(crate) async fn counters(&self) -> Counters {
+        assert!(!matches!(self.servers, Servers::Shared(_)), "{NOT_OWN}");
         let mut stream = TcpStream::connect(self.hosts()).await.unwrap();
         stream.write_all(b"mntr").await.unwrap();
         let mut answer = String::new();

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use api::internal::split_request::Step;
@@ -80,9 +79,9 @@ impl Storage for InMemory {
 /// A loopback address that nothing else uses. On a shared one, another test or a connection could
 /// take the port of a stopped node.
 fn own_address() -> SocketAddr {
-    static NEXT: AtomicU16 = AtomicU16::new(1);
-    let [high, low] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-    SocketAddr::from(([127, 2, high, low], 0))
+    // At random, because tests run in separate processes.
+    let host = rand::random_range(0x7f01_0000..0x7fff_0000_u32);
+    SocketAddr::from((host.to_be_bytes(), 0))
 }
 
 /// Short timeouts for tests.

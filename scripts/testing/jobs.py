@@ -1,0 +1,106 @@
+"""Runs commands from one queue, a few at a time."""
+
+import contextlib
+import math
+import os
+import signal
+import subprocess
+import tempfile
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Job:
+    name: str
+    command: list[str]
+    folder: Path = Path()
+    variables: dict[str, str] = field(default_factory=dict)
+    runs_alone: bool = False
+    max_seconds: float = math.inf
+
+
+@dataclass(frozen=True)
+class Result:
+    name: str
+    has_passed: bool
+    seconds: float
+    # Without the processes that the job did not wait for.
+    cpu_seconds: float
+    output: str
+
+
+class Running:
+    """A job's processes."""
+
+    def __init__(self, job: Job) -> None:
+        self.job, self.begun = job, time.monotonic()
+        self.output = tempfile.TemporaryFile()  # noqa: SIM115 (`result` closes it)
+        # A group, not a session: Linux compares priorities only within a session.
+        self.process = subprocess.Popen(
+            job.command,
+            cwd=job.folder,
+            env=os.environ | job.variables,
+            stdout=self.output,
+            stderr=self.output,
+            process_group=0,
+        )
+
+    def kill(self) -> None:
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+
+    def result(self) -> Result | None:
+        """None while it runs. Kills it after its time, and kills what it leaves behind."""
+        seconds = time.monotonic() - self.begun
+        has_ended, status, usage = os.wait4(self.process.pid, os.WNOHANG)
+        if has_ended or seconds > self.job.max_seconds:
+            self.kill()
+        if not has_ended:
+            return None
+        code = self.process.returncode = os.waitstatus_to_exitcode(status)
+        with self.output:
+            self.output.seek(0)
+            output = self.output.read().decode(errors="replace")
+        if code < 0:
+            output += "\nEnded, because it hangs.\n" if seconds > self.job.max_seconds else f"\nGot signal {-code}.\n"
+        return Result(self.job.name, code == 0, seconds, usage.ru_utime + usage.ru_stime, output)
+
+
+class Queue:
+    """Jobs that start in their order."""
+
+    def __init__(self, jobs: list[Job], places: int) -> None:
+        self.waiting, self.places = deque(jobs), places
+        self.running: list[Running] = []
+
+    def has_place_for(self, job: Job) -> bool:
+        is_exclusive = job.runs_alone or any(it.job.runs_alone for it in self.running)
+        return len(self.running) < (1 if is_exclusive else self.places)
+
+    def step(self) -> list[Result]:
+        """Starts the jobs that have a place. Returns the results of those that have ended."""
+        ended = {it: result for it in self.running if (result := it.result())}
+        self.running = [it for it in self.running if it not in ended]
+        while self.waiting and self.has_place_for(self.waiting[0]):
+            self.running.append(Running(self.waiting.popleft()))
+        return list(ended.values())
+
+
+def run(queues: list[Queue], show: Callable[[Result], None]) -> list[Result]:
+    """Works through the queues side by side. An exception, such as that of a signal, kills all jobs."""
+    results = []
+    try:
+        while any(queue.waiting or queue.running for queue in queues):
+            for result in (result for queue in queues for result in queue.step()):
+                show(result)
+                results.append(result)
+            time.sleep(0.01)
+    finally:
+        for queue in queues:
+            for running in queue.running:
+                running.kill()
+    return results

@@ -1,0 +1,68 @@
+"""What tests need besides Rust. A pattern matches the start of a test's full name: `CRATE/BINARY MODULE::TEST`."""
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+
+# These end-to-end tests run programs and commands as a user would.
+AS_USER = "console|controls|dynamodb|pods|policies|programs|readme|runners|security|sync|three_machines"
+# The tests that need each group of scripts/prerequisites.
+GROUPS = {
+    "zookeeper": [
+        "minidynamo/e2e ",
+        "zookeeper/zookeeper ",
+        "coordination/coordination conformance::(?!embedded_)",
+        "coordination/coordination damage::",
+        "coordination/coordination ledger::(?!a_removal_waits_)",
+        "coordination/coordination registry::(?!a_parent_of_tombstones_|a_record_that_can_t_)",
+    ],
+    "system": [
+        "storage/storage power::",
+        f"minidynamo/e2e ({AS_USER}|migrate|terminal|transaction_edges|upgrade)::",
+    ],
+    "clients": [f"minidynamo/e2e ({AS_USER})::"],
+    "runners": ["minidynamo/e2e (policies|runners)::"],
+    "chromium": ["minidynamo/e2e console::"],
+    "haproxy": ["minidynamo/e2e three_machines::"],
+    "garage": ["minidynamo/e2e backups::.*_s3_"],
+    "helm": ["minidynamo/e2e pods::"],
+}
+PROGRAMS = {
+    "zookeeper": ["java", "openssl"],
+    "system": ["curl", "ip", "pgrep", "readelf", "strace", "xz"],
+    "clients": ["aws", "node", "npm"],
+    "chromium": ["chromium"],
+}
+# These need all processors.
+ALONE = "minidynamo/e2e (snapshot|three_machines)::"
+
+
+def groups_of(test: str) -> list[str]:
+    return [group for group, patterns in GROUPS.items() if re.match("|".join(patterns), test)]
+
+
+def runs_alone(test: str) -> bool:
+    return re.match(ALONE, test) is not None
+
+
+def install(groups: Iterable[str]) -> None:
+    """Exits if that fails."""
+    script = '. scripts/prerequisites; install_prerequisites "$@"'
+    if subprocess.run(["bash", "-euo", "pipefail", "-c", script, "scripts/test", *groups]).returncode != 0:
+        sys.exit(1)
+
+
+def path_for(test: str, scratch: Path) -> str:
+    """A PATH on which the programs of other groups fail. So a gap in GROUPS shows on a machine that has them all."""
+    folders = [scratch / f"without-{group}" for group in PROGRAMS if group not in groups_of(test)]
+    for folder in folders:
+        if not folder.exists():
+            folder.mkdir()
+            for program in PROGRAMS[folder.name.removeprefix("without-")]:
+                complaint = f"this test runs {program}: say so in scripts/testing/needs.py"
+                (folder / program).write_text(f"#!/bin/sh\necho '{complaint}' >&2\nexit 127\n")
+                (folder / program).chmod(0o755)
+    return os.pathsep.join([*map(str, folders), os.environ["PATH"]])

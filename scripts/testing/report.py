@@ -1,0 +1,73 @@
+"""Prints results, and keeps the times by which the queue is ordered."""
+
+import re
+from collections import defaultdict
+from pathlib import Path
+
+from .jobs import Result
+
+# Shorter tests run in any order.
+LONG_SECONDS = 10
+
+
+def known_times() -> dict[str, int]:
+    lines = re.findall(r"^(\d+) (.+)$", Path(__file__).with_name("times").read_text(), re.M)
+    return {name: int(seconds) for seconds, name in lines}
+
+
+def write_times(results: list[Result], path: Path) -> None:
+    long = sorted((it for it in results if it.seconds >= LONG_SECONDS and is_test(it)), key=lambda it: it.name)
+    head = f"# The seconds of long tests, which start first. A run of all tests writes this list to {path}.\n"
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(head + "".join(f"{it.seconds:.0f} {it.name}\n" for it in long))
+
+
+def is_test(result: Result) -> bool:
+    """Otherwise it is a command with many tests, such as the simulation."""
+    return "/" in result.name
+
+
+def skipped_in(result: Result) -> list[tuple[str, str]]:
+    """Names and reasons. An example in a comment has spaces in its name."""
+    ignored = re.findall(r"^test (\S.*?) \.\.\. ignored(?:, (.*))?$", result.output, re.M)
+    return ignored + re.findall(r"^SKIPPED: (\S+): (.*)$", result.output, re.M)
+
+
+def show(result: Result) -> None:
+    times = f"{result.seconds:.1f} s, {result.cpu_seconds:.1f} s of CPU"
+    if is_test(result):
+        binary, name = result.name.split()
+        verdict = "FAILED" if not result.has_passed else "ignored" if skipped_in(result) else "ok"
+        print(f"test {name} ... {verdict} ({binary}, {times})", flush=True)
+    else:
+        print(f"Ran {result.name} ({times})")
+    if not (is_test(result) and result.has_passed):
+        print(result.output, flush=True)
+
+
+def show_times(results: list[Result]) -> None:
+    parts: dict[str, float] = defaultdict(float)
+    for result in results:
+        parts[result.name.split()[0] if is_test(result) else result.name] += result.cpu_seconds
+    tests = {it.name: it.seconds for it in results if is_test(it)}
+    for title, times in ("The parts with the most CPU time:", parts), ("The slowest tests:", tests):
+        print(title)
+        for name, seconds in sorted(times.items(), key=lambda it: -it[1])[:10]:
+            print(f"{seconds:6.0f} s  {name}")
+
+
+def summarise(results: list[Result], allows_skips: bool) -> list[str]:
+    """Prints which tests did not run, and why tests failed. Returns the failures."""
+    skipped = sorted(it for result in results for it in skipped_in(result))
+    for name, reason in skipped:
+        print(f"Skipped {name}: {reason}")
+    failed = [it for it in results if not it.has_passed]
+    # A log that is cut short keeps its end.
+    for it in failed:
+        print(f"==== {it.name}")
+        print(it.output if len(it.output) < 3000 else f"{it.output[:1500]}\n…\n{it.output[-1500:]}")
+    passed = sum(is_test(it) and it.has_passed and not skipped_in(it) for it in results)
+    print(f"{passed} passed, {len(failed)} failed, {len(skipped)} skipped", flush=True)
+    listed = re.findall(r"^([^#\s]\S*): \S", (Path(__file__).parents[1] / "skipped-tests").read_text(), re.M)
+    unlisted = [name for name, _ in skipped if name not in listed and not allows_skips]
+    return [it.name for it in failed] + [f"{name} (skipped, and not in scripts/skipped-tests)" for name in unlisted]
