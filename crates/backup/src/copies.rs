@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use futures::future::{join, join_all};
+use environment::join_all;
+use futures::future::join;
 use model::Timestamp;
 
 use crate::folder::{COPIES, MANIFEST, SUSPECT};

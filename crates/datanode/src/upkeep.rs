@@ -33,9 +33,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use environment::Duties;
+use environment::{Duties, join_all};
 use futures::FutureExt;
-use futures::future::{Either, join_all};
+use futures::future::Either;
 use model::{Shard, ShardId, TableId};
 use shard::{Configured, ReadHandle};
 use tokio::time::Instant;

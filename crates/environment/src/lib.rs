@@ -21,6 +21,7 @@ mod mutant;
 mod clock;
 mod duties;
 mod http1;
+mod join;
 mod memory;
 mod network;
 mod offload;
@@ -34,6 +35,7 @@ use std::sync::Arc;
 pub use clock::{Clock, Now, SystemClock};
 pub use duties::Duties;
 pub use http1::{AnswerHttp1, Http2Only};
+pub use join::join_all;
 pub use memory::{CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
 pub use network::{
     Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped, look_up,

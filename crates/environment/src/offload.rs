@@ -4,6 +4,7 @@
 //! whose pool is used up stops altogether. So each way to block has a share of the pool, and work
 //! keeps its place until it returns.
 
+use std::any::Any;
 use std::fmt;
 
 use tokio::sync::Semaphore;
@@ -102,6 +103,15 @@ async fn within<T: Send + 'static>(
     share: &'static Semaphore,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Panicked> {
+    let result = within_boxed(share, Box::new(move || Box::new(work()))).await?;
+    result.downcast().map(|it| *it).map_err(|_| Panicked)
+}
+
+/// Not generic, because tokio generates the code of a task for each type of work.
+async fn within_boxed(
+    share: &'static Semaphore,
+    work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
+) -> Result<Box<dyn Any + Send>, Panicked> {
     let work = holding(share.acquire().await, work);
     tokio::task::spawn_blocking(work)
         .await

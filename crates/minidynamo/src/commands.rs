@@ -42,6 +42,7 @@ pub mod update_table;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -67,18 +68,29 @@ impl Context {
         args: &ClientArgs,
         command: impl FnOnce(Self) -> F,
     ) -> Result<(), Failure> {
+        Self::block_on(args, pin!(command(Self::of(args)?)))
+    }
+
+    fn of(args: &ClientArgs) -> Result<Self, Failure> {
         let options = args.options();
-        let context = Self {
+        Ok(Self {
             client: args.connect()?,
             format: args.output,
             data_timeout: options.data_timeout,
             admin_timeout: options.admin_timeout,
-        };
+        })
+    }
+
+    /// Not generic, because tokio generates the loop of a runtime for each type of future.
+    fn block_on(
+        args: &ClientArgs,
+        command: Pin<&mut dyn Future<Output = Result<(), Failure>>>,
+    ) -> Result<(), Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|error| Failure::new(format!("can't start: {error}")))?;
-        let result = runtime.block_on(command(context));
+        let result = runtime.block_on(command);
         result.map_err(|failure| args.explain(failure))
     }
 

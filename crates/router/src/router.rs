@@ -5,8 +5,8 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use coordination::records::{RouterOffer, RouterRecord, RouterSecurity};
-use environment::{Incoming, Network, Vital};
-use futures::future::{BoxFuture, join_all, try_join_all};
+use environment::{Incoming, Network, Vital, join_all};
+use futures::future::{BoxFuture, try_join_all};
 use model::RouterId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

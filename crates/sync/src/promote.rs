@@ -11,7 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join_all, ok, try_join_all};
+use environment::join_all;
+use futures::future::{ok, try_join_all};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

@@ -15,8 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::internal::DescribeRequest;
-use environment::{Clock, Now};
-use futures::future::join_all;
+use environment::{Clock, Now, join_all};
 use model::NodeId;
 use model::limits::MAX_CLOCK_AHEAD_MILLIS;
 use rpc::ConnectionPool;

@@ -13,8 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use environment::Priority;
-use futures::future::join_all;
+use environment::{Priority, join_all};
 use items::{EncodedItem, Projection};
 use model::{
     Backfill, Cause, Change, Cursor, Feed, Index, IndexWrite, NodeId, Response, Shard, ShardId,

@@ -6,8 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::internal::{self, DescribeRequest};
-use environment::{Clock, Offload, Scheduler};
-use futures::future::join_all;
+use environment::{Clock, Offload, Scheduler, join_all};
 use model::{Command, NodeId, Operation, Response, ShardId, Table, TableId, Upkeep};
 use parking_lot::Mutex;
 use rpc::{Answer, ConnectionPool, Outcome};

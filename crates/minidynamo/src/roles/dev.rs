@@ -21,7 +21,8 @@ use client::Client;
 use coordination::Connect;
 use coordination::embedded::Embedded;
 use datanode::{DataNodeService, LocalNodes, MemoryStorage, Storage};
-use futures::future::{join_all, select_all, try_join_all};
+use environment::join_all;
+use futures::future::{select_all, try_join_all};
 use router::{ControlSettings, Controls, DynamoDb, RouterService};
 use tls::Admits;
 

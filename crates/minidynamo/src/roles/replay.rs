@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use datanode::DataNodeService;
-use futures::future::join_all;
+use environment::join_all;
 use model::ShardId;
 
 const POLL: Duration = Duration::from_millis(2);

@@ -20,8 +20,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use environment::{Priority, give_way};
-use futures::future::join_all;
+use environment::{Priority, give_way, join_all};
 use items::EncodedItem;
 use model::{Backfill, HashRange, IndexWrite, Key, Scan, Select, ShardId, TableId, Upkeep};
 use shard::{Items, ReadError};

@@ -6,7 +6,7 @@ use api::Error;
 use api::internal::DescribeResponse;
 use coordination::records::{LiveNodeRecord, MemberRecord};
 use coordination::registry;
-use futures::future::join_all;
+use environment::join_all;
 use model::{NodeId, Shard, Table, TableId};
 use tokio::time::{Instant, timeout_at};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::internal::{Configuration, DescribeRequest, DescribeResponse, Member};
-use futures::future::join_all;
+use environment::join_all;
 use model::{NodeId, Shard, TableId, TransactionId, Undecided};
 use tokio::time::timeout;
 use tracing::{debug, warn};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
-use futures::future::join_all;
+use environment::join_all;
 use model::{NodeId, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
 

@@ -3,7 +3,7 @@
 
 use api::Error;
 use api::internal::{ReplicaState, ReplicaStatus};
-use futures::future::join_all;
+use environment::join_all;
 use model::{Fate, Features, NodeId, Progress, Shard, Table, TableId, TableName, split};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -223,7 +223,7 @@ fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
 
 /// The same for each of a table's indexes, by name. Shards that don't answer soon, or have just
 /// split, don't count. `progress` reads the progress of a shard by a deadline.
-pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), Error>>>(
+pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), Error>> + Send>(
     admin: &Admin,
     table: &Table,
     progress: impl Fn(u32, Instant) -> F,

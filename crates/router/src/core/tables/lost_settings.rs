@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::internal::DescribeResponse;
 use coordination::{Coordination, registry};
-use futures::future::join_all;
+use environment::join_all;
 use model::{Table, codec};
 use tokio::time::timeout;
 use tracing::warn;

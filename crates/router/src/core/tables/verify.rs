@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use api::internal::{ReplicaState, VerifyRequest, VerifyResponse};
 use api::{Error, Reason};
-use futures::future::join_all;
+use environment::join_all;
 use futures::stream::{self, StreamExt as _};
 use model::{Command, NodeId, Response, Shard, ShardId, Table, TableId};
 use tokio::time::{Instant, sleep, timeout};

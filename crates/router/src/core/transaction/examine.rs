@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api::{Error, Reason};
 use coordination::registry::read_transaction;
-use futures::future::join_all;
+use environment::join_all;
 use model::{Decision, NodeId, TransactionId, TransactionState};
 use tokio::time::{Instant, timeout_at};
 use txn::recovery::{Effect, End, Event};

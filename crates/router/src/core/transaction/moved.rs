@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use futures::future::join_all;
+use environment::join_all;
 use model::{Command, Key, Response};
 use tokio::time::Instant;
 

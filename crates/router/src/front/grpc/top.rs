@@ -11,7 +11,7 @@ use api::Error;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{TopRequest, TopResponse, TopRow};
 use coordination::registry;
-use futures::future::join_all;
+use environment::join_all;
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request};

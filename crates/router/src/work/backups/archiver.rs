@@ -388,7 +388,7 @@ impl<'a> Archiver<'a> {
                 .read_progress(table, shard.number, Consistency::Any, soon())
         };
         let asked: Vec<_> = sample.map(ask).collect();
-        let answers = futures::future::join_all(asked).await;
+        let answers = environment::join_all(asked).await;
         let backlog = |(_, progress): (_, model::Progress)| {
             let settled = progress.feed(Archive::feed(self.folder.id.number))?.settled;
             let each = progress

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::key;
 use backup::{Definition, End, Ending, Folder, Info};
-use futures::future::join_all;
+use environment::join_all;
 use model::{ArchiveId, Table, TableName, Timestamp};
 use tracing::warn;
 

@@ -10,7 +10,8 @@
 
 use ::dynamodb::backup::key;
 use backup::{Definition, Info};
-use futures::future::{join_all, try_join_all};
+use environment::join_all;
+use futures::future::try_join_all;
 use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;

@@ -142,7 +142,7 @@ pub(super) async fn collect_doubts(database: &Database, doubted: &Doubted) {
                 }
             });
         }
-        futures::future::join_all(questions).await;
+        environment::join_all(questions).await;
     }
 }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::registry;
-use futures::future::join_all;
+use environment::join_all;
 use model::{NodeId, ShardId, Table};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use api::internal::split_request::Step;
 use api::internal::{ChooseCut, Cut, Retire, SplitRequest};
-use futures::future::join_all;
+use environment::join_all;
 use model::{Level, NodeId, Shard, ShardId};
 use tokio::time::{Instant, sleep};
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use coordination::registry;
-use futures::future::join_all;
+use environment::join_all;
 use model::{Table, TableId, TableState};
 use tokio::task::JoinSet;
 
