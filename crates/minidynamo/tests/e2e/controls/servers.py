@@ -1,14 +1,15 @@
 """Starts servers, and calls their controls and DynamoDB's operations."""
 
 import contextlib
+import functools
 import http.client
 import http.server
 import json
 import os
 import subprocess
+import sys
 import tempfile
 import threading
-import time
 from pathlib import Path
 
 import boto3
@@ -16,21 +17,16 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+import waiting
+
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[4]
 NODE_MODULES = ROOT / "target/programs/node_modules"
 # How many seconds a case waits for anything. Only a case that fails uses them up.
 TIMEOUT = 60
 ONE_ATTEMPT = Config(retries={"total_max_attempts": 1})
-
-
-def until(condition):
-    """Returns the first true result."""
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition did not come true"
-        time.sleep(0.02)
-    return result
+until = functools.partial(waiting.until, seconds=TIMEOUT, pause=0.02)
 
 
 def error_of(call, **request):

@@ -21,10 +21,12 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[5]
 sys.path[1:1] = [str(Path(__file__).resolve().parents[1] / "three_machines"), str(ROOT / "target/programs/python")]
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 import boto3  # noqa: E402
 import kubelet  # noqa: E402
 import machines  # noqa: E402
 import network  # noqa: E402
+import waiting  # noqa: E402
 import yaml  # noqa: E402
 from botocore.config import Config  # noqa: E402
 from botocore.exceptions import BotoCoreError, ClientError  # noqa: E402
@@ -89,14 +91,12 @@ class Cluster:
         return random.choice(ready) if name == SERVICE and ready else self.names.get(name)
 
     def until(self, condition: Callable[[], object]) -> None:
-        deadline = time.monotonic() + TIME_LIMIT
-        while True:
+        def holds() -> object:
             for pod in self.pods:
                 assert not pod.failure, pod.failure
-            if condition():
-                return
-            assert time.monotonic() < deadline, "the condition did not come true"
-            time.sleep(0.3)
+            return condition()
+
+        waiting.until(holds, seconds=TIME_LIMIT, pause=0.3)
 
     def start(self, pods: list[Pod], addresses: list[str] | None = None, have_replicas: bool = True) -> None:
         """Starts pods, and waits until they are ready. Their names follow late."""

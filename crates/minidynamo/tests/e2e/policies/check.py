@@ -24,6 +24,9 @@ from pathlib import Path
 import boto3
 from botocore.exceptions import ClientError
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+import waiting
+
 BINARY = Path(sys.argv[1]).resolve()
 PAGE = (Path(__file__).resolve().parents[5] / "docs/policies.md").read_text()
 FOLDER = Path("certs/cluster")
@@ -32,6 +35,7 @@ KUBERNETES = "https://kubernetes.default.svc.cluster.local"
 DENIED = "AccessDeniedException"
 # How many seconds the test waits for anything. Only a test that fails uses them up.
 TIMEOUT = 60
+until = functools.partial(waiting.until, seconds=TIMEOUT, pause=0.05)
 
 
 def blocks(heading, language):
@@ -43,14 +47,6 @@ def shell(script, check=True):
     done = subprocess.run(["sh", "-ec", script], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert done.returncode == 0 or not check, f"{script}: {done.stdout}"
     return done.stdout
-
-
-def until(what, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"never happened: {what}"
-        time.sleep(0.05)
-    return result
 
 
 def error_of(call, **request):
@@ -94,7 +90,7 @@ def audited(**fields):
         lines = Path("audit.log").read_text().split("\n")[:-1]
         return any(fields.items() <= json.loads(line).items() for line in lines)
 
-    until(f"the audit log has {fields}", found)
+    until(found, f"the audit log has {fields}")
 
 
 def encoded(data):
@@ -161,7 +157,7 @@ def create(db, table, *keys):
         AttributeDefinitions=[{"AttributeName": key, "AttributeType": "S"} for key in keys],
         BillingMode="PAY_PER_REQUEST",
     )
-    until(f"{table} is active", lambda: db.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE")
+    until(lambda: db.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE", f"{table} is active")
 
 
 def a_reader_and_a_writer():
@@ -238,7 +234,7 @@ def pods_without_secrets(server, endpoint, signer):
     trust.write_text(trust.read_text().replace(KUBERNETES.removeprefix("https://"), issuer.url.removeprefix("http://")))
     KEYS.write_text(re.sub(r"(?m)^keys = .*\n", "", KEYS.read_text()).replace(KUBERNETES, issuer.url))
     server.send_signal(signal.SIGHUP)
-    until("the new issuer's token works", lambda: pod(stranger.token(iss=issuer.url), endpoint)[1] is None)
+    until(lambda: pod(stranger.token(iss=issuer.url), endpoint)[1] is None, "the new issuer's token works")
     refused("UnrecognizedClientException", db.get_item, TableName="catalog", Key={"id": "1"})
 
 

@@ -1,5 +1,6 @@
 """The processes and clients of the tests of `sync`. All files go to the working directory."""
 
+import functools
 import itertools
 import json
 import os
@@ -7,6 +8,7 @@ import random
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 from contextlib import ExitStack, suppress
@@ -16,12 +18,16 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+import waiting
+
 ROOT = Path(__file__).resolve().parents[5]
 # A loopback address of this test alone, so that no other takes the port of a killed process.
 HOST = f"127.{128 + (os.getpid() >> 16)}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
 PORTS = itertools.count(6100)
 # For each wait, in seconds. `sync` may need more than two minutes to settle doubtful writes.
 TIME_LIMIT = int(os.environ.get("TIME_LIMIT", 240))
+until = functools.partial(waiting.until, seconds=TIME_LIMIT, pause=0.1)
 CLEANUP = ExitStack()
 BEGUN = time.monotonic()
 EVERY_TYPE = {
@@ -45,14 +51,6 @@ def say(text):
 
 def new_address():
     return f"{HOST}:{next(PORTS)}"
-
-
-def until(condition, what):
-    deadline = time.monotonic() + TIME_LIMIT
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.1)
-    return result
 
 
 def run(*arguments, code=0, env=None):

@@ -4,6 +4,7 @@ Usage: python3 check.py BINARY [--all], as root. It exits with 77 if it can't cr
 Only `--all` adds the fourth machine, whose recipe uses the same functions as the replacement.
 """
 
+import functools
 import os
 import re
 import signal
@@ -22,8 +23,10 @@ from machines import SITE, Machine
 ROOT = Path(__file__).resolve().parents[5]
 PROGRAMS = ROOT / "target/programs"
 sys.path.insert(0, str(PROGRAMS / "python"))
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 import boto3  # noqa: E402
 import botocore  # noqa: E402
+import waiting  # noqa: E402
 from botocore.config import Config  # noqa: E402
 from botocore.exceptions import BotoCoreError, ClientError  # noqa: E402
 
@@ -36,6 +39,7 @@ FOLDER = HOME / "my-cluster"
 CERTS = FOLDER / "certs/cluster"
 # Several times what the test takes. After so many seconds it fails, and prints the logs.
 TIME_LIMIT = 360
+until = functools.partial(waiting.until, seconds=TIME_LIMIT, pause=0.2)
 BEGUN = time.monotonic()
 
 # The first bytes of a client. A server that admits it answers them.
@@ -45,12 +49,6 @@ ZOOKEEPER_CONNECT = bytes.fromhex("0000002d" + "00" * 12 + "00001770" + "00" * 8
 
 def say(text):
     print(f"[{time.monotonic() - BEGUN:4.1f} s] {text}", flush=True)
-
-
-def until(condition):
-    """Waits for a condition. The test's time limit ends the wait, and the traceback shows the condition."""
-    while not condition():
-        time.sleep(0.2)
 
 
 class Reader:

@@ -7,6 +7,7 @@ get other addresses, in a network namespace. The test is process 1 of its namesp
 """
 
 import contextlib
+import functools
 import itertools
 import json
 import os
@@ -24,6 +25,9 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+import waiting
+
 # If its parent dies, unshare dies too, and kills process 1 of the namespaces.
 UNSHARE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--map-root-user", "--net", "--pid", "--kill-child"]
 UNSHARE += ["--mount-proc"]
@@ -36,18 +40,11 @@ JAVA += ["-cp", ":".join(f"/usr/share/java/{jar}.jar" for jar in JARS)]
 TABLE = "shop-orders"
 # Seconds until a condition or a write counts as failed. Only a failing test waits this long.
 PATIENCE = 180
+until = functools.partial(waiting.until, seconds=PATIENCE, pause=0.2)
 
 OPEN = "anyone who reaches these ports"
 FLAG = "--insecure-listen lets in"
 PLAINTEXT = "connections without TLS"
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.2)
-    return result
 
 
 def ask(host, port, request, context=None):
@@ -112,7 +109,7 @@ class Load(threading.Thread):
     def goes_on(self):
         """Waits for new writes, so that each state of the cluster has served some."""
         goal = self.confirmed + 4
-        wait_for("writes", lambda: self.failure or self.confirmed >= goal)
+        until(lambda: self.failure or self.confirmed >= goal, "writes")
         assert not self.failure, f"write {self.confirmed} failed: {self.failure}"
 
     def finish(self):
@@ -160,7 +157,7 @@ class Cluster:
                 assert process.poll() is None, f"{name} has ended by itself"
             return condition()
 
-        return wait_for(what, checked)
+        return until(checked, what)
 
     def attempt(self, *arguments):
         return subprocess.run([self.new, *arguments], capture_output=True, text=True, timeout=PATIENCE)
