@@ -2,12 +2,12 @@
 
 import math
 
-from timeline import STYLE, line, text
+from svg import WIDTH, document, line, text
 
 # For each system, its points: recall, and searches per second.
 Curves = dict[str, list[tuple[float, float]]]
 
-WIDTH, TOP, ROW = 900, 124, 270
+TOP, ROW = 124, 270
 PANEL_WIDTH, PANEL_HEIGHT = 350, 190
 LOWEST_RECALL = 0.9
 COLOURS = {
@@ -50,15 +50,9 @@ def panel(title: str, curves: Curves, left: float, top: float) -> list[str]:
 
 def draw(panels: dict[str, Curves], conditions: str) -> str:
     title, height = "Vector searches per second against recall", TOP + ROW * math.ceil(len(panels) / 2) - 30
-    parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}">',
-        f"<title>{title}</title><style>{STYLE}</style>",
-        f'<rect class="page" width="{WIDTH}" height="{height}"/>',
-        text(16, 26, title, "title"),
-        text(16, 46, conditions),
-    ]
+    parts = []
     for number, system in enumerate(it for it in COLOURS if any(it in curves for curves in panels.values())):
         parts += [dot(22 + 150 * number, 72, system), text(34 + 150 * number, 76, system)]
     for number, (name, curves) in enumerate(panels.items()):
         parts += panel(name, curves, 70 + WIDTH / 2 * (number % 2), TOP + ROW * (number // 2))
-    return "\n".join([*parts, "</svg>\n"])
+    return document(title, conditions, height, parts)
