@@ -1,29 +1,51 @@
-"""Starts and calls the processes of a cluster, for the benchmarks that need ZooKeeper."""
+"""Starts and calls the processes of a cluster."""
 
-import http.client
 import json
 import os
+import random
+import select
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from pathlib import Path
 from statistics import median
-from typing import Any, cast
+from typing import IO, Any, NamedTuple, TypeVar
+
+from protocol import Endpoint, headers
+
+T = TypeVar("T")
 
 ZOOKEEPER_JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
+TIMEOUT_SECONDS = 120
+# Below the ports of outgoing connections, so that no client takes one before its server starts.
+PORTS = iter(random.sample(range(15_000, 32_000), 1000))
 
 
 def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+    for port in PORTS:
+        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return f"127.0.0.1:{port}"
+    sys.exit("there is no free port from 15000 to 32000")
 
 
-ZOOKEEPER, ROUTER, DYNAMODB = free_address(), free_address(), free_address()
-DYNAMODB_OF_SERVERS = [DYNAMODB, free_address(), free_address()]
+class Addresses(NamedTuple):
+    zookeeper: str
+    router: str
+    dynamodb: list[str]
+
+
+def new_addresses() -> Addresses:
+    return Addresses(free_address(), free_address(), [free_address() for _ in range(3)])
+
+
+# For the benchmarks that run one cluster at a time.
+ADDRESSES = new_addresses()
+ZOOKEEPER, ROUTER, DYNAMODB_OF_SERVERS = ADDRESSES
+DYNAMODB = DYNAMODB_OF_SERVERS[0]
 INDEX = {
     "IndexName": "other",
     "KeySchema": [{"AttributeName": "other", "KeyType": "HASH"}],
@@ -35,25 +57,29 @@ def report(line: str) -> None:
     print(line, flush=True)
 
 
+def progress(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
+
+
+def wait_until(what: str, look: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS, pause: float = 0.02) -> T:
+    """Returns the first true result."""
+    deadline = time.monotonic() + seconds
+    while not (result := look()):
+        if time.monotonic() > deadline:
+            sys.exit(f"waited {seconds:g} s in vain for {what}")
+        time.sleep(pause)
+    return result
+
+
 def spread(rounds: Iterable[float], digits: int = 0) -> str:
     """The median, with the lowest and the highest value."""
     values = sorted(rounds)
     return f"{median(values):,.{digits}f} ({values[0]:,.{digits}f} to {values[-1]:,.{digits}f})"
 
 
-def headers(operation: str, service: str = "DynamoDB") -> dict[str, str]:
-    return {"Content-Type": "application/x-amz-json-1.0", "X-Amz-Target": f"{service}_20120810.{operation}"}
-
-
-def call(operation: str, request: dict[str, Any], service: str = "DynamoDB", address: str = DYNAMODB) -> bytes:
-    connection = http.client.HTTPConnection(address)
-    connection.request("POST", "/", json.dumps(request).encode(), headers(operation, service))
-    response = connection.getresponse()
-    answer = response.read()
-    connection.close()
-    if response.status != http.client.OK:
-        sys.exit(f"{operation}: {answer[:200]!r}")
-    return answer
+def call(operation: str, request: dict[str, Any], address: str = DYNAMODB) -> bytes:
+    with Endpoint(address).connect() as connection:
+        return connection.post(headers(operation), json.dumps(request))
 
 
 def describe(table: str) -> Any:
@@ -74,39 +100,69 @@ def create_with_stream(table: str, **more: object) -> None:
         "StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"},
         **more,
     }
-    deadline = time.monotonic() + 60
-    described = json.loads(call("CreateTable", request))["TableDescription"]
-    while described["TableStatus"] != "ACTIVE":
-        if time.monotonic() > deadline:
-            sys.exit(f"the table {table} is not active after a minute")
-        time.sleep(0.01)
-        described = describe(table)
+    call("CreateTable", request)
+    wait_until(f"the table {table}", lambda: describe(table)["TableStatus"] == "ACTIVE", pause=0.01)
+
+
+class Process(subprocess.Popen[bytes]):
+    def __init__(self, command: list[str], log: IO[bytes]) -> None:
+        self.command, self.log = command, log
+        # The user's own settings must not change what is measured.
+        variables = {name: it for name, it in os.environ.items() if not name.startswith(("MINIDYNAMO_", "ETCD_"))}
+        try:
+            super().__init__(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, env=variables)
+        except OSError as error:
+            sys.exit(f"can't start {command[0]}: {error.strerror}")
+
+    def failure(self, what: str) -> SystemExit:
+        self.log.seek(0)
+        last_lines = self.log.read().decode(errors="replace").splitlines()[-15:]
+        return SystemExit("\n".join([f"`{' '.join(self.command[:4])} …` {what}", *last_lines]))
+
+    def check_running(self) -> None:
+        if self.poll() is not None:
+            raise self.failure(f"has ended with {self.returncode}")
+
+    def until_ready(self) -> str:
+        """Returns the line with which a process of `minidynamo` says that it is ready."""
+        has_output = self.stdout and select.select([self.stdout], [], [], TIMEOUT_SECONDS)[0]
+        line = self.stdout.readline().decode() if self.stdout and has_output else ""
+        if not line.startswith("ready"):
+            raise self.failure("did not start")
+        return line
+
+    def until_listening(self, address: str) -> None:
+        host, port = address.split(":")
+
+        def listens() -> bool:
+            self.check_running()
+            with socket.socket() as probe:
+                return probe.connect_ex((host, int(port))) == 0
+
+        wait_until(f"the start of {self.command[0]}", listens)
 
 
 @contextmanager
-def started(command: list[str]) -> Iterator[subprocess.Popen[bytes]]:
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+def started(command: list[str]) -> Iterator[Process]:
+    with tempfile.TemporaryFile("a+b") as log, Process(command, log) as process:
         try:
             yield process
         finally:
             process.kill()
 
 
-def start_zookeeper(directory: Path, processes: ExitStack) -> None:
-    host, port = ZOOKEEPER.split(":")
+def start_zookeeper(directory: Path, processes: ExitStack, address: str = ZOOKEEPER) -> Process:
+    if not all(map(os.path.exists, ZOOKEEPER_JARS.split(":"))):
+        sys.exit("ZooKeeper is missing: apt-get install zookeeper")
+    host, port = address.split(":")
     settings = directory / "zoo.cfg"
     settings.write_text(
         f"clientPortAddress={host}\nclientPort={port}\ndataDir={directory}/zookeeper\nadmin.enableServer=false\n"
     )
-    java = ["java", "-Xmx128m", "-cp", ZOOKEEPER_JARS, "org.apache.zookeeper.server.ZooKeeperServerMain"]
+    java = ["java", "-Xmx256m", "-cp", ZOOKEEPER_JARS, "org.apache.zookeeper.server.ZooKeeperServerMain"]
     zookeeper = processes.enter_context(started([*java, str(settings)]))
-    while True:
-        with socket.socket() as probe:
-            if probe.connect_ex((host, int(port))) == 0:
-                break
-        if zookeeper.poll() is not None:
-            sys.exit("ZooKeeper did not start: apt-get install zookeeper")
-        time.sleep(0.1)
+    zookeeper.until_listening(address)
+    return zookeeper
 
 
 def megabytes(pid: int, name: str) -> float:
@@ -136,10 +192,10 @@ def share_of_a_core(pids: list[int], settle_seconds: float, seconds: float) -> f
 
 
 class Binary:
-    def __init__(self, path: str, *variables: str) -> None:
+    def __init__(self, path: str, *variables: str, addresses: Addresses = ADDRESSES) -> None:
         """`variables` are for the environment of servers, each as NAME=VALUE."""
-        self.path, self.variables = path, variables
-        self.command = [path, "--router", f"http://{ROUTER}", "--output", "json"]
+        self.path, self.variables, self.addresses = path, variables, addresses
+        self.command = [path, "--router", f"http://{addresses.router}", "--output", "json"]
 
     def run(self, *arguments: str) -> str:
         done = subprocess.run([*self.command, *arguments], capture_output=True, text=True, check=False)
@@ -153,34 +209,32 @@ class Binary:
         return time.monotonic() - begun
 
     @contextmanager
-    def server(self, role: str, *flags: str) -> Iterator[subprocess.Popen[bytes]]:
+    def server(self, role: str, *flags: str) -> Iterator[Process]:
         command = ["env", *self.variables, self.path, role, "--admin-listen", "127.0.0.1:0", *flags]
         if role != "dev":
-            command += ["--zookeeper", f"{ZOOKEEPER}/bench"]
+            command += ["--zookeeper", f"{self.addresses.zookeeper}/bench"]
         with started(command) as process:
-            if not (process.stdout and process.stdout.readline().startswith(b"ready")):
-                sys.exit(f"the {role} did not start")
+            process.until_ready()
             yield process
+
+    @contextmanager
+    def empty_cluster(self, *flags: str) -> Iterator["Cluster"]:
+        """The flags are for each process that holds data."""
+        with tempfile.TemporaryDirectory(prefix="minidynamo-bench-") as name, ExitStack() as processes:
+            yield Cluster(self, Path(name), processes, flags)
 
     @contextmanager
     def cluster(self, *flags: str) -> Iterator["Cluster"]:
         """ZooKeeper, a backup store, and three servers with these flags."""
-        with tempfile.TemporaryDirectory() as name, ExitStack() as processes:
-            directory = Path(name)
-            (directory / "store").mkdir()
-            start_zookeeper(directory, processes)
-            cluster = Cluster(self, directory, processes, flags)
-            for address in DYNAMODB_OF_SERVERS:
-                cluster.add_server(address)
+        with self.empty_cluster(*flags) as cluster:
+            cluster.start_servers()
             yield cluster
 
     @contextmanager
     def one_node(self, *flags: str) -> Iterator["Cluster"]:
         """`dev` with one data node and these flags."""
-        with tempfile.TemporaryDirectory() as name, ExitStack() as processes:
-            cluster, data = Cluster(self, Path(name), processes, flags), Path(name, "dev")
-            own = ["--nodes", "1", "--listen", ROUTER, "--dynamodb-listen", DYNAMODB, "--data-dir", str(data)]
-            cluster.add(self.server("dev", *own, *flags), data)
+        with self.empty_cluster(*flags) as cluster:
+            cluster.start_dev(1)
             yield cluster
 
 
@@ -189,19 +243,59 @@ class Cluster:
         self.binary, self.directory, self.processes, self.flags = binary, directory, processes, flags
         # The data directory of each server, by its process id.
         self.servers: dict[int, Path] = {}
-        self.running: list[subprocess.Popen[bytes]] = []
+        self.running: list[Process] = []
+        self.zookeeper: Process | None = None
+        self.addresses = binary.addresses
+        # Where clients send their requests.
+        self.endpoints: list[Endpoint] = []
 
-    def add(self, server: AbstractContextManager[subprocess.Popen[bytes]], data: Path) -> None:
+    def start_servers(self) -> None:
+        (self.directory / "store").mkdir()
+        self.zookeeper = start_zookeeper(self.directory, self.processes, self.addresses.zookeeper)
+        for address in self.addresses.dynamodb:
+            self.add_server(address)
+            self.endpoints.append(Endpoint(address))
+
+    def start_dev(self, nodes: int) -> None:
+        self.add_router("dev", "--nodes", str(nodes), "--data-dir", str(self.directory / "dev"), *self.flags)
+
+    def start_nodes_and_router(self, *router_flags: str) -> None:
+        """Separate processes, so that clients stay connected when a data node fails."""
+        self.zookeeper = start_zookeeper(self.directory, self.processes, self.addresses.zookeeper)
+        for _ in range(3):
+            self.add_node()
+        self.add_router("router", *router_flags)
+
+    def next_directory(self) -> Path:
+        return self.directory / f"server-{len(self.servers)}"
+
+    def add(self, server: AbstractContextManager[Process], data: Path) -> None:
         self.running.append(self.processes.enter_context(server))
         self.servers[self.running[-1].pid] = data
 
     def add_server(self, dynamodb: str = "off") -> None:
-        data = self.directory / f"server-{len(self.servers)}"
+        data, router = self.next_directory(), self.addresses.router
         # Not port 0, so that a server has the same ports after a restart.
-        grpc, node = (it.split(":")[1] for it in (free_address() if self.servers else ROUTER, free_address()))
+        grpc, node = (it.split(":")[1] for it in (free_address() if self.servers else router, free_address()))
         flags = ["--grpc-port", grpc, "--datanode-port", node, "--dynamodb-listen", dynamodb, "--data-dir", str(data)]
         flags += ["--backup-store", f"file://{self.directory}/store", "--min-free-space", "256MiB", *self.flags]
         self.add(self.binary.server("server", *flags), data)
+
+    def add_node(self) -> None:
+        data = self.next_directory()
+        self.add(self.binary.server("datanode", "--listen", free_address(), "--data-dir", str(data), *self.flags), data)
+
+    def add_router(self, role: str, *flags: str) -> None:
+        listen = ["--listen", self.addresses.router, "--dynamodb-listen", self.addresses.dynamodb[0]]
+        self.add(self.binary.server(role, *listen, *flags), self.directory / role)
+        self.endpoints.append(Endpoint(self.addresses.dynamodb[0]))
+
+    def add_program(self, command: list[str], address: str) -> Process:
+        """Starts any other server, and waits until it listens."""
+        self.add(started(command), self.directory)
+        self.endpoints.append(Endpoint(address))
+        self.running[-1].until_listening(address)
+        return self.running[-1]
 
     def kill(self) -> None:
         for process in self.running:
@@ -210,12 +304,12 @@ class Cluster:
             process.wait()
 
     def start_again(self) -> None:
-        """Starts the killed servers all at once, and does not wait until they are ready."""
-        killed, self.running = self.running, []
-        for process in killed:
-            self.add(started(cast(list[str], process.args)), self.servers.pop(process.pid))
+        """Starts the servers that have ended all at once, and does not wait until they are ready."""
+        for number, process in enumerate(self.running):
+            if process.poll() is not None:
+                self.running[number] = self.processes.enter_context(started(process.command))
+                self.servers[self.running[number].pid] = self.servers.pop(process.pid)
 
     def check_running(self) -> None:
-        for process in self.running:
-            if process.poll() is not None:
-                sys.exit(f"{self.servers[process.pid].name} has ended with {process.returncode}")
+        for process in filter(None, [*self.running, self.zookeeper]):
+            process.check_running()

@@ -1,14 +1,17 @@
 """Measures what a flood costs the servers, by the counters of Linux."""
 
 import os
+import sys
 import time
 from collections import Counter
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from clients import Flood, flooding
-from processes import Cluster, cpu_seconds, report
+from clients import Flood, Served, flooding
+from processes import Cluster, cpu_seconds, report, wait_until
 
 
 class Run(NamedTuple):
@@ -28,6 +31,70 @@ class Run(NamedTuple):
     disk_reads: int | None
     disk_writes: int | None
     disk_flushes: int | None
+
+
+class Used(NamedTuple):
+    seconds: float = 0
+    requests: float = 0
+    # The rest is CPU time, in seconds.
+    servers: float = 0
+    zookeeper: float = 0
+    generator: float = 0
+    machine: float = 0
+
+    def since(self, earlier: "Used") -> "Used":
+        return Used(*(now - then for now, then in zip(self, earlier, strict=True)))
+
+    def foreign_share(self) -> float:
+        """The share of the machine that other programs have used, or that its host has taken."""
+        foreign = self.machine - self.servers - self.zookeeper - self.generator
+        return min(1, max(0, foreign / self.seconds / (os.cpu_count() or 1)))
+
+
+@dataclass
+class Observed:
+    # Of the whole flood, with its warm-up.
+    served: Served
+    # After the warm-up.
+    used: Used
+
+    @property
+    def successes(self) -> float:
+        """After the warm-up. A client sends a request for each answer, so the requests count the answers."""
+        return self.used.requests * self.served.count / max(1, self.served.count + self.served.failed)
+
+    @property
+    def per_second(self) -> float:
+        return self.successes / self.used.seconds
+
+
+def used_so_far(cluster: Cluster, served: Served) -> Used:
+    cluster.check_running()
+    user, nice, system, _idle, _waiting, *interrupts_and_host = map(int, Path("/proc/stat").read_text().split()[1:9])
+    return Used(
+        seconds=time.monotonic(),
+        requests=sum(served.sent()),
+        servers=cpu_seconds(list(cluster.servers)),
+        zookeeper=cpu_seconds([cluster.zookeeper.pid] if cluster.zookeeper else []),
+        generator=cpu_seconds([os.getpid(), *served.pids]),
+        machine=(user + nice + system + sum(interrupts_and_host)) / os.sysconf("SC_CLK_TCK"),
+    )
+
+
+@contextmanager
+def observing(cluster: Cluster, load: AbstractContextManager[Served], warmup: float = 0.1) -> Iterator[Observed]:
+    """Measures a flood during the block, without its start and its handshakes. The result is complete afterwards."""
+    with load as served:
+        # wrk makes one request that it does not send.
+        wait_until("the first requests", lambda: min(served.sent()) > 1)
+        time.sleep(warmup)
+        before, seen = used_so_far(cluster, served), Observed(served, Used())
+        yield seen
+        # A stall makes the run longer, so that it still has a rate.
+        wait_until("an answer", lambda: used_so_far(cluster, served).requests > before.requests)
+        seen.used = used_so_far(cluster, served).since(before)
+    if not seen.successes:
+        sys.exit(f"no request has succeeded, and {served.failed} have failed")
 
 
 def io_counters(cluster: Cluster) -> Counter[str]:
@@ -66,13 +133,14 @@ def measure(cluster: Cluster, flood: Flood, seconds: float) -> Run:
     )
 
 
-def wait_for_rest(cluster: Cluster, window: float) -> int:
+def wait_for_rest(cluster: Cluster, window: float, quiet: bool = False) -> int:
     """Waits until the servers write less than 1 MiB a second for a whole window. Returns the bytes that they wrote."""
     begun, written = time.monotonic(), [io_counters(cluster)["write_bytes"]]
     while time.monotonic() - begun < 180 * window:
         time.sleep(window)
         written.append(io_counters(cluster)["write_bytes"])
-        report(f"  waiting for merges: {(written[-1] - written[-2]) / 1e6:.0f} MB written in {window:g} s")
+        if not quiet:
+            report(f"  waiting for merges: {(written[-1] - written[-2]) / 1e6:.0f} MB written in {window:g} s")
         if written[-1] - written[-2] < window * 2**20:
             break
     else:

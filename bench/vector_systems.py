@@ -19,7 +19,8 @@ import numpy as np
 import orjson
 import psycopg
 from numpy.typing import NDArray
-from processes import DYNAMODB, free_address, headers, started
+from processes import DYNAMODB, free_address, started
+from protocol import headers
 from vector_data import CACHE, FILTERS, NEAREST, Data
 
 # Gets the number of a query, and returns the numbers of the vectors that it finds.
@@ -187,8 +188,7 @@ def one_node(binary: str) -> Iterator[int]:
         command = [binary, "dev", "--nodes", "1", "--data-dir", directory, "--fresh-index-reads", "false"]
         command += ["--listen", "127.0.0.1:0", "--admin-listen", ADMIN, "--dynamodb-listen", DYNAMODB]
         with started(command) as process:
-            if not (process.stdout and process.stdout.readline().startswith(b"ready")):
-                sys.exit(f"this did not start: {' '.join(command)}")
+            process.until_ready()
             yield process.pid
 
 
@@ -203,13 +203,8 @@ def code_bytes() -> float:
 def dynoxide(program: str) -> Iterator[str]:
     """Has its data in memory. Gives its address."""
     host, port = free_address().split(":")
-
-    def listens() -> bool:
-        with socket.socket() as probe:
-            return probe.connect_ex((host, int(port))) == 0
-
-    with started([program, "--host", host, "--port", port]):
-        wait_until("the start of Dynoxide", listens)
+    with started([program, "--host", host, "--port", port]) as process:
+        process.until_listening(f"{host}:{port}")
         yield f"{host}:{port}"
 
 
