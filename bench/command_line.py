@@ -1,0 +1,60 @@
+"""The options that bench/compare and bench/faults share."""
+
+import argparse
+import os
+import signal
+import sys
+import tempfile
+import tomllib
+from collections.abc import Callable
+from pathlib import Path
+
+from processes import progress
+
+ROOT = Path(__file__).resolve().parent.parent
+
+
+def new_parser(name: str, description: str | None) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(f"bench/{name}", description=description, allow_abbrev=False)
+    version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+    parser.add_argument("-V", "--version", action="version", version=f"{name} {version}")
+    return parser
+
+
+def between(kind: Callable[[str], float], least: float, most: float) -> Callable[[str], float]:
+    def number(text: str) -> float:
+        if not least <= kind(text) <= most:
+            raise argparse.ArgumentTypeError(f"`{text}` is not a number from {least} to {most}")
+        return kind(text)
+
+    return number
+
+
+def add_server_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--directory", type=Path, default=tempfile.gettempdir(), metavar="DIR",
+        help="the parent of the servers' temporary data; use a disk, so that syncs have their real cost",
+    )
+    built = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo"
+    parser.add_argument("--minidynamo", default=str(built), metavar="FILE", help="the binary (default: builds one)")
+
+
+def apply_server_options(options: argparse.Namespace) -> None:
+    if not Path(options.minidynamo).is_file():
+        sys.exit(f"{options.minidynamo} is missing: `cargo build --profile dist` makes it")
+    if not options.directory.is_dir():
+        sys.exit(f"{options.directory} is no directory: choose another --directory")
+    options.minidynamo = os.path.abspath(options.minidynamo)
+    tempfile.tempdir = str(options.directory.resolve())
+    # Leaving the open blocks ends each server, and removes its data.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: sys.exit("interrupted; every server is ended"))
+
+
+def write_result(path: Path, text: str) -> None:
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    except OSError as error:
+        sys.exit(f"can't write {path}: {error.strerror}")
+    progress(f"wrote {path}")
