@@ -1,8 +1,8 @@
 //! The load generator: many clients send requests to a store, and the generator measures the
 //! results.
 //!
-//! The store is a [`Target`]: a table of a cluster ([`Table`]), or any other key-value store. So
-//! different systems can be measured in exactly the same way. There are two modes:
+//! The store is a [`Target`]: a table of a cluster ([`Table`]), or a fake in tests.
+//! There are two modes:
 //!
 //! | | closed loop (default) | fixed rate ([`Plan::rate`]) |
 //! |---|---|---|
@@ -24,7 +24,7 @@
 mod fill;
 mod keys;
 mod measure;
-pub mod process;
+mod process;
 mod run;
 mod table;
 mod target;

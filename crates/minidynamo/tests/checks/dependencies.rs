@@ -188,12 +188,6 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         ],
         &["lsm-tree", "zookeeper-client"],
     ),
-    // Uses the product only from outside, like etcd.
-    (
-        "bench",
-        &["client", "environment", "load", "tls"],
-        &["lsm-tree", "zookeeper-client"],
-    ),
     // Runs all of the product, but is not part of it.
     (
         "sim",

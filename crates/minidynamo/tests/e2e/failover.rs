@@ -72,8 +72,8 @@ async fn a_killed_leader_costs_no_confirmed_write_and_three_seconds_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_processes_killed_under_load_lose_nothing_confirmed() {
     let rounds = Scale::from_environment().count(2, 50);
-    let options = ClusterOptions::new(3, 2).own_zookeeper();
-    let mut cluster = options.prepare().await;
+    let cluster = ClusterOptions::new(3, 2).own_zookeeper();
+    let mut cluster = cluster.prepare().await;
     // Each node has several workers, and another number after each restart.
     let set_workers = |cluster: &mut Cluster, round: usize| {
         for (number, node) in cluster.nodes.iter_mut().enumerate() {

@@ -11,7 +11,7 @@
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
 
 mod bare;
-#[path = "../log/sample.rs"]
+#[path = "../raft_log/sample.rs"]
 mod sample;
 
 use std::time::{Duration, Instant};

@@ -5,7 +5,7 @@
 //! cache accepts the writes.
 //!
 //! ```text
-//! cargo bench --package storage --bench log
+//! cargo bench --package storage --bench raft_log
 //! ```
 
 #![allow(clippy::unwrap_used)]
