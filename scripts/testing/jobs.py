@@ -12,6 +12,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+CLEANUP_SECONDS = 5
+
 
 @dataclass(frozen=True)
 class Job:
@@ -38,7 +40,7 @@ class Running:
 
     def __init__(self, job: Job) -> None:
         self.job, self.begun = job, time.monotonic()
-        self.output = tempfile.TemporaryFile()  # noqa: SIM115 (`result` closes it)
+        self.output = tempfile.TemporaryFile()  # noqa: SIM115 (`read` closes it)
         # A group, not a session: Linux compares priorities only within a session.
         self.process = subprocess.Popen(
             job.command,
@@ -49,25 +51,45 @@ class Running:
             process_group=0,
         )
 
-    def kill(self) -> None:
+    def send(self, number: int) -> bool:
+        """Returns whether a process was left to get the signal."""
         with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(self.process.pid, signal.SIGKILL)
+            os.killpg(self.process.pid, number)
+            return True
+        return False
 
     def result(self) -> Result | None:
-        """None while it runs. Kills it after its time, and kills what it leaves behind."""
+        """None while it runs. Stops it after its time, and kills what it leaves behind."""
         seconds = time.monotonic() - self.begun
         has_ended, status, usage = os.wait4(self.process.pid, os.WNOHANG)
-        if has_ended or seconds > self.job.max_seconds:
-            self.kill()
-        if not has_ended:
-            return None
-        code = self.process.returncode = os.waitstatus_to_exitcode(status)
+        if has_ended:
+            code = self.process.returncode = os.waitstatus_to_exitcode(status)
+            self.send(signal.SIGKILL)
+            remark = f"\nGot signal {-code}.\n" if code < 0 else ""
+            return Result(self.job.name, code == 0, seconds, usage.ru_utime + usage.ru_stime, self.read() + remark)
+        if seconds > self.job.max_seconds:
+            stop([self])
+            return Result(self.job.name, False, seconds, 0, self.read() + "\nEnded, because it hangs.\n")
+        return None
+
+    def read(self) -> str:
         with self.output:
             self.output.seek(0)
-            output = self.output.read().decode(errors="replace")
-        if code < 0:
-            output += "\nEnded, because it hangs.\n" if seconds > self.job.max_seconds else f"\nGot signal {-code}.\n"
-        return Result(self.job.name, code == 0, seconds, usage.ru_utime + usage.ru_stime, output)
+            return self.output.read().decode(errors="replace")
+
+
+def stop(jobs: list[Running]) -> None:
+    """Interrupts them first, because only a test itself can stop the servers that it has put into other groups."""
+    deadline = time.monotonic() + CLEANUP_SECONDS
+    for job in jobs:
+        job.send(signal.SIGINT)
+    try:
+        while time.monotonic() < deadline and any(job.process.poll() is None or job.send(0) for job in jobs):
+            time.sleep(0.05)
+    finally:
+        for job in jobs:
+            job.send(signal.SIGKILL)
+            job.process.wait()
 
 
 class Queue:
@@ -91,7 +113,7 @@ class Queue:
 
 
 def run(queues: list[Queue], show: Callable[[Result], None]) -> list[Result]:
-    """Works through the queues side by side. An exception, such as that of a signal, kills all jobs."""
+    """Works through the queues side by side. An exception, such as that of a signal, stops all jobs."""
     results = []
     try:
         while any(queue.waiting or queue.running for queue in queues):
@@ -100,7 +122,5 @@ def run(queues: list[Queue], show: Callable[[Result], None]) -> list[Result]:
                 results.append(result)
             time.sleep(0.01)
     finally:
-        for queue in queues:
-            for running in queue.running:
-                running.kill()
+        stop([it for queue in queues for it in queue.running])
     return results

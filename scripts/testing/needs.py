@@ -12,7 +12,7 @@ AS_USER = "console|controls|dynamodb|pods|policies|programs|readme|runners|secur
 # The tests that need each group of scripts/prerequisites.
 GROUPS = {
     "zookeeper": [
-        "minidynamo/e2e ",
+        "minidynamo/e2e (?!(backup_commands|dev|import|large_values|listener|programs|runners|security|terminal)::)",
         "zookeeper/zookeeper ",
         "coordination/coordination conformance::(?!embedded_)",
         "coordination/coordination damage::",
@@ -37,7 +37,7 @@ PROGRAMS = {
     "chromium": ["chromium"],
 }
 # These need all processors.
-ALONE = "minidynamo/e2e (snapshot|three_machines)::"
+ALONE = "minidynamo/e2e (pods|snapshot|three_machines)::"
 
 
 def groups_of(test: str) -> list[str]:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from .jobs import Job, Running
+from .jobs import Job, Running, stop
 
 JAVA = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.net.preferIPv4Stack=true"]
 CLASSES = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
@@ -43,6 +43,7 @@ def shared_server(scratch: Path) -> Iterator[str]:
                 sys.exit(f"{ended.output}\nZooKeeper does not start")
             time.sleep(0.05)
         yield f"127.0.0.1:{port}"
+        if server.process.poll() is not None:
+            print(f"The shared ZooKeeper has ended during the tests:\n{server.read()[-3000:]}")
     finally:
-        server.kill()
-        server.process.wait()
+        stop([server])

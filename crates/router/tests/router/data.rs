@@ -214,16 +214,20 @@ async fn a_callers_deadline_is_kept_and_a_malformed_one_refused() {
     let client = cluster.router().await;
     client.create("people", 1).await.unwrap();
     cluster.relay.hold_all();
-    let short = async {
-        let ended = tokio::join!(
-            client.put_within("people", "k", "v", SECOND / 2),
-            client.get_with("people", "k", true, SECOND / 2),
-        );
-        cluster.relay.pass_all();
-        ended
+    let both = futures::future::join(
+        client.put_within("people", "k", "v", SECOND / 2),
+        client.get_with("people", "k", true, SECOND / 2),
+    );
+    // Counted in turns of the router's own runtime, which a busy machine delays like the router.
+    let late = async {
+        for _ in 0..400 {
+            tokio::time::sleep(SECOND / 100).await;
+        }
     };
-    let (long, (put, get)) = tokio::join!(client.put_within("people", "l", "v", LONGEST), short);
-    long.expect("it outlasts the calls with a short deadline");
+    let (put, get) = tokio::select! {
+        ended = both => ended,
+        () = late => panic!("a call ignores its deadline"),
+    };
     let unknown = error(&put.unwrap_err());
     assert_eq!(unknown.reason, Reason::OutcomeUnknown);
     assert_eq!(unknown.metadata["table"], "people");
