@@ -339,7 +339,11 @@ mod requests {
     use api::Error;
 
     async fn cluster() -> (Cluster, Client) {
-        let cluster = ClusterOptions::new(3, 1).start().await;
+        start(ClusterOptions::new(3, 1)).await
+    }
+
+    async fn start(options: ClusterOptions) -> (Cluster, Client) {
+        let cluster = options.start().await;
         cluster.tables(0).create("people", 4, 3).await.unwrap();
         let client = client_of(&cluster.router_addresses(), 0);
         (cluster, client)
@@ -451,8 +455,7 @@ mod requests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_token_takes_effect_once_through_whichever_router() {
-        let options = ClusterOptions::new(3, 2).own_zookeeper();
-        let mut cluster = options.start().await;
+        let mut cluster = ClusterOptions::new(3, 2).start().await;
         cluster.tables(0).create("people", 4, 3).await.unwrap();
         let routers = cluster.router_addresses();
         let (one, other) = (client_of(&routers, 0), client_of(&routers, 1));
@@ -514,7 +517,7 @@ mod requests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn without_zookeeper_transactions_over_shards_wait_and_those_in_one_shard_go_on() {
-        let (mut cluster, client) = cluster().await;
+        let (mut cluster, client) = start(ClusterOptions::new(3, 1).own_zookeeper()).await;
         let described = cluster.tables(0).describe("people", false).await.unwrap();
         let shards = described.all();
         let in_one = [0, 1].map(|n| described.key_in(shards[0], n));
