@@ -29,7 +29,7 @@ pub struct Unprocessed;
 #[derive(Debug)]
 pub struct BatchGetItem<'r> {
     tables: Vec<TableKeys<'r>>,
-    capacity: Detail,
+    pub(crate) capacity: Detail,
 }
 
 /// What a BatchGetItem reads from one table.

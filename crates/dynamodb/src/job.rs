@@ -8,7 +8,7 @@ mod tests;
 
 use items::KeySchema;
 use model::job::{Job, JobId};
-use model::{Action, Condition, Key, Table, TableName, Write, limits};
+use model::{Action, Condition, Key, Level, Table, TableName, Write, limits};
 use serde_json::{Map, Value};
 
 use crate::constraints::{Constraints, Member};
@@ -60,7 +60,7 @@ impl Kind {
     }
 
     /// As in the names of members.
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Export => "Export",
             Self::Import => "Import",
@@ -127,6 +127,10 @@ pub struct NewJob {
     pub region: String,
     pub is_csv: bool,
     pub is_wide: bool,
+    /// The level that the cluster needs for it.
+    pub level: Level,
+    /// An export's `TableArn`, as the request spells it.
+    arn: Option<String>,
     /// The request is valid, but asks for something that this server lacks. The caller returns this
     /// error unless the token is in use, because DynamoDB reports that conflict.
     pub unsupported: Option<Error>,
@@ -169,6 +173,8 @@ impl NewJob {
             region: region.name().to_owned(),
             is_csv: false,
             is_wide: false,
+            level: Level::BACKUPS,
+            arn: member::text(request, "TableArn")?.map(str::to_owned),
             unsupported: supported.err(),
         })
     }
@@ -198,9 +204,10 @@ impl NewJob {
             "DeletionProtectionEnabled",
         ];
         refuse_members(parameters, &foreign)?;
+        let table = CreateTable::parse(parameters, 0)?;
         Ok(Self {
             kind: Kind::Import,
-            table: CreateTable::parse(parameters, 0)?.name,
+            table: table.name,
             bucket,
             prefix,
             token,
@@ -209,6 +216,8 @@ impl NewJob {
             region: String::new(),
             is_csv: Csv::parse(request)?.is_some(),
             is_wide: true,
+            level: table.features.level().max(Level::BACKUPS),
+            arn: None,
             unsupported: supported.err(),
         })
     }
@@ -325,12 +334,9 @@ fn kept(request: &Json<'_>, names: &[&str]) -> Result<String, Error> {
 }
 
 /// The table of an export does not exist. The message repeats its ARN.
-pub fn table_not_found(request: &Json<'_>) -> Error {
-    let arn = member::text(request, "TableArn").ok().flatten();
-    let message = format!(
-        "Table not found: {:.1024}",
-        arn.unwrap_or_default().escape_debug().to_string()
-    );
+pub fn table_not_found(new: &NewJob) -> Error {
+    let arn = new.arn.as_deref().unwrap_or_default().escape_debug();
+    let message = format!("Table not found: {:.1024}", arn.to_string());
     Error::new(Exception::TableNotFound, message)
 }
 
@@ -338,12 +344,6 @@ pub fn table_not_found(request: &Json<'_>) -> Error {
 pub fn new_table(job: &Job) -> Result<CreateTable, Error> {
     let request = Json::parse(job.request.as_bytes())?;
     CreateTable::parse(member::required(&request, PARAMETERS)?, job.id.millis)
-}
-
-/// The level that the table of an `ImportTable` needs.
-pub fn import_level(request: &Json<'_>) -> Result<model::Level, Error> {
-    let table = CreateTable::parse(member::required(request, PARAMETERS)?, 0)?;
-    Ok(table.features.level())
 }
 
 /// Checks an item of an import as a put does. The error quotes none of its values.

@@ -24,7 +24,7 @@
 //!
 //! | modules | for |
 //! |---|---|
-//! | `operation` | finding the operation that a request names |
+//! | `operation`, `request` | finding the operation that a request names, and parsing it into one type |
 //! | `signature`, `access` | signatures, access keys and their rights |
 //! | `permission` | what a request needs of its caller's policies, and the verdict |
 //! | `json`, `attribute`, `item_file` | the JSON of requests, of values, and of items in files |
@@ -67,6 +67,7 @@ pub mod partiql;
 pub mod permission;
 pub mod read;
 mod region;
+pub mod request;
 pub mod search;
 pub mod signature;
 pub mod stream;

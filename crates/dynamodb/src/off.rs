@@ -1,38 +1,29 @@
 //! Operations that ask about features which this server does not have. They answer as DynamoDB does
 //! for a table that doesn't use the feature, so that tools which describe a table can go on.
 
-use model::{Table, TableName};
+use model::Table;
 use serde_json::json;
 
-use crate::json::Json;
-use crate::{Error, Exception, OperationName, member, table, tags};
+use crate::{Error, Exception, OperationName, table};
 
-/// The table that a request for [`describe`] is about.
-pub fn subject(operation: OperationName, request: &Json<'_>) -> Result<TableName, Error> {
-    if operation != OperationName::GetResourcePolicy {
-        return table::name(request);
-    }
-    Ok(tags::Resource::parse(request)?.table)
+/// The answer to `GetResourcePolicy` for a table that exists.
+pub fn no_policy(arn: &str) -> Error {
+    let message = format!("Resource-based policy not found for the provided ResourceArn: {arn}");
+    Error::new(Exception::PolicyNotFound, message)
 }
 
-/// `DescribeContributorInsights`, `DescribeKinesisStreamingDestination`,
-/// `DescribeTableReplicaAutoScaling` or `GetResourcePolicy`, for a table that exists.
+/// `DescribeContributorInsights`, `DescribeKinesisStreamingDestination` or
+/// `DescribeTableReplicaAutoScaling`, for a table that exists.
 pub fn describe(
     operation: OperationName,
-    request: &Json<'_>,
+    index: Option<&str>,
     table: &Table,
 ) -> Result<String, Error> {
     let name = table.name.as_str();
     match operation {
-        OperationName::DescribeContributorInsights => contributor_insights(request, table),
+        OperationName::DescribeContributorInsights => contributor_insights(index, table),
         OperationName::DescribeKinesisStreamingDestination => {
             Ok(json!({"TableName": name, "KinesisDataStreamDestinations": []}).to_string())
-        }
-        OperationName::GetResourcePolicy => {
-            let arn = member::text(request, "ResourceArn")?.unwrap_or_default();
-            let message =
-                format!("Resource-based policy not found for the provided ResourceArn: {arn}");
-            Err(Error::new(Exception::PolicyNotFound, message))
         }
         _ => auto_scaling(table),
     }
@@ -52,9 +43,9 @@ fn auto_scaling(table: &Table) -> Result<String, Error> {
     Ok(json!({ "TableAutoScalingDescription": described }).to_string())
 }
 
-fn contributor_insights(request: &Json<'_>, table: &Table) -> Result<String, Error> {
+fn contributor_insights(index: Option<&str>, table: &Table) -> Result<String, Error> {
     let name = table.name.as_str();
-    let response = match member::text(request, "IndexName")? {
+    let response = match index {
         None => json!({"TableName": name, "ContributorInsightsStatus": "DISABLED"}),
         Some(index) if table.features.indexes().any(|it| it.name == index) => {
             json!({"TableName": name, "IndexName": index, "ContributorInsightsStatus": "DISABLED"})

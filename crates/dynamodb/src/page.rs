@@ -34,7 +34,7 @@ pub struct ReadPage {
     index: Option<String>,
     /// `Select` is `ALL_ATTRIBUTES`.
     pub(crate) wants_all: bool,
-    capacity: Detail,
+    pub(crate) capacity: Detail,
 }
 
 /// What a request reads.

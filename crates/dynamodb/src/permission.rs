@@ -1,6 +1,6 @@
 //! What a request needs of its caller's policies, and whether the caller has it.
 //!
-//! 1. [`needs`] turns a request into [`Need`]s. Each is an action of IAM on one resource.
+//! 1. [`Request::needs`](crate::request::Request::needs) turns a request into [`Need`]s. Each is an action of IAM on one resource.
 //! 2. [`Judge::precheck`] refuses a need that nothing can allow, before its table is looked up.
 //! 3. [`Judge::decide`] derives the condition keys with the table's record, and gives the verdict.
 //!
@@ -29,7 +29,6 @@ mod tests;
 
 use facts::Facts;
 pub use judge::{Allowed, Circumstances, Denial, Judge};
-pub use operations::needs;
 pub use sample::sample;
 
 /// One action on one resource.
@@ -107,10 +106,10 @@ impl Need {
         Self { subject, ..self }
     }
 
-    fn listing(self) -> Self {
+    fn list(operation: OperationName, table: Option<TableName>) -> Self {
         Self {
             is_list: true,
-            ..self
+            ..Self::own(operation, table)
         }
     }
 
@@ -146,7 +145,7 @@ impl Need {
 
     /// `ListTables`
     pub fn of_list_tables() -> Self {
-        Self::own(OperationName::ListTables, None).listing()
+        Self::list(OperationName::ListTables, None)
     }
 
     /// Something that can show any item or key of a table, such as `top`.

@@ -20,7 +20,7 @@ pub struct GetItem {
     pub consistency: Consistency,
     pub(crate) key: EncodedItem,
     pub(crate) projection: Option<Projection>,
-    capacity: Detail,
+    pub(crate) capacity: Detail,
 }
 
 impl GetItem {

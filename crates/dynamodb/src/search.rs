@@ -26,7 +26,8 @@ const LEAST_CAPACITY_BYTES: u64 = 1024;
 pub struct SearchVectors {
     /// The table.
     pub table: TableName,
-    pub(crate) index: String,
+    /// The index.
+    pub index: String,
     /// Packed.
     vector: Bytes,
     limit: u32,

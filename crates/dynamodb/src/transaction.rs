@@ -142,7 +142,7 @@ fn parse_action(request: &Json<'_>) -> Result<WriteItem, Error> {
 #[derive(Debug, Clone)]
 pub struct TransactGetItems {
     pub(crate) reads: Vec<GetItem>,
-    capacity: Detail,
+    pub(crate) capacity: Detail,
 }
 
 impl TransactGetItems {

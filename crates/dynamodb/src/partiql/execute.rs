@@ -25,7 +25,7 @@ pub struct ExecuteStatement<'r> {
     members: Members<'r>,
     limit: u32,
     start: Option<Position>,
-    wanted: Wanted,
+    pub(crate) wanted: Wanted,
 }
 
 #[derive(Serialize)]

@@ -19,7 +19,7 @@ pub struct ExecuteTransaction {
     /// All of them are reads, or none.
     pub(crate) statements: Vec<Statement>,
     token: Option<String>,
-    wanted: Wanted,
+    pub(crate) wanted: Wanted,
 }
 
 impl ExecuteTransaction {

@@ -56,14 +56,14 @@ fn read(keys: Keys, projection: Option<&Projection>) -> Facts {
     facts
 }
 
-pub(super) fn get(get: GetItem) -> Need {
-    let facts = read(Keys::Items(vec![get.key]), get.projection.as_ref());
-    Need::of_items("dynamodb:GetItem", get.table, facts)
+pub(super) fn get(get: &GetItem) -> Need {
+    let facts = read(Keys::Items(vec![get.key.clone()]), get.projection.as_ref());
+    Need::of_items("dynamodb:GetItem", get.table.clone(), facts)
 }
 
-pub(super) fn write(write: WriteItem) -> Need {
+pub(super) fn write(write: &WriteItem) -> Need {
     let mut facts = Facts {
-        keys: Keys::Items(vec![write.item]),
+        keys: Keys::Items(vec![write.item.clone()]),
         returns: Some((write.image, write.return_failed)),
         ..Facts::default()
     };
@@ -77,7 +77,7 @@ pub(super) fn write(write: WriteItem) -> Need {
             "dynamodb:UpdateItem"
         }
     };
-    Need::of_items(action, write.table, facts)
+    Need::of_items(action, write.table.clone(), facts)
 }
 
 pub(super) fn page(page: &ReadPage) -> Need {

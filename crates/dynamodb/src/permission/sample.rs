@@ -27,7 +27,7 @@ pub fn sample(action: &str, resource: &str, key: Option<&str>) -> Result<Need, S
     };
     let mut need = Need::new(format!("dynamodb:{name}"), None, right);
     match name {
-        "ListTables" => return Ok(need.listing()),
+        "ListTables" => return Ok(Need::of_list_tables()),
         "DescribeEndpoints" | "DescribeLimits" | "ListStreams" => return Ok(need.on(Resource::Any)),
         _ => {}
     }

@@ -10,6 +10,7 @@ use super::*;
 use crate::access::{AccessKey, AccessKeys, KeyFiles, Principal};
 use crate::json::Json;
 use crate::partiql::BatchExecuteStatement;
+use crate::request::Request;
 use crate::table::CreateTable;
 
 const ARN: &str = "arn:aws:dynamodb:local:000000000000:table/";
@@ -130,8 +131,9 @@ fn needs_of(line: &str) -> Vec<Need> {
         let need = |it: &Result<_, _>| Need::of_batch_statement(it.as_ref().unwrap(), batch.wanted);
         return batch.statements.iter().map(need).collect();
     }
-    let found = needs(OperationName::from_name(operation).unwrap(), &request, 1);
-    found.unwrap_or_else(|error| panic!("{line}: {error}"))
+    let operation = OperationName::from_name(operation).unwrap();
+    let parsed = Request::parse(operation, &request, Default::default(), &|| 1);
+    parsed.expect(line).needs(operation)
 }
 
 fn allow(actions: &[&str]) -> Value {

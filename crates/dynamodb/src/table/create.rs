@@ -34,16 +34,8 @@ impl CreateTable {
         Self::parse_with(request, now_millis, None)
     }
 
-    /// The same for `local`, which also describes replicas and encryption as DynamoDB does.
-    pub fn parse_for_local(
-        request: &Json<'_>,
-        now_millis: u64,
-        region: Region<'_>,
-    ) -> Result<Self, Error> {
-        Self::parse_with(request, now_millis, Some(region))
-    }
-
-    fn parse_with(
+    /// With its region, `local` also describes replicas and encryption as DynamoDB does.
+    pub(crate) fn parse_with(
         request: &Json<'_>,
         now_millis: u64,
         local: Option<Region<'_>>,

@@ -48,12 +48,8 @@ impl UpdateTable {
         Self::parse_with(request, None)
     }
 
-    /// The same for `local`, which also describes replicas and encryption as DynamoDB does.
-    pub fn parse_for_local(request: &Json<'_>, region: Region<'_>) -> Result<Self, Error> {
-        Self::parse_with(request, Some(region))
-    }
-
-    fn parse_with(request: &Json<'_>, local: Option<Region<'_>>) -> Result<Self, Error> {
+    /// With its region, `local` also describes replicas and encryption as DynamoDB does.
+    pub(crate) fn parse_with(request: &Json<'_>, local: Option<Region<'_>>) -> Result<Self, Error> {
         let mut constraints = Constraints::default();
         let member = Member::request(request);
         let changes = Changes::parse(&member, &mut constraints)?;

@@ -1,7 +1,7 @@
 //! DynamoDB's protocol: executes its operations on the [`Database`].
 //!
-//! The crate `dynamodb` reads requests and writes responses. One file here per kind of operation
-//! connects it to the database; [`server`] speaks HTTP.
+//! The crate `dynamodb` reads requests and writes responses. [`server`] speaks HTTP, and each
+//! request then takes the same [`steps`].
 //!
 //! Some SDKs give up after a second. So the router does not return an error while a shard elects a
 //! leader: its calls [wait for one](Call::waits_for_leader).
@@ -10,38 +10,31 @@
 //! [gate](crate::core::database::gate) checks the key's rights when an operation opens a table.
 
 mod backup;
-mod batch;
 mod compression;
 pub(crate) mod controls;
-mod cost;
 pub(crate) mod error;
+mod executor;
 pub(crate) mod grpc_port;
 mod idle;
 mod item;
 mod job;
 mod lambda;
 mod other_services;
-mod page;
-mod partiql;
 mod retries;
-mod search;
 pub(crate) mod server;
+mod steps;
 mod stream;
 mod sts;
+mod sync_id;
 mod table;
-mod transaction;
 mod wakes;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::signature::{self, SignedRequest};
-use ::dynamodb::{Error, Exception, OperationName, Region, constant, off, permission};
+use ::dynamodb::{Error, Exception, OperationName, Region};
 use environment::Connection;
-use items::KeySchema;
-use model::{TableName, Write};
 use tokio::time::Instant;
 
 use crate::core::access::audit::Outcome;
@@ -49,11 +42,9 @@ use crate::core::access::keyring::Grant;
 use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
-use crate::core::database::gate::OpenTable;
 use crate::work::triggers::Triggers;
 use controls::Controls;
-use controls::traffic::{Attempt, Ending, Part};
-use error::Failure;
+use controls::traffic::{Attempt, Ending};
 use retries::Retries;
 
 /// See the [module](self).
@@ -68,6 +59,7 @@ pub(crate) struct Service {
 
 /// What is known of a request besides its JSON.
 pub(crate) struct Context<'a> {
+    operation: OperationName,
     call: Call<'a>,
     /// The headers and the unpacked body. `None`: the request came through gRPC.
     http: Option<(&'a http::HeaderMap, &'a [u8])>,
@@ -80,8 +72,9 @@ pub(crate) struct Context<'a> {
 
 impl<'a> Context<'a> {
     /// For a request that came through gRPC.
-    pub(crate) fn tunnelled(call: Call<'a>) -> Self {
+    pub(crate) fn tunnelled(operation: OperationName, call: Call<'a>) -> Self {
         Self {
+            operation,
             call: Call {
                 waits_for_leader: true,
                 ..call
@@ -92,21 +85,7 @@ impl<'a> Context<'a> {
             attempt: None,
         }
     }
-
-    /// Shows a valid request to the controls for tests, which may refuse it.
-    fn admit<'p>(&self, parts: impl IntoIterator<Item = Part<'p>>) -> Result<(), Error> {
-        let admit = |it: &Attempt<'_>| it.admit(&Vec::from_iter(parts));
-        self.attempt.map_or(Ok(()), admit)
-    }
-
-    /// Fails if the controls leave this part of a batch unprocessed.
-    fn check_part(&self, position: usize) -> Result<(), Error> {
-        self.attempt.map_or(Ok(()), |it| it.check_part(position))
-    }
 }
-
-/// The tables of a request, with their schemas.
-type Tables = BTreeMap<TableName, OpenTable>;
 
 impl Service {
     pub(crate) fn new(database: Arc<Database>, triggers: Arc<Triggers>) -> Self {
@@ -148,6 +127,7 @@ impl Service {
         let traffic = self.controls.as_ref().map(|it| &it.traffic);
         let attempt = traffic.map(|it| it.attempt(operation, (&request, body), region));
         let context = Context {
+            operation,
             call: Call {
                 caller: Caller::Client(&visit),
                 deadline,
@@ -158,8 +138,7 @@ impl Service {
             region,
             attempt: attempt.as_deref(),
         };
-        let result = self.run(operation, &request, &context).await;
-        let result = result.map_err(|failure| self.denial_first(operation, context.call, failure));
+        let result = self.run(&request, &context).await;
         visit.end(match &result {
             Ok(_) => Outcome::Ok,
             Err(it) if it.error.exception == Exception::InternalServer => Outcome::Unknown,
@@ -170,136 +149,6 @@ impl Service {
             (result, *ending) = attempt.end(result);
         }
         result
-    }
-
-    /// An invalid request does not reach the gate, but a missing right comes first. Policies
-    /// are asked only about valid requests.
-    pub(crate) fn denial_first(
-        &self,
-        operation: OperationName,
-        call: Call<'_>,
-        failure: Failure,
-    ) -> Failure {
-        if failure.error.exception == Exception::AccessDenied || call.caller.has_policies() {
-            return failure;
-        }
-        let permitted = self.database.permit(call, None, operation.right());
-        permitted.err().map_or(failure, Failure::from)
-    }
-
-    /// Executes an operation and returns the body of the response.
-    pub(crate) async fn run(
-        &self,
-        operation: OperationName,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        if call.caller.has_policies() {
-            Box::pin(self.judge(operation, request, call)).await?;
-        }
-        if let Some(attempt) = context.attempt {
-            attempt.admit_change(&self.database, call)?;
-        }
-        match operation {
-            OperationName::GetItem => self.get(request, context).await,
-            OperationName::PutItem | OperationName::UpdateItem | OperationName::DeleteItem => {
-                self.write(operation, request, context).await
-            }
-            // In boxes, so that the futures of a get and a put stay small.
-            OperationName::Query | OperationName::Scan => {
-                Box::pin(self.page(operation, request, context)).await
-            }
-            OperationName::BatchGetItem => Box::pin(self.batch_get(request, context)).await,
-            OperationName::BatchWriteItem => Box::pin(self.batch_write(request, context)).await,
-            OperationName::TransactGetItems => Box::pin(self.transact_get(request, context)).await,
-            OperationName::TransactWriteItems => {
-                Box::pin(self.transact_write(request, context)).await
-            }
-            OperationName::SearchVectors => Box::pin(self.search(request, context)).await,
-            OperationName::ExecuteStatement => {
-                Box::pin(self.execute_statement(request, context)).await
-            }
-            OperationName::BatchExecuteStatement => {
-                Box::pin(self.execute_batch(request, context)).await
-            }
-            OperationName::ExecuteTransaction => {
-                Box::pin(self.execute_transaction(request, context)).await
-            }
-            OperationName::CreateBackup
-            | OperationName::DeleteBackup
-            | OperationName::DescribeBackup
-            | OperationName::DescribeContinuousBackups
-            | OperationName::ListBackups
-            | OperationName::RestoreTableFromBackup
-            | OperationName::RestoreTableToPointInTime
-            | OperationName::UpdateContinuousBackups => {
-                let response = self.back_up(operation, request, context);
-                Box::pin(backup::in_time(call.deadline, response)).await
-            }
-            OperationName::DescribeExport
-            | OperationName::DescribeImport
-            | OperationName::ExportTableToPointInTime
-            | OperationName::ImportTable
-            | OperationName::ListExports
-            | OperationName::ListImports => {
-                let response = self.job(operation, request, context);
-                Box::pin(backup::in_time(call.deadline, response)).await
-            }
-            OperationName::DescribeContributorInsights
-            | OperationName::DescribeKinesisStreamingDestination
-            | OperationName::DescribeTableReplicaAutoScaling
-            | OperationName::GetResourcePolicy => {
-                let name = off::subject(operation, request)?;
-                let table = Box::pin(self.find(call, &name, Right::Read)).await?;
-                let table = table.ok_or_else(|| ::dynamodb::table::not_found(&name))?;
-                Ok(off::describe(operation, request, &table.value)?.into())
-            }
-            OperationName::ListStreams => Box::pin(self.list_streams(request, context)).await,
-            OperationName::DescribeStream => Box::pin(self.describe_stream(request, call)).await,
-            OperationName::GetShardIterator => Box::pin(self.shard_iterator(request, call)).await,
-            OperationName::GetRecords => Box::pin(self.records(request, call)).await,
-            OperationName::DescribeLimits => Ok(constant::DESCRIBE_LIMITS.into()),
-            OperationName::DescribeEndpoints => {
-                let address = context.http.map(|(headers, _)| constant::address(headers));
-                let address = address.as_deref().unwrap_or("localhost");
-                // Without a scheme, SDKs use HTTPS.
-                let bare = address
-                    .strip_prefix("http://")
-                    .filter(|_| context.is_encrypted);
-                Ok(constant::describe_endpoints(bare.unwrap_or(address)).into())
-            }
-            OperationName::CreateTable
-            | OperationName::DeleteTable
-            | OperationName::DescribeTable
-            | OperationName::DescribeTimeToLive
-            | OperationName::ListTables
-            | OperationName::ListTagsOfResource
-            | OperationName::TagResource
-            | OperationName::UntagResource
-            | OperationName::UpdateTable
-            | OperationName::UpdateTimeToLive => {
-                Box::pin(self.administer(operation, request, context)).await
-            }
-        }
-    }
-
-    /// Asks the caller's policies about a whole request.
-    async fn judge(
-        &self,
-        operation: OperationName,
-        request: &Json<'_>,
-        call: Call<'_>,
-    ) -> Result<(), Failure> {
-        let needs = permission::needs(operation, request, self.database.now_millis())?;
-        if operation != OperationName::ExecuteTransaction {
-            return Ok(self.database.judge(call, || Ok(needs)).await?);
-        }
-        let denials = self.database.denials(call, needs).await?;
-        if denials.iter().any(Option::is_some) {
-            return Err(permission::canceled(&denials).into());
-        }
-        Ok(())
     }
 
     /// The access key that has signed a request with this body. `None`: every key is accepted.
@@ -348,59 +197,10 @@ impl Service {
     fn has_keys(&self) -> bool {
         self.database.options.access.keyring.is_some()
     }
-
-    /// Opens a table for an operation on its items.
-    async fn table(
-        &self,
-        call: Call<'_>,
-        name: &TableName,
-        right: Right,
-    ) -> Result<OpenTable, Failure> {
-        Ok(self.database.open(call, name.as_str(), right).await?)
-    }
-
-    /// Opens all tables of a request. Tables that don't exist are absent from the result.
-    async fn tables(
-        &self,
-        call: Call<'_>,
-        names: impl Iterator<Item = &TableName>,
-        right: Right,
-    ) -> Result<Tables, Failure> {
-        let names: BTreeSet<_> = names.collect();
-        // A refusal for any table comes before all other errors.
-        for name in &names {
-            self.database.permit(call, Some(name.as_str()), right)?;
-        }
-        let mut tables = Tables::new();
-        for name in names {
-            match self.table(call, name, right).await {
-                Ok(table) => drop(tables.insert(name.clone(), table)),
-                Err(failure) if failure.is_table_not_found() => {}
-                Err(failure) => return Err(failure),
-            }
-        }
-        Ok(tables)
-    }
 }
 
 fn operation_of(head: &http::request::Parts) -> Result<OperationName, Error> {
     let target = head.headers.get(&server::TARGET);
     let target = target.and_then(|target| target.to_str().ok());
     OperationName::from_target(target.unwrap_or_default())
-}
-
-fn schema_of<'t>(tables: &'t Tables, name: &TableName) -> Option<&'t KeySchema> {
-    let table = tables.get(name)?;
-    Some(&table.value.settings.schema)
-}
-
-/// The writes of a request with their tables.
-fn with_tables<'a>(
-    tables: &'a Tables,
-    writes: &'a [(&TableName, Write)],
-) -> Vec<(&'a OpenTable, &'a Write)> {
-    let writes = writes.iter();
-    writes
-        .filter_map(|(name, write)| Some((tables.get(*name)?, write)))
-        .collect()
 }

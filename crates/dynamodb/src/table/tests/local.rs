@@ -6,7 +6,7 @@ const HOME: &str = "us-east-1";
 
 fn new_table(changes: &Value) -> Result<Table, Error> {
     let created = parse(
-        |it| CreateTable::parse_for_local(it, 1, Region::new(HOME)),
+        |it| CreateTable::parse_with(it, 1, Some(Region::new(HOME))),
         &minimal(changes),
     )?;
     Ok(Table {
@@ -18,7 +18,7 @@ fn new_table(changes: &Value) -> Result<Table, Error> {
 fn change(table: &mut Table, mut request: Value) -> Result<(), Error> {
     request["TableName"] = "people".into();
     let update = parse(
-        |it| UpdateTable::parse_for_local(it, Region::new(HOME)),
+        |it| UpdateTable::parse_with(it, Some(Region::new(HOME))),
         &request,
     )?;
     let mut next = table.clone();

@@ -4,59 +4,55 @@ use ::dynamodb::access::Right;
 use ::dynamodb::backup::{
     self as protocol, Backup, BackupArn, CreateBackup, ListBackups, Status, UpdateContinuousBackups,
 };
-use ::dynamodb::json::Json;
+use ::dynamodb::request::OnBackups;
 use ::dynamodb::table::{self, Restore, RestoreSource};
-use ::dynamodb::{Error, Exception, OperationName, Region, constant};
+use ::dynamodb::{Error, Exception, Region, constant};
 use api::Reason;
 use backup::{Ending, Info};
 use model::{ArchiveId, TableName};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
 use super::error::Failure;
-use super::{Context, Service};
+use super::{Context, Service, job};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::work::backups::catalog::{self, State};
 use crate::work::backups::{self, continuous, on_demand, restore};
 
-/// The response, or an error at the deadline.
-pub(super) async fn in_time(
-    deadline: Instant,
-    response: impl Future<Output = Result<String, Failure>>,
-) -> Result<Vec<u8>, Failure> {
-    let late = |_| {
-        backups::Error::Delayed(
-            "the backup store or the cluster does not answer in time".to_owned(),
-        )
-    };
-    let response = timeout_at(deadline, response).await.map_err(late)??;
-    Ok(response.into_bytes())
-}
-
 impl Service {
+    /// The response, or an error at the deadline.
     pub(super) async fn back_up(
         &self,
-        operation: OperationName,
-        request: &Json<'_>,
+        request: OnBackups<'_>,
         context: &Context<'_>,
-    ) -> Result<String, Failure> {
+    ) -> Result<Vec<u8>, Failure> {
         let (call, region) = (context.call, context.region);
-        match operation {
-            OperationName::CreateBackup => self.create_backup(request, region, call).await,
-            OperationName::DeleteBackup => self.delete_backup(request, region, call).await,
-            OperationName::ListBackups => self.list_backups(request, region, call).await,
-            OperationName::DescribeContinuousBackups => self.describe_recovery(request, call).await,
-            OperationName::UpdateContinuousBackups => self.update_recovery(request, call).await,
-            OperationName::RestoreTableFromBackup => {
-                self.restore(&Restore::from_backup(request)?, region, call)
-                    .await
+        let response = async {
+            match request {
+                OnBackups::Create(new) => self.create_backup(new, region, call).await,
+                OnBackups::Delete(arn) => self.delete_backup(arn, region, call).await,
+                OnBackups::Describe(arn) => {
+                    let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
+                    Ok(described(self.find_backup(call, admin, &arn).await?).describe(region))
+                }
+                OnBackups::List(list) => self.list_backups(list, region, call).await,
+                OnBackups::DescribeRecovery(name) => self.describe_recovery(name, call).await,
+                OnBackups::UpdateRecovery(update) => self.update_recovery(update, call).await,
+                OnBackups::Restore(restore) => self.restore(&restore, region, call).await,
+                OnBackups::BeginJob(new) => {
+                    Ok(job::described(&self.begin_job(new, call).await?, region))
+                }
+                OnBackups::DescribeJob(kind, it) => Ok(job::described(
+                    &self.find_job(kind, it, call).await?,
+                    region,
+                )),
+                OnBackups::ListJobs(list) => self.list_jobs(list, region, call).await,
             }
-            OperationName::RestoreTableToPointInTime => {
-                self.restore(&Restore::to_point_in_time(request)?, region, call)
-                    .await
-            }
-            _ => self.describe_backup(request, region, call).await,
-        }
+        };
+        let late = "the backup store or the cluster does not answer in time";
+        let response = timeout_at(call.deadline, response).await;
+        let response = response.map_err(|_| backups::Error::Delayed(late.to_owned()))?;
+        Ok(response?.into_bytes())
     }
 
     /// The right to administer all these tables.
@@ -76,11 +72,10 @@ impl Service {
 
     async fn create_backup(
         &self,
-        request: &Json<'_>,
+        CreateBackup { name, tables }: CreateBackup,
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let CreateBackup { name, tables } = CreateBackup::parse(request)?;
         let admin = self.admin_of(call, &tables)?;
         let created = on_demand::create(admin, &tables, &name, call.deadline).await?;
         Ok(Backup::created(
@@ -89,24 +84,12 @@ impl Service {
         ))
     }
 
-    async fn describe_backup(
-        &self,
-        request: &Json<'_>,
-        region: Region<'_>,
-        call: Call<'_>,
-    ) -> Result<String, Failure> {
-        let arn = BackupArn::parse(request)?;
-        let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
-        Ok(described(self.find_backup(call, admin, &arn).await?).describe(region))
-    }
-
     async fn delete_backup(
         &self,
-        request: &Json<'_>,
+        arn: BackupArn,
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let arn = BackupArn::parse(request)?;
         let admin = self.database.admin(call, Some(&arn.table), Right::Admin)?;
         if let Some(key) = arn.key {
             on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
@@ -122,11 +105,10 @@ impl Service {
     /// of other clusters.
     async fn list_backups(
         &self,
-        request: &Json<'_>,
+        list: ListBackups,
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let list = ListBackups::parse(request)?;
         let admin = self
             .database
             .admin(call, list.table.as_ref(), Right::Read)?;
@@ -149,12 +131,7 @@ impl Service {
         Ok(Backup::list(&page, has_more, region))
     }
 
-    async fn describe_recovery(
-        &self,
-        request: &Json<'_>,
-        call: Call<'_>,
-    ) -> Result<String, Failure> {
-        let name = table::name(request)?;
+    async fn describe_recovery(&self, name: TableName, call: Call<'_>) -> Result<String, Failure> {
         let table = self.find(call, &name, Right::Read).await?;
         let table = table.ok_or_else(|| table::not_found_for_backups(&name))?;
         let admin = self.database.admin(call, Some(&name), Right::Read)?;
@@ -163,8 +140,11 @@ impl Service {
         ))
     }
 
-    async fn update_recovery(&self, request: &Json<'_>, call: Call<'_>) -> Result<String, Failure> {
-        let UpdateContinuousBackups { table, days } = UpdateContinuousBackups::parse(request)?;
+    async fn update_recovery(
+        &self,
+        UpdateContinuousBackups { table, days }: UpdateContinuousBackups,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
         let admin = self.admin_of(call, [&table])?;
         Ok(recovery(match days {
             Some(days) => Some(continuous::turn_on(admin, &table, days, call.deadline).await?),

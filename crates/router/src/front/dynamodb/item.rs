@@ -1,158 +1,117 @@
-//! `GetItem`, `PutItem`, `UpdateItem`, `DeleteItem`.
+//! The operations on items. Each compares its request with its tables, and writes its response.
 
 use ::dynamodb::access::Right;
-use ::dynamodb::json::Json;
-use ::dynamodb::read::GetItem;
-use ::dynamodb::write::WriteItem;
-use ::dynamodb::{Error, OperationName, index};
-use items::EncodedItem;
-use model::{Consistency, Key, RequestId, Response, VersionedValue, Write, Written};
-use tokio::time::Instant;
+use ::dynamodb::partiql::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction};
+use ::dynamodb::request::OnItems;
+use model::Table;
 
-use super::controls::traffic::{Access, Attempt, Part};
 use super::error::Failure;
-use super::{Context, Service};
-use crate::core::data_nodes::unexpected_response;
-use crate::core::database::gate::OpenTable;
+use super::executor::Executor;
+use super::steps::Tables;
 
-impl Service {
-    pub(super) async fn get(
-        &self,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        let get = GetItem::parse(request)?;
-        let table = self.table(call, &get.table, Right::Read).await?;
-        let key = get.key(&table.value.settings.schema)?;
-        context.admit([Part::item(&table.value, &key, Access::Get(get.consistency))])?;
-        let item = self
-            .get_one((context, 0), &table, &key, get.consistency)
-            .await?;
-        let response = || get.response(item.as_ref());
-        Ok(self.database.encode(call, response).await)
-    }
+type Response = Result<Vec<u8>, Failure>;
 
-    /// Reads an item for the part of a request at this position. `None` if it does not exist.
-    pub(super) async fn get_one(
-        &self,
-        (context, position): (&Context<'_>, usize),
-        table: &OpenTable,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<EncodedItem>, Failure> {
-        let call = context.call;
-        let item = self
-            .database
-            .get(call, table.reference(), key, consistency)
-            .await?;
-        Ok(found((context, position), (table, key, consistency), item))
-    }
-
-    pub(super) async fn write(
-        &self,
-        operation: OperationName,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        let write = match operation {
-            OperationName::PutItem => WriteItem::put(request),
-            OperationName::DeleteItem => WriteItem::delete(request),
-            _ => WriteItem::update(request),
-        }?;
-        let table = self.table(call, &write.table, Right::Write).await?;
-        let planned = write.write(&table.value.settings.schema)?;
-        let identity = self.identify(context)?;
-        let writes = [(&table, &planned)];
-        let costs = self.costs(call, &writes, write.wanted, false).await;
-        let written = self.write_one(context, &table, &planned, identity).await?;
-        Ok(write.response(written.as_ref(), costs.first()))
-    }
-
-    /// What identifies all attempts of a request that writes one item. Open the table first, so that
-    /// refused requests use no memory.
-    pub(super) fn identify(&self, context: &Context<'_>) -> Result<Option<RequestId>, Error> {
-        let Some((headers, body)) = context.http else {
-            return Ok(None);
-        };
-        let now_millis = self.database.now_millis();
-        self.retries.identify_as(
-            context.call.caller.tenant(),
-            headers,
-            body,
-            Instant::now(),
-            now_millis,
-        )
-    }
-
-    /// Writes an item. Returns what the write asked for, if anything.
-    pub(super) async fn write_one(
-        &self,
-        context: &Context<'_>,
-        table: &OpenTable,
-        write: &Write,
-        mut identity: Option<RequestId>,
-    ) -> Result<Option<Written>, Failure> {
-        let call = context.call;
-        let mut with_old = None;
-        if let Some(attempt) = context.attempt {
-            let admitted = attempt.admit_write(&table.value, write, identity);
-            if let (Some(identity), Err(_)) = (identity, &admitted) {
-                self.retries.not_applied(identity);
-            }
-            identity = admitted?;
-            with_old = Some(Box::new(Attempt::with_old(write)));
+/// Most futures are in boxes, so that those of a get and a put stay small.
+pub(super) async fn run(
+    executor: Executor<'_>,
+    request: &OnItems<'_>,
+    tables: &Tables,
+) -> Response {
+    let schema = |name: &_| tables.schema(name);
+    Ok(match request {
+        OnItems::Get(get) => {
+            let table = tables.get(&get.table)?;
+            let key = get.key(&table.value.settings.schema)?;
+            let item = executor.get((table, &key, get.consistency)).await?;
+            executor.encode(|| get.response(item.as_ref())).await
         }
-        let sent = with_old.as_deref().unwrap_or(write);
-        let mut result = self
-            .database
-            .write(call, table.reference(), sent, identity)
-            .await;
-        if let Some(attempt) = context.attempt {
-            result = attempt.has_written(&table.value, write, result);
+        OnItems::Write(write) => {
+            let table = tables.get(&write.table)?;
+            let planned = write.write(&table.value.settings.schema)?;
+            let (written, cost) = executor.write(table, &planned, write.wanted).await?;
+            write.response(written.as_ref(), cost.as_ref())
         }
-        if let Some(identity) = identity {
-            result = self.retries.settle(identity, result, Instant::now());
+        OnItems::Page(read) => {
+            let (table, page) = Box::pin(executor.page(tables.get(&read.table)?, read)).await?;
+            executor.encode(|| read.response(&table.value, &page)).await
         }
-        let result = result.map_err(Failure::from);
-        if let (Some(identity), Err(failure)) = (identity, &result) {
-            self.retries.failed(identity, &failure.error);
+        OnItems::Search(read) => {
+            let (search, hits) = Box::pin(executor.search(tables.get(&read.table)?, read)).await?;
+            executor.encode(|| read.response(&search, &hits)).await
         }
-        written(table, write, result?)
-    }
+        OnItems::BatchGet(batch) => {
+            let keys = batch.keys(schema)?;
+            let (results, is_reversed) = Box::pin(executor.get_all(tables, &keys)).await?;
+            let response = || batch.response_in_order(&results, is_reversed);
+            executor.encode(response).await
+        }
+        OnItems::BatchWrite(batch) => Box::pin(executor.write_all(tables, batch)).await?,
+        OnItems::TransactGet(transaction) => {
+            let keys = tables.join(transaction.keys(schema)?)?;
+            let items = Box::pin(executor.get_atomically(&keys)).await?;
+            executor.encode(|| transaction.response(&items)).await
+        }
+        OnItems::TransactWrite(transaction) => {
+            let (costs, is_repeat) = Box::pin(executor.commit(tables, transaction)).await?;
+            transaction.response(&costs, is_repeat)
+        }
+        OnItems::Statement(it) => Box::pin(statement(executor, it, tables)).await?,
+        OnItems::Statements(it) => Box::pin(statements(executor, it, tables)).await?,
+        OnItems::Transaction(it) => Box::pin(transaction(executor, it, tables)).await?,
+    })
 }
 
-/// The item that the part of a request at this position has read, as the client gets it.
-pub(super) fn found(
-    (context, position): (&Context<'_>, usize),
-    (table, key, consistency): (&OpenTable, &Key, Consistency),
-    item: Option<VersionedValue>,
-) -> Option<EncodedItem> {
-    match context.attempt {
-        Some(attempt) => attempt.has_read((&table.value, key, position), consistency, item),
-        None => item.map(|item| EncodedItem::from_bytes(item.value)),
+async fn statement(
+    executor: Executor<'_>,
+    execute: &ExecuteStatement<'_>,
+    tables: &Tables,
+) -> Response {
+    let (statement, select) = (&execute.statement, |it: &Table| execute.select(it));
+    let (table, in_index) = (tables.get(&statement.table)?, statement.names_index());
+    let (table, selection) = executor.plan(table, in_index, select).await?;
+    if let Some(empty) = selection {
+        let page = executor.select(&table, statement, empty).await?;
+        let response = || execute.page_response(&page, &table.value);
+        return Ok(executor.encode(response).await?);
     }
+    let write = execute.write(&table.value.settings.schema)?;
+    let planned = write.write(&table.value.settings.schema)?;
+    let result = executor.write(&table, &planned, write.wanted).await;
+    let (written, cost) = result.map_err(|failure| failure.map(|it| statement.explain(it)))?;
+    Ok(execute.write_response(written.as_ref(), cost.as_ref()))
 }
 
-/// What a write has asked for, if anything.
-pub(super) fn written(
-    table: &OpenTable,
-    write: &Write,
-    response: Response,
-) -> Result<Option<Written>, Failure> {
-    match response {
-        Response::Written(written) => Ok(Some(written)),
-        // An earlier attempt was applied, and its response had no item.
-        Response::Applied { version } => Ok(write.returns.map(|_| Written {
-            version,
-            bytes: 0,
-            image: None,
-        })),
-        Response::FailedFor(item) => {
-            Err(Error::condition_failed(Some(EncodedItem::from_bytes(item))).into())
-        }
-        Response::UpdateFailed(error) => Err(index::objection(error, &table.value.features).into()),
-        _ => Err(unexpected_response("write").into()),
+async fn statements(
+    executor: Executor<'_>,
+    batch: &BatchExecuteStatement,
+    tables: &Tables,
+) -> Response {
+    let plans = batch.statements.iter().map(|statement| {
+        let statement = statement.as_ref().map_err(Clone::clone)?;
+        let table = tables.get(&statement.table)?;
+        Ok((statement, table, batch.plan(statement, &table.value)?))
+    });
+    let plans: Vec<Result<_, _>> = plans.collect();
+    BatchExecuteStatement::refuse_duplicates(plans.iter().flatten().map(|it| (it.0, &it.2)))?;
+    let outcomes = executor.run_all(&plans, batch.wanted).await?;
+    Ok(executor.encode(|| batch.response(&outcomes)).await)
+}
+
+async fn transaction(
+    executor: Executor<'_>,
+    execute: &ExecuteTransaction,
+    tables: &Tables,
+) -> Response {
+    if execute.right() == Right::Read {
+        let lookups = execute.lookups(|name| tables.schema(name))?;
+        let keys = lookups.iter().map(|it| it.key.clone());
+        let keys = tables.join(execute.tables().zip(keys).collect())?;
+        let items = executor.get_atomically(&keys).await?;
+        let response = || execute.read_response(&lookups, &items);
+        return Ok(executor.encode(response).await?);
     }
+    let writes = execute.writes(|name| tables.schema(name))?;
+    let committed = executor.commit(tables, &writes).await;
+    let (costs, repeat) = committed.map_err(|failure| failure.map(|it| execute.explain(it)))?;
+    Ok(ExecuteTransaction::write_response(&writes, &costs, repeat))
 }

@@ -2,16 +2,15 @@
 
 use ::dynamodb::access::Right;
 use ::dynamodb::job::{self as protocol, Kind, List, NewJob};
-use ::dynamodb::json::Json;
-use ::dynamodb::{Error, Exception, OperationName, Region, table};
+use ::dynamodb::{Error, Exception, Region, table};
 use api::Reason;
 use model::job::{Job, JobId};
-use model::{Level, TableId};
+use model::{Level, TableId, TableName};
 use tokio::time::{Instant, timeout_at};
 use transfer::s3;
 
+use super::Service;
 use super::error::Failure;
-use super::{Context, Service};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::database::call::Call;
@@ -19,44 +18,13 @@ use crate::work::backups;
 use crate::work::backups::restore::{self, Point};
 use crate::work::jobs::record::{self, Added, MAX_RUNNING};
 
-impl Service {
-    pub(super) async fn job(
-        &self,
-        operation: OperationName,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<String, Failure> {
-        let (call, region) = (context.call, context.region);
-        let job = match operation {
-            OperationName::ExportTableToPointInTime => {
-                self.begin_job(NewJob::export(request, region)?, request, call)
-                    .await?
-            }
-            OperationName::ImportTable => {
-                self.begin_job(NewJob::import(request)?, request, call)
-                    .await?
-            }
-            OperationName::DescribeExport => self.find_job(Kind::Export, request, call).await?,
-            OperationName::DescribeImport => self.find_job(Kind::Import, request, call).await?,
-            OperationName::ListExports => {
-                return self.list_jobs(Kind::Export, request, region, call).await;
-            }
-            _ => return self.list_jobs(Kind::Import, request, region, call).await,
-        };
-        let folder = s3::folder(&job.prefix, &job.id.to_string());
-        Ok(protocol::describe(
-            &job,
-            &format!("{folder}/{}", s3::SUMMARY),
-            region,
-        ))
-    }
+pub(super) fn described(job: &Job, region: Region<'_>) -> String {
+    let folder = s3::folder(&job.prefix, &job.id.to_string());
+    protocol::describe(job, &format!("{folder}/{}", s3::SUMMARY), region)
+}
 
-    async fn begin_job(
-        &self,
-        mut new: NewJob,
-        request: &Json<'_>,
-        call: Call<'_>,
-    ) -> Result<Job, Failure> {
+impl Service {
+    pub(super) async fn begin_job(&self, mut new: NewJob, call: Call<'_>) -> Result<Job, Failure> {
         let admin = self
             .database
             .admin(call, Some(&new.table), Right::Operator)?;
@@ -65,11 +33,7 @@ impl Service {
             let known = record::repeated(admin, &record::all(admin).await?, &new);
             return Err(known.map_or(unsupported, |_| new.kind.conflict()).into());
         }
-        let level = match new.kind {
-            Kind::Import => protocol::import_level(request)?.max(Level::BACKUPS),
-            Kind::Export => Level::BACKUPS,
-        };
-        admin.check_level(level, call.deadline).await?;
+        admin.check_level(new.level, call.deadline).await?;
         if new.is_wide {
             match admin.check_level(Level::LASTING_CLOSE, call.deadline).await {
                 Err(older) if older.reason == Reason::InvalidRequest && !new.is_csv => {
@@ -87,7 +51,7 @@ impl Service {
             (None, Kind::Import, true) => Added::NameTaken,
             (None, Kind::Import, false) => record::add(admin, jobs, new, None).await?,
             (None, Kind::Export, false) => {
-                return Err(protocol::table_not_found(request).into());
+                return Err(protocol::table_not_found(new).into());
             }
             (None, Kind::Export, true) => {
                 let point = point(admin, new, call.deadline).await?;
@@ -116,13 +80,12 @@ impl Service {
         }
     }
 
-    async fn find_job(
+    pub(super) async fn find_job(
         &self,
         kind: Kind,
-        request: &Json<'_>,
+        (table, id): (TableName, Option<JobId>),
         call: Call<'_>,
     ) -> Result<Job, Failure> {
-        let (table, id) = kind.arn(request)?;
         let admin = self.database.admin(call, Some(&table), Right::Read)?;
         let job = record::find(admin, id.ok_or_else(|| kind.not_found())?).await?;
         let job = job.filter(|job| job.table == table && Kind::of(job) == kind);
@@ -130,14 +93,12 @@ impl Service {
     }
 
     /// An access key for some tables does not see the jobs of others.
-    async fn list_jobs(
+    pub(super) async fn list_jobs(
         &self,
-        kind: Kind,
-        request: &Json<'_>,
+        list: List,
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let list = List::parse(kind, request)?;
         let admin = self
             .database
             .admin(call, list.table.as_ref(), Right::Read)?;

@@ -4,25 +4,26 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use ::dynamodb::access::Right;
-use ::dynamodb::json::Json;
 use ::dynamodb::stream::{
     DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName, no_such_shard,
 };
+use futures::stream::{self, StreamExt as _};
 use model::{Consistency, Progress, Stream};
 
-use super::batch::some_at_a_time;
 use super::error::Failure;
 use super::{Context, Service};
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 
+/// So many reads of one request run at once.
+const CONCURRENT_READS: usize = 16;
+
 impl Service {
     pub(super) async fn list_streams(
         &self,
-        request: &Json<'_>,
+        list: ListStreams,
         context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
-        let list = ListStreams::parse(request)?;
         let (call, region) = (context.call, context.region);
         let now_millis = self.database.now_millis();
         if let Some(name) = &list.table {
@@ -37,10 +38,9 @@ impl Service {
 
     pub(super) async fn describe_stream(
         &self,
-        request: &Json<'_>,
+        describe: DescribeStream,
         call: Call<'_>,
     ) -> Result<Vec<u8>, Failure> {
-        let describe = DescribeStream::parse(request)?;
         let (open, stream) = self.find_stream(&describe.name, call).await?;
         // The record may lack splits. A shard that has ended must be listed with its children.
         let routes = self.database.routes(&open);
@@ -91,10 +91,9 @@ impl Service {
 
     pub(super) async fn shard_iterator(
         &self,
-        request: &Json<'_>,
+        mut get: GetShardIterator,
         call: Call<'_>,
     ) -> Result<Vec<u8>, Failure> {
-        let mut get = GetShardIterator::parse(request, self.database.now_millis())?;
         let found = self.find_stream(&get.name, call).await;
         let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
         let shard = get.shard(&table.value, &stream)?;
@@ -117,11 +116,10 @@ impl Service {
 
     pub(super) async fn records(
         &self,
-        request: &Json<'_>,
+        get: GetRecords,
         call: Call<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let now_millis = self.database.now_millis();
-        let get = GetRecords::parse(request, now_millis)?;
         // Consumers ask all the time, so the directory's copy must do if it has the stream.
         let known = self
             .database
@@ -170,4 +168,11 @@ impl Service {
             .stream_progress(call, (table, shard), consistency);
         Ok(found.await?.ok_or_else(no_such_shard)?)
     }
+}
+
+/// Executes the reads of one request, and returns their results in order.
+pub(super) async fn some_at_a_time<F: Future>(reads: impl Iterator<Item = F>) -> Vec<F::Output> {
+    let reads: Vec<_> = reads.collect();
+    let results = stream::iter(reads).buffered(CONCURRENT_READS);
+    results.collect().await
 }

@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use ::dynamodb::access::Right;
-use ::dynamodb::expiry::{self, UpdateTimeToLive};
-use ::dynamodb::json::Json;
-use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, UpdateTable, response_in};
-use ::dynamodb::tags::{self, Resource, TagResource, Tags, UntagResource};
-use ::dynamodb::{Error, Exception, OperationName, Region};
+use ::dynamodb::request::OnTables;
+use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, response_in};
+use ::dynamodb::tags::{self, Resource, Tags};
+use ::dynamodb::{Error, Exception, OperationName, Region, constant, expiry, off};
 use api::Reason;
 use model::{Consistency, Features, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
-use crate::core::access::clearance::check_indexes;
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 use crate::core::directory::{TableEntry, unavailable};
@@ -22,108 +20,92 @@ use crate::core::tables::{Wait, settings};
 use crate::work::backups::deletion::HELD_BY_BACKUP;
 use crate::work::delete_table;
 
+type Change<'a, T> = &'a (dyn Fn(&mut T) -> Result<(), Error> + Sync);
+
 impl Service {
     pub(super) async fn administer(
         &self,
-        operation: OperationName,
-        request: &Json<'_>,
+        request: OnTables<'_>,
         context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let (call, region) = (context.call, context.region);
-        let body = match operation {
-            OperationName::CreateTable => self.create_table(request, region, call).await?,
-            OperationName::DeleteTable => self.delete_table(request, region, call).await?,
-            OperationName::UpdateTable => {
-                let update = if self.takes_replicas() {
-                    UpdateTable::parse_for_local(request, region)?
-                } else {
-                    UpdateTable::parse(request)?
-                };
-                let change = |table: &mut Table| update.apply(table, self.database.now_millis());
-                let changed = self.change(&update.name, change, table::not_found, call);
-                let (before, table) = changed.await?;
-                self.describe(operation, &table, &before.value.features, region, call)
-                    .await?
+        let now = || self.database.now_millis();
+        let body = match request {
+            OnTables::Create(new) => self.create_table(new, region, call).await?,
+            OnTables::Delete(name) => self.delete_table(name, context).await?,
+            OnTables::Update(update) => {
+                let change = |table: &mut Table| update.apply(table, now());
+                let changed = self.change(&update.name, &change, &table::not_found, call);
+                let (old, table) = changed.await?;
+                self.describe(&table, &old.value.features, context).await?
             }
-            OperationName::UpdateTimeToLive => {
-                let update = UpdateTimeToLive::parse(request)?;
-                let change = |table: &mut Table| {
-                    update.apply(&mut table.features, self.database.now_millis())
-                };
-                self.change(&update.name, change, table::not_found, call)
-                    .await?;
-                update.response()
+            OnTables::Describe(name) => {
+                let it = self.existing(call, &name).await?;
+                self.describe(&it, &it.value.features, context).await?
             }
-            OperationName::ListTables => {
-                let list = ListTables::parse(request)?;
+            OnTables::List(list) => {
                 let after = list.after.as_ref().map_or("", TableName::as_str);
                 let (tables, has_more) = self.visible_tables(call, after, list.limit).await?;
                 let mut names = tables.iter().map(|table| &table.value.name);
                 ListTables::response(names.clone(), names.next_back().filter(|_| has_more))
             }
-            OperationName::TagResource => {
-                let tag = TagResource::parse(request)?;
-                self.change_tags(&tag.resource, |tags| tag.apply(tags), context)
-                    .await?;
-                String::new()
+            OnTables::UpdateTimeToLive(update) => {
+                let change = |table: &mut Table| update.apply(&mut table.features, now());
+                let changed = self.change(&update.name, &change, &table::not_found, call);
+                changed.await.map(|_| update.response())?
             }
-            OperationName::UntagResource => {
-                let untag = UntagResource::parse(request)?;
+            OnTables::DescribeTimeToLive(name) => {
+                expiry::describe(&self.existing(call, &name).await?.value.features)
+            }
+            OnTables::Tag(tag) => {
+                let change = |tags: &mut Tags| tag.apply(tags);
+                self.change_tags(&tag.resource, &change, context).await?
+            }
+            OnTables::Untag(untag) => {
                 let change = |tags: &mut Tags| {
                     untag.apply(tags);
                     Ok(())
                 };
-                self.change_tags(&untag.resource, change, context).await?;
-                String::new()
+                self.change_tags(&untag.resource, &change, context).await?
             }
-            OperationName::ListTagsOfResource => {
-                let resource = Resource::parse(request)?;
-                let consistency = tags::consistency(request)?;
-                let table = self
-                    .find_with(call, &resource.table, Right::Read, consistency)
-                    .await?;
-                let table = table.ok_or_else(|| resource.not_found(region))?;
-                tags::list(&resource.tags(&table.value, self.database.now_millis())?)
+            OnTables::ListTags(resource, consistency) => {
+                let table = self.find_with(call, &resource.table, Right::Read, consistency);
+                let table = table.await?.ok_or_else(|| resource.not_found(region))?;
+                tags::list(&resource.tags(&table.value, now())?)
             }
-            _ => {
-                let name = table::name(request)?;
-                let table = self.find(call, &name, Right::Read).await?;
-                let table = table.ok_or_else(|| table::not_found(&name))?;
-                if operation == OperationName::DescribeTimeToLive {
-                    expiry::describe(&table.value.features)
-                } else {
-                    self.describe(operation, &table, &table.value.features, region, call)
-                        .await?
-                }
+            OnTables::ListStreams(list) => return self.list_streams(list, context).await,
+            OnTables::DescribeStream(it) => return self.describe_stream(it, call).await,
+            OnTables::GetShardIterator(get) => return self.shard_iterator(get, call).await,
+            OnTables::GetRecords(get) => return self.records(get, call).await,
+            OnTables::DescribeOff(name, index) => {
+                let table = self.existing(call, &name).await?;
+                off::describe(context.operation, index, &table.value)?
+            }
+            OnTables::GetResourcePolicy(resource, arn) => {
+                self.existing(call, &resource.table).await?;
+                return Err(off::no_policy(arn).into());
+            }
+            OnTables::DescribeLimits => constant::DESCRIBE_LIMITS.into(),
+            OnTables::DescribeEndpoints => {
+                let address = context.http.map(|(headers, _)| constant::address(headers));
+                let address = address.as_deref().unwrap_or("localhost");
+                // Without a scheme, SDKs use HTTPS.
+                let bare = (address.strip_prefix("http://")).filter(|_| context.is_encrypted);
+                constant::describe_endpoints(bare.unwrap_or(address))
             }
         };
         Ok(body.into_bytes())
-    }
-
-    /// Only `local` takes replicas in other regions, and describes tables as encrypted.
-    fn takes_replicas(&self) -> bool {
-        let options = self.database.options.dynamodb.as_ref();
-        options.is_some_and(|it| it.is_local)
     }
 
     /// Usually returns when the table and its indexes are available. The response still says that
     /// they are being created, as in DynamoDB. DynamoDB Local says that they are active.
     async fn create_table(
         &self,
-        request: &Json<'_>,
+        new: CreateTable,
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let CreateTable {
-            name,
-            settings,
-            features,
-            shards,
-        } = if self.takes_replicas() {
-            CreateTable::parse_for_local(request, self.database.now_millis(), region)?
-        } else {
-            CreateTable::parse(request, self.database.now_millis())?
-        };
+        let (name, features) = (new.name, new.features);
         if self.find(call, &name, Right::Admin).await?.is_some() {
             return Err(table::already_exists(&name).into());
         }
@@ -134,9 +116,9 @@ impl Service {
         let options = self.database.options.dynamodb.as_ref();
         let new = NewTable {
             name: name.clone(),
-            shards: shards.or(options.and_then(|it| it.default_shards)),
+            shards: new.shards.or(options.and_then(|it| it.default_shards)),
             replicas: options.and_then(|it| it.default_replicas),
-            settings,
+            settings: new.settings,
             features,
             id: None,
         };
@@ -161,11 +143,10 @@ impl Service {
     /// Usually returns when the table is gone.
     async fn delete_table(
         &self,
-        request: &Json<'_>,
-        region: Region<'_>,
-        call: Call<'_>,
+        name: TableName,
+        context: &Context<'_>,
     ) -> Result<String, Failure> {
-        let name = table::name(request)?;
+        let call = context.call;
         let entry = self.find(call, &name, Right::Admin).await?;
         let entry = entry.ok_or_else(|| table::not_found(&name))?;
         match entry.value.state {
@@ -179,13 +160,7 @@ impl Service {
             TableState::Available => {}
         }
         let description = self
-            .describe(
-                OperationName::DeleteTable,
-                &entry,
-                &entry.value.features,
-                region,
-                call,
-            )
+            .describe(&entry, &entry.value.features, context)
             .await?;
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
         let judged = call.caller.judged(name.as_str());
@@ -201,20 +176,9 @@ impl Service {
         Ok(description)
     }
 
-    /// The latest record of a table, for a request that does not fit the indexes of this one.
-    pub(super) async fn latest(
-        &self,
-        call: Call<'_>,
-        known: OpenTable,
-    ) -> Result<OpenTable, Failure> {
-        let name = &known.value.name;
-        let Some(latest) = self.find(call, name, Right::Read).await? else {
-            return Ok(known);
-        };
-        if call.caller.has_policies() {
-            check_indexes(name.as_str(), &known.value.features, &latest.value.features)?;
-        }
-        Ok(latest)
+    async fn existing(&self, call: Call<'_>, name: &TableName) -> Result<OpenTable, Failure> {
+        let table = self.find(call, name, Right::Read).await?;
+        Ok(table.ok_or_else(|| table::not_found(name))?)
     }
 
     /// Opens a table in any state, with its latest record. `None` if there is no such table.
@@ -273,12 +237,11 @@ impl Service {
     /// The table with the current sizes of itself and its indexes.
     async fn describe(
         &self,
-        operation: OperationName,
         table: &TableEntry,
         before: &Features,
-        region: Region<'_>,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<String, Failure> {
+        let (operation, call, region) = (context.operation, context.call, context.region);
         let mut sizes = Sizes::default();
         let is_filled = table.value.state == TableState::Creating
             && table.value.features.backups.loading.is_some();
@@ -299,14 +262,14 @@ impl Service {
     async fn change_tags(
         &self,
         resource: &Resource,
-        change: impl Fn(&mut Tags) -> Result<(), Error>,
+        change: Change<'_, Tags>,
         context: &Context<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<String, Failure> {
         let now_millis = self.database.now_millis();
-        let change = |table: &mut Table| resource.change(table, now_millis, &change);
+        let change = |table: &mut Table| resource.change(table, now_millis, change);
         let not_found = |_: &TableName| resource.not_found(context.region);
-        let changed = self.change(&resource.table, change, not_found, context.call);
-        changed.await.map(drop)
+        let changed = self.change(&resource.table, &change, &not_found, context.call);
+        changed.await.map(|_| String::new())
     }
 
     /// Changes the settings or features of a table. Returns the table before and after. Usually its
@@ -314,8 +277,8 @@ impl Service {
     async fn change(
         &self,
         name: &TableName,
-        change: impl Fn(&mut Table) -> Result<(), Error>,
-        not_found: impl Fn(&TableName) -> Error,
+        change: Change<'_, Table>,
+        not_found: &(dyn Fn(&TableName) -> Error + Sync),
         call: Call<'_>,
     ) -> Result<(OpenTable, TableEntry), Failure> {
         let admin = self.database.admin(call, Some(name), Right::Admin)?;

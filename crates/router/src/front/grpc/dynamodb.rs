@@ -38,10 +38,8 @@ pub(super) async fn dynamodb(
     let operation = operation.map_err(|error| named(error, Right::Read))?;
     let json = Json::parse(&request.body).map_err(|error| named(error, operation.right()))?;
     accepted.visit.operation = Operation::Dynamodb(operation);
-    let call = accepted.call();
-    let context = Context::tunnelled(call);
-    let body = service.run(operation, &json, &context).await;
-    let body = body.map_err(|failure| service.denial_first(operation, call, failure));
+    let context = Context::tunnelled(operation, accepted.call());
+    let body = service.run(&json, &context).await;
     let body = body.map_err(|failure| ours(failure, operation.right()));
     let body = body.map_err(|error| located(error, operation, &json))?;
     Ok(DynamodbResponse { body: body.into() })

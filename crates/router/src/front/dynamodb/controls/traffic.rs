@@ -1,6 +1,6 @@
 //! What happens to the requests of DynamoDB's port.
 //!
-//! Each request is an [`Attempt`]. When it has proved valid, its operation shows it the
+//! Each request is an [`Attempt`]. When it has proved valid, the executor shows it the
 //! [parts](Part) that it reads or writes. Three pure deciders then make its [`Plan`](plan::Plan).
 //!
 //! | part | does |

@@ -1,4 +1,4 @@
-//! One request under the controls. The operations of the front end call these hooks.
+//! One request under the controls. The executor calls these hooks.
 
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ use crate::core::access::limits::{read_units, write_units};
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
-use crate::front::dynamodb::batch::some_at_a_time;
 use crate::front::dynamodb::error::Failure;
+use crate::front::dynamodb::stream::some_at_a_time;
 
 mod tables;
 
@@ -239,7 +239,7 @@ impl Attempt<'_> {
     }
 
     /// Admits and reads a page. `read` gets the most items to evaluate.
-    pub(crate) async fn page<T, F: Future<Output = Result<(T, Usage), Failure>>>(
+    pub(crate) async fn page<T, F: Future<Output = Result<(Usage, T), Failure>>>(
         &self,
         part: Part<'_>,
         read: impl Fn(u32) -> F,
@@ -250,10 +250,10 @@ impl Attempt<'_> {
             state.is_page = true;
             (state.plan.limit, state.plan.cut)
         };
-        let (mut page, mut usage) = read(limit.unwrap_or(u32::MAX)).await?;
+        let (mut usage, mut page) = read(limit.unwrap_or(u32::MAX)).await?;
         let (whole, mut length) = (usage, cut.and_then(|it| cut_length(usage.scanned, it)));
         while let Some(items) = length {
-            (page, usage) = read(items).await?;
+            (usage, page) = read(items).await?;
             self.state.lock().plan.note(name::SHORT_PAGE);
             // A program notices the cut only if the page loses an item that the filter has left.
             length =

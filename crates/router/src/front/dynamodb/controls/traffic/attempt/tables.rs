@@ -1,13 +1,8 @@
 //! The tables of a request that has opened none for its items.
 
-use ::dynamodb::backup::{BackupArn, CreateBackup, UpdateContinuousBackups};
-use ::dynamodb::expiry::UpdateTimeToLive;
-use ::dynamodb::job::NewJob;
 use ::dynamodb::json::Json;
 use ::dynamodb::partiql::ExecuteStatement;
-use ::dynamodb::table::{self, CreateTable, Restore, UpdateTable};
-use ::dynamodb::tags::{TagResource, UntagResource};
-use ::dynamodb::{OperationName as Op, Region, operation};
+use ::dynamodb::{OperationName as Op, operation};
 use model::limits::{MAX_BATCH_ITEMS, MAX_TABLE_NAME_BYTES};
 
 use crate::core::database::Database;
@@ -31,7 +26,7 @@ pub(super) fn named_index(request: &Json<'_>) -> Option<String> {
     (name.len() <= MAX_TABLE_NAME_BYTES).then(|| name.to_owned())
 }
 
-/// Whether a change is allowed, well-formed, and about tables that exist, as far as that shows
+/// Whether a change is allowed and about tables that exist, as far as that shows
 /// without trying it.
 pub(super) fn is_valid_change(
     database: &Database,
@@ -39,28 +34,10 @@ pub(super) fn is_valid_change(
     operation: Op,
     request: &Json<'_>,
 ) -> bool {
-    let is_well_formed = match operation {
-        Op::CreateTable => CreateTable::parse(request, database.now_millis()).is_ok(),
-        Op::UpdateTable => UpdateTable::parse(request).is_ok(),
-        Op::DeleteTable => table::name(request).is_ok(),
-        Op::UpdateTimeToLive => UpdateTimeToLive::parse(request).is_ok(),
-        Op::TagResource => TagResource::parse(request).is_ok(),
-        Op::UntagResource => UntagResource::parse(request).is_ok(),
-        Op::CreateBackup => CreateBackup::parse(request).is_ok(),
-        Op::DeleteBackup => BackupArn::parse(request).is_ok(),
-        Op::UpdateContinuousBackups => UpdateContinuousBackups::parse(request).is_ok(),
-        Op::RestoreTableFromBackup => Restore::from_backup(request).is_ok(),
-        Op::RestoreTableToPointInTime => Restore::to_point_in_time(request).is_ok(),
-        Op::ExportTableToPointInTime => NewJob::export(request, Region::default()).is_ok(),
-        Op::ImportTable => NewJob::import(request).is_ok(),
-        _ => true,
-    };
     let (right, snapshot) = (operation.right(), database.directory.snapshot());
     let is_usable = |name: &String| {
         call.caller.allows(right, Some(name))
             && snapshot.by_name(name).is_some() != (operation == Op::CreateTable)
     };
-    is_well_formed
-        && call.caller.allows(right, None)
-        && named(operation, request).iter().all(is_usable)
+    call.caller.allows(right, None) && named(operation, request).iter().all(is_usable)
 }

@@ -7,19 +7,18 @@ use items::EncodedItem;
 use model::{Consistency, Write};
 use tokio::time::Instant;
 
-use super::Service;
-use super::batch::some_at_a_time;
+use super::Executor;
 use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
+use crate::front::dynamodb::stream::some_at_a_time;
 
 /// How long a write may wait for these reads. What can't be read counts as absent.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-impl Service {
+impl Executor<'_> {
     /// One cost for each write, or none if the request wants to know nothing.
     pub(super) async fn costs(
-        &self,
-        call: Call<'_>,
+        self,
         writes: &[(&OpenTable, &Write)],
         wanted: Wanted,
         in_transaction: bool,
@@ -28,7 +27,7 @@ impl Service {
             return Vec::new();
         }
         let call = Call {
-            deadline: call.deadline.min(Instant::now() + PATIENCE),
+            deadline: self.context.call.deadline.min(Instant::now() + PATIENCE),
             waits_for_leader: false,
             // The tables are open, and the client's key pays only for its writes.
             caller: Caller::Trusted,
@@ -41,14 +40,14 @@ impl Service {
     }
 
     async fn cost(
-        &self,
+        self,
         call: Call<'_>,
         entry: &OpenTable,
         write: &Write,
         wanted: Wanted,
         in_transaction: bool,
     ) -> Cost {
-        let (database, table, key) = (&self.database, &entry.value, &write.key);
+        let (database, table, key) = (self.database(), &entry.value, &write.key);
         let mut cost = Cost::default();
         if wanted.capacity() && (in_transaction || table.features.indexes().next().is_some()) {
             let old = database.get(call, entry.reference(), key, Consistency::Eventual);

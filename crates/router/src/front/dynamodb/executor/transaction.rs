@@ -1,121 +1,63 @@
-//! `TransactGetItems` and `TransactWriteItems`.
+//! Transactions.
 
 use std::time::Duration;
 
-use ::dynamodb::access::Right;
 use ::dynamodb::cost::Cost;
-use ::dynamodb::json::Json;
-use ::dynamodb::transaction::{TransactGetItems, TransactWriteItems, canceled, canceled_in};
+use ::dynamodb::transaction::{TransactWriteItems, canceled, canceled_in};
 use ::dynamodb::{Exception, index};
 use api::Reason;
 use items::EncodedItem;
-use model::{CancellationReason, Consistency, Key, Rejected, Write};
+use model::{CancellationReason, Consistency, Key, Rejected};
 use tokio::time::{Instant, sleep};
 
-use super::controls::traffic::{Access, Part};
-use super::error::Failure;
-use super::{Context, Service, Tables, schema_of, with_tables};
+use super::{Executor, Failure, OpenTable, part_of};
 use crate::core::database::call::PAUSE;
-use crate::core::database::gate::OpenTable;
 use crate::core::transaction::tokens;
+use crate::front::dynamodb::steps::Tables;
 
 /// How long a transaction is repeated that fails only because of others. SDKs don't repeat it, so
 /// callers would see conflicts that DynamoDB would not have had.
 const CONFLICT_PATIENCE: Duration = Duration::from_secs(1);
 
-impl Service {
-    pub(super) async fn transact_get(
-        &self,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        let transaction = TransactGetItems::parse(request)?;
-        let tables = self.tables(call, transaction.tables(), Right::Read).await?;
-        let keys = transaction.keys(|name| schema_of(&tables, name))?;
-        let keys = keys.into_iter();
-        let keys = keys.filter_map(|(name, key)| Some((tables.get(name)?, key)));
-        let keys: Vec<_> = keys.collect();
-        let items = self.get_atomically(context, &keys).await?;
-        let response = || transaction.response(&items);
-        Ok(self.database.encode(call, response).await)
-    }
-
+impl Executor<'_> {
     /// Reads items at a single point in time.
-    pub(super) async fn get_atomically(
-        &self,
-        context: &Context<'_>,
+    pub(crate) async fn get_atomically(
+        self,
         keys: &[(&OpenTable, Key)],
     ) -> Result<Vec<Option<EncodedItem>>, Failure> {
-        let call = context.call;
-        let access = Access::Get(Consistency::Strong);
-        let parts = || {
-            keys.iter()
-                .map(|(table, key)| Part::item(&table.value, key, access))
-        };
-        context.admit(parts())?;
+        let (call, strong) = (self.context.call, Consistency::Strong);
+        let parts = || keys.iter().map(|it| part_of(&(it.0, &it.1, strong)));
+        self.admit(parts())?;
         let keys = keys.iter();
         let keys = keys.map(|(table, key)| (table.reference(), key.clone()));
         let keys: Vec<_> = keys.collect();
-        let items = self.database.transact_get(call, &keys).await;
+        let items = self.database().transact_get(call, &keys).await;
         let items = items.map_err(|error| not_read(error, keys.len()))?;
         let items = items.into_iter();
         let items = items.map(|item| item.map(|item| EncodedItem::from_bytes(item.value)));
         let items: Vec<_> = items.collect();
-        if let Some(attempt) = context.attempt {
+        if let Some(attempt) = self.context.attempt {
             attempt.has_read_atomically(parts(), &items);
         }
         Ok(items)
     }
 
-    pub(super) async fn transact_write(
-        &self,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        let transaction = TransactWriteItems::parse(request)?;
-        let tables = self
-            .tables(call, transaction.tables(), Right::Write)
-            .await?;
-        let (costs, is_repeat) = self.commit(context, &transaction, &tables).await?;
-        Ok(transaction.response(&costs, is_repeat))
-    }
-
     /// Executes a transaction on its tables. Returns the costs of its writes, and whether an
     /// earlier request with its token wrote them.
-    pub(super) async fn commit(
-        &self,
-        context: &Context<'_>,
-        transaction: &TransactWriteItems,
+    pub(crate) async fn commit(
+        self,
         tables: &Tables,
+        transaction: &TransactWriteItems,
     ) -> Result<(Vec<Cost>, bool), Failure> {
-        let call = context.call;
-        let writes = transaction.writes(|name| schema_of(tables, name))?;
-        let writes = with_tables(tables, &writes);
-        index::check_transaction(
-            writes
-                .iter()
-                .map(|(table, write)| (*write, &table.value.features)),
-        )?;
-        let costs = self.costs(call, &writes, transaction.wanted, true).await;
+        let call = self.context.call;
+        let writes = tables.join(transaction.writes(|name| tables.schema(name))?)?;
+        let writes: &Vec<_> = &writes.iter().map(|it| (it.0, &it.1)).collect();
+        index::check_transaction(writes.iter().map(|it| (it.1, &it.0.value.features)))?;
+        let costs = self.costs(writes, transaction.wanted, true).await;
         let token = transaction.token.as_deref().unwrap_or_default();
-        let is_repeat = self.write_atomically(context, &writes, token).await?;
-        Ok((costs, is_repeat))
-    }
-
-    /// Writes all items or none. Returns whether an earlier request with this token wrote them. An
-    /// empty token is none.
-    pub(super) async fn write_atomically(
-        &self,
-        context: &Context<'_>,
-        writes: &[(&OpenTable, &Write)],
-        token: &str,
-    ) -> Result<bool, Failure> {
-        let call = context.call;
         let mut olds = Vec::new();
-        if let Some(attempt) = context.attempt {
-            olds = Box::pin(attempt.admit_transaction((&self.database, call), writes)).await?;
+        if let Some(attempt) = self.context.attempt {
+            olds = Box::pin(attempt.admit_transaction((self.database(), call), writes)).await?;
         }
         let tables = writes;
         let writes = writes.iter();
@@ -123,12 +65,12 @@ impl Service {
         let writes: Vec<_> = writes.collect();
         let mut first_failure = None;
         loop {
-            let failure = match self.database.transact_write(call, &writes, token).await {
+            let failure = match self.database().transact_write(call, &writes, token).await {
                 Ok(versions) => {
-                    if let Some(attempt) = context.attempt {
+                    if let Some(attempt) = self.context.attempt {
                         attempt.has_committed(tables, &olds, &versions);
                     }
-                    return Ok(versions.is_empty());
+                    return Ok((costs, versions.is_empty()));
                 }
                 Err(failure) => failure,
             };

@@ -1,27 +1,24 @@
-//! `BatchGetItem` and `BatchWriteItem`: many items at once, with a result for each.
+//! Batches: many items at once, with a result for each.
 //!
 //! What could not be done, for example because a shard is overloaded, is returned as unprocessed.
 //! The program must send it again. If nothing could be done, the request fails, as in DynamoDB.
 //! Otherwise a program would repeat it at once and for ever, without learning the reason.
 
-use ::dynamodb::access::Right;
-use ::dynamodb::batch::{BatchGetItem, BatchWriteItem, Unprocessed};
-use ::dynamodb::json::Json;
-use ::dynamodb::{Error, Exception, index, tags};
+use ::dynamodb::batch::{BatchKey, BatchWriteItem, Unprocessed};
+use ::dynamodb::cost::Wanted;
+use ::dynamodb::partiql::{ItemPlan, Outcome, Statement};
+use ::dynamodb::{Error, Exception, index};
 use api::Reason;
-use futures::stream::{self, StreamExt as _};
 use items::EncodedItem;
 use model::limits::MAX_ITEM_BYTES;
-use model::{Consistency, Write, Written};
+use model::{Write, Written};
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::controls::traffic::{self, Access, Attempt};
-use super::error::Failure;
-use super::item::{found, written};
-use super::{Context, Service, Tables, schema_of, with_tables};
+use super::{Access, Attempt, Executor, Failure, OpenTable, Part, part_of, written};
 use crate::core::access::limits::Use;
-use crate::core::database::call::Call;
-use crate::core::database::gate::OpenTable;
 use crate::core::database::{ItemRead, ItemWrite};
+use crate::front::dynamodb::steps::Tables;
+use crate::front::dynamodb::stream::some_at_a_time;
 
 /// The size of the items at which the response to a `BatchGetItem` is full, in bytes.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -29,36 +26,30 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 const CONCURRENT_READS: usize = 16;
 
 /// The result of one part of a batch.
-enum Part<T> {
+enum Fate<T> {
     Done(T),
     /// The response is full, or a test wants it unprocessed.
     Left,
     Failed(Failure),
 }
 
-impl Service {
-    pub(super) async fn batch_get(
-        &self,
-        request: &Json<'_>,
-        context: &Context<'_>,
-    ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        let batch = BatchGetItem::parse(request)?;
-        let tables = self.tables(call, batch.tables(), Right::Read).await?;
-        let keys = batch.keys(|name| schema_of(&tables, name))?;
-        context.admit(keys.iter().filter_map(|it| {
-            let (table, access) = (tables.get(it.table)?, Access::Get(it.consistency));
-            Some(traffic::Part::item(&table.value, &it.key, access))
-        }))?;
-        let mut parts: Vec<_> = keys.iter().map(|_| Part::Left).collect();
-        let mut wanted = Vec::with_capacity(keys.len());
+/// A statement that is ready to run.
+type Planned<'s> = (&'s Statement, &'s OpenTable, ItemPlan<'s>);
+
+impl Executor<'_> {
+    /// Also returns whether a test wants the items in the opposite order.
+    pub(crate) async fn get_all(
+        self,
+        tables: &Tables,
+        keys: &[BatchKey<'_>],
+    ) -> Result<(Vec<Result<Option<EncodedItem>, Unprocessed>>, bool), Failure> {
+        let (call, mut wanted) = (self.context.call, Vec::with_capacity(keys.len()));
         for (position, it) in keys.iter().enumerate() {
-            match tables.get(it.table) {
-                _ if context.check_part(position).is_err() => {}
-                Some(table) => wanted.push((position, (table, &it.key, it.consistency))),
-                None => parts[position] = Part::Failed(Error::table_not_found().into()),
-            }
+            wanted.push((position, (tables.get(it.table)?, &it.key, it.consistency)));
         }
+        self.admit(wanted.iter().map(|it| part_of(&it.1)))?;
+        wanted.retain(|it| self.check_part(it.0).is_ok());
+        let mut parts: Vec<_> = keys.iter().map(|_| Fate::Left).collect();
         let has_limit = (call.caller.visit()).is_some_and(|it| it.bucket(Use::Read).is_some());
         let (mut rest, mut used) = (&wanted[..], 0);
         while !rest.is_empty() && used < MAX_RESPONSE_BYTES {
@@ -80,54 +71,43 @@ impl Service {
                     consistency,
                 });
             }
-            let results = self.database.get_all(call, &reads).await;
+            let results = self.database().get_all(call, &reads).await;
             for (&(position, read), result) in round.iter().zip(results) {
-                let item = result.map(|item| found((context, position), read, item));
+                let item = result.map(|item| self.found(position, read, item));
                 used += item.iter().flatten().map(EncodedItem::size).sum::<usize>();
                 match item {
                     Ok(_) if used > MAX_RESPONSE_BYTES => {}
-                    Ok(item) => parts[position] = Part::Done(item),
-                    Err(error) => parts[position] = Part::Failed(error.into()),
+                    Ok(item) => parts[position] = Fate::Done(item),
+                    Err(error) => parts[position] = Fate::Failed(error.into()),
                 }
             }
         }
         let results = outcome(parts)?;
-        let is_reversed = context.attempt.is_some_and(Attempt::reverses);
-        let response = || batch.response_in_order(&results, is_reversed);
-        Ok(self.database.encode(call, response).await)
+        Ok((results, self.context.attempt.is_some_and(Attempt::reverses)))
     }
 
-    pub(super) async fn batch_write(
-        &self,
-        request: &Json<'_>,
-        context: &Context<'_>,
+    /// Returns the response.
+    pub(crate) async fn write_all(
+        self,
+        tables: &Tables,
+        batch: &BatchWriteItem<'_>,
     ) -> Result<Vec<u8>, Failure> {
-        let call = context.call;
-        let batch = BatchWriteItem::parse(request)?;
-        let tables = self.tables(call, batch.tables(), Right::Write).await?;
-        if let Some(id) = batch.sync_id {
-            for table in tables.values() {
-                self.check_sync_id(call, table, id).await?;
-            }
-        }
-        let writes = batch.writes(|name| schema_of(&tables, name))?;
-        let writes = with_tables(&tables, &writes);
+        let writes = tables.join(batch.writes(|name| tables.schema(name))?)?;
+        let writes: Vec<_> = writes.iter().map(|it| (it.0, &it.1)).collect();
         // One invalid write refuses the whole batch.
         for (table, write) in &writes {
             index::check(write, &table.value.features)?;
         }
         let parts = writes.iter();
-        context.admit(
-            parts.map(|(it, write)| traffic::Part::item(&it.value, &write.key, Access::Write)),
-        )?;
-        let costs = self.costs(call, &writes, batch.wanted, false).await;
-        let writes = self.write_parts(context, &writes);
+        self.admit(parts.map(|it| Part::item(&it.0.value, &it.1.key, Access::Write)))?;
+        let costs = self.costs(&writes, batch.wanted, false).await;
+        let writes = self.write_parts(&writes);
         let parts = match batch.sync_id {
             None => writes.await,
             // A write may wait for a leader or a lock for longer than a promotion takes.
             Some(id) => tokio::select! {
                 biased;
-                () = self.until_sync_id_is_lost(call, &tables, id) => {
+                () = self.service.until_sync_id_is_lost(self.context.call, &tables.0, id) => {
                     let message = "the SyncId has lost its table during the request";
                     return Err(api::Error::outcome_unknown(message).into());
                 }
@@ -135,7 +115,7 @@ impl Service {
             },
         };
         let unknown = parts.iter().find_map(|part| match part {
-            Part::Failed(failure) if is_unknown(failure) => Some(failure.clone()),
+            Fate::Failed(failure) if is_unknown(failure) => Some(failure.clone()),
             _ => None,
         });
         match (outcome(parts), unknown) {
@@ -146,77 +126,69 @@ impl Service {
         }
     }
 
-    async fn write_parts(
-        &self,
-        context: &Context<'_>,
-        writes: &[(&OpenTable, &Write)],
-    ) -> Vec<Part<Option<Written>>> {
+    async fn write_parts(self, writes: &[(&OpenTable, &Write)]) -> Vec<Fate<Option<Written>>> {
         let mut with_old = Vec::new();
-        if context.attempt.is_some() {
+        if self.context.attempt.is_some() {
             with_old.extend(writes.iter().map(|it| Attempt::with_old(it.1)));
         }
         let mut positions: Vec<_> = (0..writes.len()).collect();
-        positions.retain(|&it| context.check_part(it).is_ok());
+        positions.retain(|&it| self.check_part(it).is_ok());
         let item = |&position: &usize| ItemWrite {
             table: writes[position].0.reference(),
             write: with_old.get(position).unwrap_or(writes[position].1),
             request: None,
         };
         let sent: Vec<_> = positions.iter().map(item).collect();
-        let results = self.database.write_all(context.call, &sent).await;
-        let mut parts: Vec<_> = writes.iter().map(|_| Part::Left).collect();
+        let results = self.database().write_all(self.context.call, &sent).await;
+        let mut parts: Vec<_> = writes.iter().map(|_| Fate::Left).collect();
         for (position, mut result) in positions.into_iter().zip(results) {
             let (table, write) = writes[position];
-            if let Some(attempt) = context.attempt {
+            if let Some(attempt) = self.context.attempt {
                 result = attempt.has_written(&table.value, write, result);
             }
             let result = result.map_err(Failure::from);
             let result = result.and_then(|response| written(table, write, response));
-            parts[position] = result.map_or_else(Part::Failed, Part::Done);
+            parts[position] = result.map_or_else(Fate::Failed, Fate::Done);
         }
         parts
     }
 
-    /// Repeats the check whenever the router's copy changes, until it fails.
-    async fn until_sync_id_is_lost(&self, call: Call<'_>, tables: &Tables, id: &str) {
-        let mut changes = self.database.directory.changes();
-        loop {
-            for name in tables.keys() {
-                let known = self.database.open_known(call, name.as_str(), Right::Write);
-                if let Ok(Some(table)) = known
-                    && self.check_sync_id(call, &table, id).await.is_err()
-                {
-                    return;
-                }
-            }
-            if changes.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Fails unless the table's tag names this `sync`. The router's copy may lack a new tag, so only
-    /// ZooKeeper's record leads to a refusal.
-    async fn check_sync_id(
-        &self,
-        call: Call<'_>,
-        table: &OpenTable,
-        id: &str,
-    ) -> Result<(), Failure> {
-        let has_id = |table: &OpenTable| {
-            let tag = table.value.settings.tags.get(tags::SYNC);
-            tag.is_some_and(|tag| tag == id)
+    /// Runs the statements of a batch.
+    pub(crate) async fn run_all<'s>(
+        self,
+        plans: &'s [Result<Planned<'s>, Error>],
+        wanted: Wanted,
+    ) -> Result<Vec<Outcome<'s>>, Failure> {
+        self.admit(plans.iter().flatten().map(|(it, table, plan)| match plan {
+            ItemPlan::Read(lookup) => part_of(&(table, &lookup.key, it.consistency)),
+            ItemPlan::Write(write) => Part::item(&table.value, &write.key, Access::Write),
+        }))?;
+        let body = self.context.http.map_or(0, |it| xxh3_64(it.1));
+        let run = |position: usize| async move {
+            let (statement, table, plan) = match &plans[position] {
+                Ok((statement, table, plan)) => (*statement, *table, plan),
+                Err(error) => return Outcome::Refused(error.clone()),
+            };
+            let part = plans[..position].iter().flatten().count();
+            let outcome = async {
+                self.check_part(part)?;
+                Ok(match plan {
+                    ItemPlan::Read(lookup) => {
+                        let item = self.get_part(part, (table, &lookup.key, statement.consistency));
+                        Outcome::Read(statement, lookup, item.await?)
+                    }
+                    ItemPlan::Write(write) => {
+                        let content = [body, position as u64].map(u64::to_le_bytes);
+                        let id = self.identify(content.as_flattened())?;
+                        let (written, cost) = self.write_part((table, write), wanted, id).await?;
+                        Outcome::Written(statement, written, cost.unwrap_or_default())
+                    }
+                })
+            };
+            let failed = |it: Failure| Outcome::Failed(statement, it.error);
+            outcome.await.unwrap_or_else(failed)
         };
-        if has_id(table) {
-            return Ok(());
-        }
-        let name = &table.value.name;
-        let latest = self.find_with(call, name, Right::Write, Consistency::Strong);
-        if has_id(&latest.await?.ok_or_else(Error::table_not_found)?) {
-            return Ok(());
-        }
-        let message = format!("The SyncId is not the tag {} of table {name}", tags::SYNC);
-        Err(Error::new(Exception::ConditionalCheckFailed { item: None }, message).into())
+        Ok(some_at_a_time((0..plans.len()).map(run)).await)
     }
 }
 
@@ -227,22 +199,15 @@ fn is_unknown(failure: &Failure) -> bool {
         && !reason.is_some_and(Reason::certainly_not_applied)
 }
 
-/// Executes the reads of one request, and returns their results in order.
-pub(super) async fn some_at_a_time<F: Future>(reads: impl Iterator<Item = F>) -> Vec<F::Output> {
-    let reads: Vec<_> = reads.collect();
-    let results = stream::iter(reads).buffered(CONCURRENT_READS);
-    results.collect().await
-}
-
 /// The result of each part, or the error of the whole request.
-fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failure> {
+fn outcome<T>(parts: Vec<Fate<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failure> {
     let mut results = Vec::with_capacity(parts.len());
     let (mut unknown, mut failed, mut refused) = (None, None, None);
     for part in parts {
         results.push(match part {
-            Part::Done(value) => Ok(value),
-            Part::Left => Err(Unprocessed),
-            Part::Failed(failure) => {
+            Fate::Done(value) => Ok(value),
+            Fate::Left => Err(Unprocessed),
+            Fate::Failed(failure) => {
                 match failure.error.exception {
                     _ if is_unknown(&failure) => unknown = unknown.or(Some(failure)),
                     Exception::InternalServer => failed = failed.or(Some(failure)),
@@ -269,8 +234,8 @@ fn outcome<T>(parts: Vec<Part<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failur
 mod tests {
     use super::*;
 
-    fn failed(exception: Exception) -> Part<u8> {
-        Part::Failed(Error::new(exception, "why").into())
+    fn failed(exception: Exception) -> Fate<u8> {
+        Fate::Failed(Error::new(exception, "why").into())
     }
 
     #[test]
@@ -283,14 +248,14 @@ mod tests {
                 vec![failed(Throttling), failed(InternalServer)],
                 InternalServer,
             ),
-            (vec![Part::Done(1), failed(Validation)], Validation),
+            (vec![Fate::Done(1), failed(Validation)], Validation),
         ] {
             assert_eq!(
                 outcome(parts).unwrap_err().error,
                 Error::new(expected, "why")
             );
         }
-        let parts = vec![failed(InternalServer), Part::Done(1), Part::Left];
+        let parts = vec![failed(InternalServer), Fate::Done(1), Fate::Left];
         let expected = vec![Err(Unprocessed), Ok(1), Err(Unprocessed)];
         assert_eq!(outcome(parts).unwrap(), expected);
     }
@@ -298,7 +263,7 @@ mod tests {
     #[test]
     fn an_unknown_outcome_comes_before_a_certain_failure() {
         let parts = [Reason::NoQuorum, Reason::OutcomeUnknown];
-        let parts = parts.map(|it| Part::<u8>::Failed(api::Error::new(it, "why").into()));
+        let parts = parts.map(|it| Fate::<u8>::Failed(api::Error::new(it, "why").into()));
         let cause = outcome(parts.into()).unwrap_err().cause;
         assert_eq!(cause.unwrap().reason, Reason::OutcomeUnknown);
     }

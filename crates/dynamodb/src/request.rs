@@ -1,0 +1,193 @@
+//! A request of any operation. It is parsed once, so a verdict covers the very value that runs.
+
+// The variants have the names of their operations.
+#![allow(missing_docs)]
+
+use model::TableName;
+use model::job::JobId;
+
+use crate::access::Right;
+use crate::backup::{BackupArn, CreateBackup, ListBackups, UpdateContinuousBackups};
+use crate::batch::{BatchGetItem, BatchWriteItem};
+use crate::expiry::UpdateTimeToLive;
+use crate::job::{Kind, List, NewJob};
+use crate::json::Json;
+use crate::page::ReadPage;
+use crate::partiql::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction};
+use crate::read::GetItem;
+use crate::search::SearchVectors;
+use crate::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams};
+use crate::table::{self, CreateTable, ListTables, Restore, UpdateTable};
+use crate::tags::{self, Resource, TagResource, UntagResource};
+use crate::transaction::{TransactGetItems, TransactWriteItems};
+use crate::write::WriteItem;
+use crate::{Error, OperationName as Name, Region, member};
+
+/// A request that is valid, as far as that shows without its tables.
+#[expect(clippy::large_enum_variant, reason = "a get must not allocate")]
+pub enum Request<'r> {
+    Items(OnItems<'r>),
+    Tables(Box<OnTables<'r>>),
+    Backups(Box<OnBackups<'r>>),
+}
+
+pub enum OnItems<'r> {
+    Get(GetItem),
+    Write(WriteItem),
+    Page(ReadPage),
+    Search(SearchVectors),
+    BatchGet(BatchGetItem<'r>),
+    BatchWrite(BatchWriteItem<'r>),
+    TransactGet(TransactGetItems),
+    TransactWrite(TransactWriteItems),
+    Statement(ExecuteStatement<'r>),
+    Statements(BatchExecuteStatement),
+    Transaction(ExecuteTransaction),
+}
+
+/// Also their tags and streams.
+pub enum OnTables<'r> {
+    Create(CreateTable),
+    Update(UpdateTable),
+    Delete(TableName),
+    Describe(TableName),
+    List(ListTables),
+    UpdateTimeToLive(UpdateTimeToLive),
+    DescribeTimeToLive(TableName),
+    Tag(TagResource),
+    Untag(UntagResource),
+    ListTags(Resource, model::Consistency),
+    ListStreams(ListStreams),
+    DescribeStream(DescribeStream),
+    GetShardIterator(GetShardIterator),
+    GetRecords(GetRecords),
+    /// It asks about [a feature that is off](crate::off), of a table or of this index.
+    DescribeOff(TableName, Option<&'r str>),
+    /// With the ARN as the request spells it.
+    GetResourcePolicy(Resource, &'r str),
+    DescribeLimits,
+    DescribeEndpoints,
+}
+
+/// Also exports and imports.
+pub enum OnBackups<'r> {
+    Create(CreateBackup),
+    Delete(BackupArn),
+    Describe(BackupArn),
+    List(ListBackups),
+    UpdateRecovery(UpdateContinuousBackups),
+    DescribeRecovery(TableName),
+    Restore(Restore<'r>),
+    BeginJob(NewJob),
+    DescribeJob(Kind, (TableName, Option<JobId>)),
+    ListJobs(List),
+}
+
+impl<'r> Request<'r> {
+    /// Only `local` takes replicas in other regions, and describes tables as encrypted.
+    pub fn parse(
+        operation: Name,
+        json: &'r Json<'r>,
+        (region, is_local): (Region<'_>, bool),
+        now_millis: &dyn Fn() -> u64,
+    ) -> Result<Self, Error> {
+        use Kind::{Export, Import};
+        use {OnBackups as B, OnItems as I, OnTables as T};
+        let (items, local) = (Self::Items, is_local.then_some(region));
+        let tables = |it| Self::Tables(Box::new(it));
+        let backups = |it| Self::Backups(Box::new(it));
+        let (name, resource) = (|| table::name(json), || Resource::parse(json));
+        Ok(match operation {
+            Name::GetItem => items(I::Get(GetItem::parse(json)?)),
+            Name::PutItem => items(I::Write(WriteItem::put(json)?)),
+            Name::UpdateItem => items(I::Write(WriteItem::update(json)?)),
+            Name::DeleteItem => items(I::Write(WriteItem::delete(json)?)),
+            Name::Query => items(I::Page(ReadPage::query(json)?)),
+            Name::Scan => items(I::Page(ReadPage::scan(json)?)),
+            Name::SearchVectors => items(I::Search(SearchVectors::parse(json)?)),
+            Name::BatchGetItem => items(I::BatchGet(BatchGetItem::parse(json)?)),
+            Name::BatchWriteItem => items(I::BatchWrite(BatchWriteItem::parse(json)?)),
+            Name::TransactGetItems => items(I::TransactGet(TransactGetItems::parse(json)?)),
+            Name::TransactWriteItems => items(I::TransactWrite(TransactWriteItems::parse(json)?)),
+            Name::ExecuteStatement => items(I::Statement(ExecuteStatement::parse(json)?)),
+            Name::BatchExecuteStatement => {
+                items(I::Statements(BatchExecuteStatement::parse(json)?))
+            }
+            Name::ExecuteTransaction => items(I::Transaction(ExecuteTransaction::parse(json)?)),
+
+            Name::CreateTable => tables(T::Create(CreateTable::parse_with(
+                json,
+                now_millis(),
+                local,
+            )?)),
+            Name::UpdateTable => tables(T::Update(UpdateTable::parse_with(json, local)?)),
+            Name::DeleteTable => tables(T::Delete(name()?)),
+            Name::DescribeTable => tables(T::Describe(name()?)),
+            Name::ListTables => tables(T::List(ListTables::parse(json)?)),
+            Name::UpdateTimeToLive => tables(T::UpdateTimeToLive(UpdateTimeToLive::parse(json)?)),
+            Name::DescribeTimeToLive => tables(T::DescribeTimeToLive(name()?)),
+            Name::TagResource => tables(T::Tag(TagResource::parse(json)?)),
+            Name::UntagResource => tables(T::Untag(UntagResource::parse(json)?)),
+            Name::ListTagsOfResource => tables(T::ListTags(resource()?, tags::consistency(json)?)),
+            Name::ListStreams => tables(T::ListStreams(ListStreams::parse(json)?)),
+            Name::DescribeStream => tables(T::DescribeStream(DescribeStream::parse(json)?)),
+            Name::GetShardIterator => tables(T::GetShardIterator(GetShardIterator::parse(
+                json,
+                now_millis(),
+            )?)),
+            Name::GetRecords => tables(T::GetRecords(GetRecords::parse(json, now_millis())?)),
+            Name::DescribeContributorInsights => {
+                tables(T::DescribeOff(name()?, member::text(json, "IndexName")?))
+            }
+            Name::DescribeKinesisStreamingDestination | Name::DescribeTableReplicaAutoScaling => {
+                tables(T::DescribeOff(name()?, None))
+            }
+            Name::GetResourcePolicy => {
+                let arn = member::text(json, "ResourceArn");
+                tables(T::GetResourcePolicy(resource()?, arn?.unwrap_or_default()))
+            }
+            Name::DescribeLimits => tables(T::DescribeLimits),
+            Name::DescribeEndpoints => tables(T::DescribeEndpoints),
+
+            Name::CreateBackup => backups(B::Create(CreateBackup::parse(json)?)),
+            Name::DeleteBackup => backups(B::Delete(BackupArn::parse(json)?)),
+            Name::DescribeBackup => backups(B::Describe(BackupArn::parse(json)?)),
+            Name::ListBackups => backups(B::List(ListBackups::parse(json)?)),
+            Name::UpdateContinuousBackups => {
+                backups(B::UpdateRecovery(UpdateContinuousBackups::parse(json)?))
+            }
+            Name::DescribeContinuousBackups => backups(B::DescribeRecovery(name()?)),
+            Name::RestoreTableFromBackup => backups(B::Restore(Restore::from_backup(json)?)),
+            Name::RestoreTableToPointInTime => {
+                backups(B::Restore(Restore::to_point_in_time(json)?))
+            }
+            Name::ExportTableToPointInTime => backups(B::BeginJob(NewJob::export(json, region)?)),
+            Name::ImportTable => backups(B::BeginJob(NewJob::import(json)?)),
+            Name::DescribeExport => backups(B::DescribeJob(Export, Export.arn(json)?)),
+            Name::DescribeImport => backups(B::DescribeJob(Import, Import.arn(json)?)),
+            Name::ListExports => backups(B::ListJobs(List::parse(Export, json)?)),
+            Name::ListImports => backups(B::ListJobs(List::parse(Import, json)?)),
+        })
+    }
+}
+
+impl OnItems<'_> {
+    /// The tables to open, maybe repeated, and the right for them. Each statement of a batch opens
+    /// its own.
+    pub fn tables<'a, T: FromIterator<&'a TableName>>(&'a self) -> (T, Right) {
+        let one = |table| T::from_iter(Some(table));
+        match self {
+            Self::Get(it) => (one(&it.table), Right::Read),
+            Self::Write(it) => (one(&it.table), Right::Write),
+            Self::Page(it) => (one(&it.table), Right::Read),
+            Self::Search(it) => (one(&it.table), Right::Read),
+            Self::BatchGet(it) => (it.tables().collect(), Right::Read),
+            Self::BatchWrite(it) => (it.tables().collect(), Right::Write),
+            Self::TransactGet(it) => (it.tables().collect(), Right::Read),
+            Self::TransactWrite(it) => (it.tables().collect(), Right::Write),
+            Self::Statement(it) => (one(&it.statement.table), it.statement.right()),
+            Self::Statements(_) => (T::from_iter(None), Right::Read),
+            Self::Transaction(it) => (it.tables().collect(), it.right()),
+        }
+    }
+}
