@@ -2367,6 +2367,12 @@ catalogue! {
         needs: "a caller with policies or a temporary key",
         caught_by: Test("dynamodb"),
     }
+    UnknownWriteIsUnprocessed "unknown-write-is-unprocessed" {
+        mistake: "A batch calls a write unprocessed whose outcome is unknown.",
+        violates: "an unprocessed write was not applied",
+        needs: "a batch of which one shard answers too late",
+        caught_by: Ci("items", "batches-tell-the-truth"),
+    }
     WebTokenEnded "web-token-ended" {
         mistake: "A web token works after its end.",
         violates: "rights hold",

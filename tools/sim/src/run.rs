@@ -348,6 +348,7 @@ impl<'a> Run<'a> {
             let split = |splits| Some(worker(9000)?.split_shards(splits, witness));
             let splits = workload.splits.and_then(split);
             let diary = workload.diary.then(|| worker(9001)).flatten();
+            let batches = workload.audits_batches.then(|| worker(9002)).flatten();
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
             let neighbours = workload.neighbours.then(|| worker(9100).zip(worker(9101)));
@@ -362,7 +363,7 @@ impl<'a> Run<'a> {
                 first.is_served(&workload, seed % 2 == 1).await;
                 phase.store(SERVED, Ordering::Relaxed);
             };
-            let (.., replay) = futures::join!(
+            let (.., batches, replay) = futures::join!(
                 futures::future::join_all(churners),
                 futures::future::join_all(workers),
                 futures::future::join_all(tellers),
@@ -375,8 +376,12 @@ impl<'a> Run<'a> {
                 futures::future::join_all(jobs.map(Jobs::work)),
                 counters,
                 serve,
+                futures::future::join_all(batches.map(Worker::write_batches)),
                 things
             );
+            for told in &batches {
+                first.audit_batches(told).await;
+            }
             if let Some(replay) = replay {
                 first.audit_things(replay).await;
             }
@@ -465,6 +470,9 @@ impl Worker {
         }
         if workload.counter_writers > 0 {
             self.create_counters().await;
+        }
+        if workload.audits_batches {
+            self.create_batched().await;
         }
         if workload.diary {
             self.create_diary().await;

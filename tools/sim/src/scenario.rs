@@ -198,6 +198,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             splits: None,
             diary: false,
             purged_items: 0,
+            audits_batches: false,
             backups: None,
             jobs: false,
             neighbours: false,

@@ -6,6 +6,7 @@
 
 mod backups;
 mod bank;
+mod batches;
 mod churn;
 mod conflicts;
 mod diary;
@@ -37,6 +38,7 @@ use parking_lot::Mutex;
 
 pub use self::backups::{BANK, Backups, Focus, SHARDS as BACKUP_SHARDS, Users as BackupUsers};
 pub use self::bank::account;
+pub use self::batches::SHARDS as BATCH_SHARDS;
 pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;
 pub use self::diary::{SHARDS as DIARY_SHARDS, TABLE as DIARY};
@@ -111,6 +113,8 @@ pub struct Workload {
     /// The number of large items that a client deletes from each of two tables with streams (see
     /// `workload::purge`).
     pub purged_items: u64,
+    /// Whether a client writes batches to a table of its own (see `workload::batches`).
+    pub audits_batches: bool,
     /// The clients that back up and restore their own tables (see `workload::backups`). Only with
     /// them do routers have a backup store.
     pub backups: Option<Backups>,

@@ -10,6 +10,7 @@
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
 //! | [`judge`] | asks the policies of a caller that has some |
 //! | [`pages`] | reads pages of tables and indexes |
+//! | [`rounds`] | reads the items of a batch until its response is full |
 //! | [`route`] | sends an operation to its shard |
 //! | [`searches`] | searches vector indexes |
 //! | [`streams`] | reads the shards of streams |
@@ -28,6 +29,7 @@ mod items;
 mod judge;
 mod pages;
 mod proofs;
+mod rounds;
 mod route;
 mod searches;
 mod streams;
@@ -46,6 +48,7 @@ use tokio::sync::watch;
 use self::call::Call;
 use self::items::RequestIds;
 pub(crate) use self::items::{ItemRead, ItemWrite};
+pub(crate) use self::rounds::Room;
 pub(crate) use self::streams::image_bytes;
 use crate::core::access::insecure::Insecure;
 use crate::core::activity::Activity;

@@ -10,7 +10,7 @@ use crate::invariants::Bounds;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::workload::{
-    BACKUP_SHARDS, BUCKET, DIARY_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS,
+    BACKUP_SHARDS, BATCH_SHARDS, BUCKET, DIARY_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS,
 };
 
 /// Maximum number of bytes that may wait for a node's disks.
@@ -157,6 +157,7 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
         0
     };
     let things = work.thing_writers.min(1) * FEATURE_SHARDS + u64::from(work.diary) * DIARY_SHARDS;
+    let things = things + u64::from(work.audits_batches) * BATCH_SHARDS;
     let purged = work.purged_items.min(1) * PURGE_SHARDS;
     let backed_up = work.backups.map_or(0, |_| BACKUP_SHARDS);
     // Shards that split by size have a key each, at least.

@@ -361,6 +361,7 @@ pub(super) fn items() -> Scenario {
         about: "counters, queries and transactions on items with attributes, while responses are lost",
         workload: Workload {
             items: 0.8,
+            audits_batches: true,
             transactions: Transactions {
                 tokens: 0.8,
                 ..transactions.workload.transactions

@@ -63,7 +63,7 @@ async fn put(
         request.extend([comma, r#"{"PutRequest":{"Item":"#, item.json.as_str(), "}}"]);
     }
     request.push_str("]}}");
-    let mut pause = PAUSE.0;
+    let (mut pause, mut was_unknown) = (PAUSE.0, false);
     loop {
         match client.dynamodb("BatchWriteItem", &request).await {
             Ok(response) => match unprocessed(&response)? {
@@ -72,6 +72,10 @@ async fn put(
             },
             // The cluster could take none of the items.
             Err(error) if error.reason() == Some(Reason::Overloaded) => {}
+            // A slow shard gets a second timeout. A put has the same effect if it is sent twice.
+            Err(error) if error.reason() == Some(Reason::OutcomeUnknown) && !was_unknown => {
+                was_unknown = true;
+            }
             Err(error) => return Err(error.into()),
         }
         sleep(pause).await;

@@ -12,11 +12,13 @@ use model::{Consistency, Key};
 
 use super::{get, plain};
 use crate::core::database::call::Call;
-use crate::core::database::{Database, ItemRead};
+use crate::core::database::{Database, ItemRead, Room};
 
-/// Limit on concurrent gets of one batch. It bounds the data that is read although the response has
-/// no room for it.
-const CONCURRENT_GETS: usize = 32;
+const ROOM: Room = Room {
+    bytes: MAX_BATCH_BYTES,
+    size: |read, item| plain::value(read.key, item).map_or(0, |it| it.value.len()),
+    least_round: 32,
+};
 
 pub(crate) async fn batch_get(
     database: &Database,
@@ -37,45 +39,35 @@ pub(crate) async fn batch_get(
     let needs = || Ok(keys.iter().filter_map(need).collect());
     database.judge(call, needs).await?;
     let consistency = Consistency::strong_if(request.consistent);
-    let (mut results, mut used) = (Vec::with_capacity(keys.len()), 0);
-    for round in keys.chunks(CONCURRENT_GETS) {
-        let (mut reads, mut refusals) = (Vec::with_capacity(round.len()), Vec::new());
-        for (table, key) in round {
-            let read = match key {
-                _ if used >= MAX_BATCH_BYTES => Err(full()),
-                Err(error) => Err(error.clone()),
-                // Policies were not asked about it.
-                Ok(_)
-                    if call.caller.has_policies()
-                        && let Err(error) = convert::table_name("table", table) =>
-                {
-                    Err(error)
-                }
-                Ok(key) => plain::open(database, call, table, Right::Read).map(|table| ItemRead {
-                    table,
-                    key,
-                    consistency,
-                }),
-            };
-            refusals.push(read.map(|it| reads.push(it)).err().map(Err));
-        }
-        let items = database.get_all(call, &reads).await;
-        let items = reads.iter().zip(items).map(|(read, item)| {
-            let item = get::response(read.key, item?)?;
-            used += item.value.len();
-            if used > MAX_BATCH_BYTES {
-                Err(full())
-            } else {
-                Ok(item)
+    let (mut reads, mut refusals) = (Vec::with_capacity(keys.len()), Vec::new());
+    for (table, key) in &keys {
+        let read = match key {
+            Err(error) => Err(error.clone()),
+            // Policies were not asked about it.
+            Ok(_)
+                if call.caller.has_policies()
+                    && let Err(error) = convert::table_name("table", table) =>
+            {
+                Err(error)
             }
-        });
-        results.extend(plain::merge(refusals, items).map(|result| BatchGetResult {
-            result: Some(match result {
-                Ok(item) => batch_get_result::Result::Item(item),
-                Err(error) => batch_get_result::Result::Error(error.into()),
+            Ok(key) => plain::open(database, call, table, Right::Read).map(|table| ItemRead {
+                table,
+                key,
+                consistency,
             }),
-        }));
+        };
+        refusals.push(read.map(|it| reads.push(it)).err().map(Err));
     }
+    let items = database.get_within(call, &reads, ROOM).await;
+    let items = reads.iter().zip(items);
+    let items = items.map(|(read, item)| get::response(read.key, item.ok_or_else(full)??));
+    let results = plain::merge(refusals, items).map(|result| BatchGetResult {
+        result: Some(match result {
+            Ok(item) => batch_get_result::Result::Item(item),
+            Err(error) => batch_get_result::Result::Error(error.into()),
+        }),
+    });
+    let results = results.collect();
     Ok(BatchGetResponse { results })
 }
 

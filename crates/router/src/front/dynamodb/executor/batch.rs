@@ -3,27 +3,33 @@
 //! What could not be done, for example because a shard is overloaded, is returned as unprocessed.
 //! The program must send it again. If nothing could be done, the request fails, as in DynamoDB.
 //! Otherwise a program would repeat it at once and for ever, without learning the reason.
+//! An unprocessed write was not applied, so the request also fails if any outcome is unknown.
+
+use std::time::Duration;
 
 use ::dynamodb::batch::{BatchKey, BatchWriteItem, Unprocessed};
 use ::dynamodb::cost::Wanted;
 use ::dynamodb::partiql::{ItemPlan, Outcome, Statement};
 use ::dynamodb::{Error, Exception, index};
 use api::Reason;
+use environment::join_all;
 use items::EncodedItem;
-use model::limits::MAX_ITEM_BYTES;
 use model::{Write, Written};
+use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Access, Attempt, Executor, Failure, OpenTable, Part, part_of, written};
-use crate::core::access::limits::Use;
-use crate::core::database::{ItemRead, ItemWrite};
+use crate::core::database::{ItemRead, ItemWrite, Room};
 use crate::front::dynamodb::steps::Tables;
-use crate::front::dynamodb::stream::some_at_a_time;
 
-/// The size of the items at which the response to a `BatchGetItem` is full, in bytes.
-const MAX_RESPONSE_BYTES: usize = 16 << 20;
-/// So many reads of one request run at once, even if their items may find no room.
-const CONCURRENT_READS: usize = 16;
+/// What fits into the response to a `BatchGetItem`.
+const ROOM: Room = Room {
+    bytes: 16 << 20,
+    size: |_, item| EncodedItem::from_bytes(item.value.clone()).size(),
+    least_round: 16,
+};
+/// How long the items that were read wait for those of other shards. It outlasts an election.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of one part of a batch.
 enum Fate<T> {
@@ -43,44 +49,29 @@ impl Executor<'_> {
         tables: &Tables,
         keys: &[BatchKey<'_>],
     ) -> Result<(Vec<Result<Option<EncodedItem>, Unprocessed>>, bool), Failure> {
-        let (call, mut wanted) = (self.context.call, Vec::with_capacity(keys.len()));
+        let (mut call, mut wanted) = (self.context.call, Vec::with_capacity(keys.len()));
         for (position, it) in keys.iter().enumerate() {
             wanted.push((position, (tables.get(it.table)?, &it.key, it.consistency)));
         }
         self.admit(wanted.iter().map(|it| part_of(&it.1)))?;
         wanted.retain(|it| self.check_part(it.0).is_ok());
         let mut parts: Vec<_> = keys.iter().map(|_| Fate::Left).collect();
-        let has_limit = (call.caller.visit()).is_some_and(|it| it.bucket(Use::Read).is_some());
-        let (mut rest, mut used) = (&wanted[..], 0);
-        while !rest.is_empty() && used < MAX_RESPONSE_BYTES {
-            // A key with a limit pays after each round, so long rounds would take it far into debt.
-            let room = if has_limit {
-                0
-            } else {
-                MAX_RESPONSE_BYTES - used
+        let reads = wanted
+            .iter()
+            .map(|&(_, (table, key, consistency))| ItemRead {
+                table: table.reference(),
+                key,
+                consistency,
+            });
+        let reads: Vec<_> = reads.collect();
+        call.deadline = call.deadline.min(Instant::now() + READ_TIMEOUT);
+        let results = self.database().get_within(call, &reads, ROOM).await;
+        for ((position, read), result) in wanted.into_iter().zip(results) {
+            parts[position] = match result {
+                Some(Ok(item)) => Fate::Done(self.found(position, read, item)),
+                Some(Err(error)) => Fate::Failed(error.into()),
+                None => Fate::Left,
             };
-            let length = (room / MAX_ITEM_BYTES).max(CONCURRENT_READS);
-            let round;
-            (round, rest) = rest.split_at(length.min(rest.len()));
-            let mut reads = Vec::with_capacity(round.len());
-            for &(_, (table, key, consistency)) in round {
-                let table = table.reference();
-                reads.push(ItemRead {
-                    table,
-                    key,
-                    consistency,
-                });
-            }
-            let results = self.database().get_all(call, &reads).await;
-            for (&(position, read), result) in round.iter().zip(results) {
-                let item = result.map(|item| self.found(position, read, item));
-                used += item.iter().flatten().map(EncodedItem::size).sum::<usize>();
-                match item {
-                    Ok(_) if used > MAX_RESPONSE_BYTES => {}
-                    Ok(item) => parts[position] = Fate::Done(item),
-                    Err(error) => parts[position] = Fate::Failed(error.into()),
-                }
-            }
         }
         let results = outcome(parts)?;
         Ok((results, self.context.attempt.is_some_and(Attempt::reverses)))
@@ -118,11 +109,12 @@ impl Executor<'_> {
             Fate::Failed(failure) if is_unknown(failure) => Some(failure.clone()),
             _ => None,
         });
+        // The response to `sync` has a member for that.
+        let tells_doubt = batch.sync_id.is_some() || mutant!(UnknownWriteIsUnprocessed);
         match (outcome(parts), unknown) {
-            (Ok(results), unknown) => Ok(batch.response(&results, &costs, unknown.is_some())),
-            // The refusal of one write must not hide from `sync` that another one may still arrive.
-            (Err(_), Some(unknown)) if batch.sync_id.is_some() => Err(unknown),
-            (Err(failure), _) => Err(failure),
+            (results, None) => Ok(batch.response(&results?, &costs, false)),
+            (Ok(results), _) if tells_doubt => Ok(batch.response(&results, &costs, true)),
+            (_, Some(unknown)) => Err(unknown),
         }
     }
 
@@ -188,7 +180,7 @@ impl Executor<'_> {
             let failed = |it: Failure| Outcome::Failed(statement, it.error);
             outcome.await.unwrap_or_else(failed)
         };
-        Ok(some_at_a_time((0..plans.len()).map(run)).await)
+        Ok(join_all((0..plans.len()).map(run)).await)
     }
 }
 
