@@ -9,13 +9,13 @@ use model::{Consistency, Key, TableName, Write, Written};
 use serde::Serialize;
 
 use crate::attribute::{self, ItemJson};
-use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
 use crate::error::to_json;
 use crate::expression::too_large;
 use crate::json::Json;
 use crate::write::{Change, WriteItem};
-use crate::{Error, echo, key, legacy, member, read, table_name};
+use crate::{Error, echo, key, legacy, member, read, table_name, units};
 
 const MAX_KEYS: usize = 100;
 const MAX_WRITES: usize = 25;
@@ -150,8 +150,10 @@ impl<'r> BatchGetItem<'r> {
                     unprocessed.push((*key).clone());
                     continue;
                 };
-                let bytes = item.as_ref().map_or(0, EncodedItem::size);
-                units.push((&table.table, capacity::read(bytes, table.consistency)));
+                units.push((
+                    &table.table,
+                    units::of_get(item.as_ref(), table.consistency),
+                ));
                 let item = item.as_ref();
                 items.extend(item.map(|item| read::project(table.projection.as_ref(), item)));
             }

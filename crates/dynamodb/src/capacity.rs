@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use model::{Consistency, TableName};
+use model::TableName;
 use serde::Serialize;
 
 use crate::json::Json;
+use crate::units::TRANSACTION;
 use crate::{Error, member};
 
 /// How much a response says about capacity: the member `ReturnConsumedCapacity`.
@@ -77,20 +78,6 @@ impl<'a> ConsumedCapacity<'a> {
     }
 }
 
-/// The units for reading this many bytes. What does not exist costs as much as a small item.
-pub(crate) fn read(bytes: usize, consistency: Consistency) -> f64 {
-    let units = bytes.div_ceil(4096).max(1) as f64;
-    match consistency {
-        Consistency::Strong => units,
-        _ => units / 2.0,
-    }
-}
-
-/// The units for writing an item with this size before or after the write, whichever is larger.
-pub(crate) fn write(bytes: usize) -> f64 {
-    bytes.div_ceil(1024).max(1) as f64
-}
-
 impl Detail {
     pub(crate) fn parse(request: &Json<'_>) -> Result<Self, Error> {
         let choices = ["INDEXES", "TOTAL", "NONE"];
@@ -153,15 +140,15 @@ impl Units {
     /// A transaction costs twice as much, and its response has a second name for the units.
     pub(crate) fn transact_read(units: f64) -> Self {
         Self {
-            read: Some(2.0 * units),
-            ..Self::plain(2.0 * units)
+            read: Some(TRANSACTION * units),
+            ..Self::plain(TRANSACTION * units)
         }
     }
 
     pub(crate) fn transact_write(units: f64) -> Self {
         Self {
-            write: Some(2.0 * units),
-            ..Self::plain(2.0 * units)
+            write: Some(TRANSACTION * units),
+            ..Self::plain(TRANSACTION * units)
         }
     }
 }

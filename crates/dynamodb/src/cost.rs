@@ -12,9 +12,9 @@ use model::{Action, Key, Table, TableName, Write};
 use serde::Serialize;
 
 use crate::attribute::ItemJson;
-use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::json::Json;
-use crate::{Error, member};
+use crate::{Error, member, units};
 
 /// What a request wants to know about its writes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -29,7 +29,9 @@ pub struct Cost {
     /// The size of the item before or after the write, whichever is larger.
     pub(crate) bytes: usize,
     /// The same with packed vectors, if the item is in a vector index. Capacity then counts this.
-    packed_bytes: Option<usize>,
+    pub(crate) packed_bytes: Option<usize>,
+    /// The size of the item before the write.
+    pub(crate) stored_bytes: usize,
     /// The vector indexes whose entries change, and the bytes written to each.
     vectors: Vec<(String, f64)>,
     /// The other indexes whose entries change: name, whether it is global, and write units.
@@ -85,7 +87,7 @@ impl Wanted {
     ) -> Option<Vec<ConsumedCapacity<'a>>> {
         let units = writes.iter();
         let units = units.map(|(table, bytes, cost)| {
-            (*table, capacity::write(cost.packed_bytes.unwrap_or(*bytes)))
+            (*table, units::write(cost.packed_bytes.unwrap_or(*bytes)))
         });
         let mut reports = self.capacity.report_all(units, named)?;
         for report in &mut reports {
@@ -109,6 +111,7 @@ impl Cost {
     pub(crate) const UNKNOWN: &'static Self = &Self {
         bytes: 0,
         packed_bytes: None,
+        stored_bytes: 0,
         vectors: Vec::new(),
         indexes: Vec::new(),
         collection: None,
@@ -124,6 +127,7 @@ impl Cost {
         };
         let images = [old, new.as_ref()];
         let sizes = images.into_iter().flatten().map(EncodedItem::size);
+        self.stored_bytes = old.map_or(0, EncodedItem::size);
         self.bytes = sizes.max().unwrap_or(0);
         let local = table.features.local.iter().map(|index| (index, false));
         let global = table.features.global.iter().map(|it| (&it.index, true));
@@ -134,7 +138,7 @@ impl Cost {
             let entries = images.map(|item| index.entry(projection.as_ref(), &write.key, item?));
             let name = index.name.clone();
             let Some(vector) = &index.vector else {
-                let units = index_cost(&entries, capacity::write);
+                let units = index_cost(&entries, units::write);
                 self.indexes.extend(units.map(|it| (name, is_global, it)));
                 continue;
             };
@@ -155,11 +159,6 @@ impl Cost {
                 .filter_map(|(item, packed)| Some(packed_size(item?, packed)))
                 .max();
         }
-    }
-
-    /// The write units in the table. A transaction needs twice as many.
-    pub fn table_units(&self) -> f64 {
-        capacity::write(self.packed_bytes.unwrap_or(self.bytes))
     }
 
     /// The write units in each index whose entries change. Only a global one is named.

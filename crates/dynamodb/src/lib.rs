@@ -31,7 +31,7 @@
 //! | `member`, `constraints`, `echo`, `error` | checking a request's members, with DynamoDB's messages |
 //! | `expression`, `legacy` | compiling expressions, and the parameters that they have replaced |
 //! | `key`, `index` | comparing a request with its table's keys and indexes |
-//! | `capacity`, `cost` | capacity units, and how a response reports them |
+//! | `units`, `capacity`, `cost` | capacity units, and how a response reports them |
 //! | `throttling` | provisioned throughput and its errors, for tests |
 //! | `table_name`, `region`, `time` | names, ARNs and times |
 
@@ -78,6 +78,7 @@ pub mod tags;
 pub mod throttling;
 pub mod time;
 pub mod transaction;
+pub mod units;
 pub mod write;
 
 pub use error::{Error, Exception};

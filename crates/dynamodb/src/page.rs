@@ -11,13 +11,13 @@ use model::{
 use serde::Serialize;
 
 use crate::attribute::{self, ItemJson};
-use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::constraints::{Constraints, Member};
 use crate::error::to_json;
 use crate::expression::{KeyCondition, Substitutions};
 use crate::index::{self, Found};
 use crate::json::Json;
-use crate::{Error, key, legacy, member, table_name};
+use crate::{Error, key, legacy, member, table_name, units};
 
 /// A read of a page of items.
 #[derive(Debug, Clone)]
@@ -285,7 +285,7 @@ impl ReadPage {
     /// What a page of this table has read.
     pub fn usage(&self, table: &Table, page: &Page) -> Usage {
         let (found, schema) = (self.found(table), &table.settings.schema);
-        let units = |bytes: u64| capacity::read(bytes as usize, self.consistency);
+        let units = |bytes: u64| units::read(bytes as usize, self.consistency);
         let (bytes, scanned) = (u64::from(page.bytes), u64::from(page.scanned));
         let (table_units, index_units) = match found.map(|found| self.source(found, schema)) {
             None => (units(bytes), 0.0),

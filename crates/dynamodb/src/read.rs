@@ -5,11 +5,11 @@ use model::{Consistency, Key, TableName};
 use serde::Serialize;
 
 use crate::attribute::{self, ItemJson};
-use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::error::to_json_around;
 use crate::expression::Substitutions;
 use crate::json::Json;
-use crate::{Error, key, legacy, member, table_name};
+use crate::{Error, key, legacy, member, table_name, units};
 
 /// A read of one item.
 #[derive(Debug, Clone)]
@@ -74,7 +74,7 @@ impl GetItem {
             consumed_capacity: Option<ConsumedCapacity<'a>>,
         }
 
-        let units = capacity::read(item.map_or(0, EncodedItem::size), self.consistency);
+        let units = units::of_get(item, self.consistency);
         let item = item.map(|item| self.project(item));
         let bytes = item.as_ref().map_or(0, |item| item.0.as_bytes().len());
         let response = Response {

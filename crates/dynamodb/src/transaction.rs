@@ -7,13 +7,13 @@ use model::{Consistency, Features, Key, Rejected, TableName, Write, limits};
 use serde::Serialize;
 
 use crate::attribute::ItemJson;
-use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
 use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason, to_json};
 use crate::json::Json;
 use crate::read::GetItem;
 use crate::write::{Change, WriteItem};
-use crate::{Error, echo, index, key, member};
+use crate::{Error, echo, index, key, member, units};
 
 pub(crate) const DUPLICATES: &str =
     "Transaction request cannot include multiple operations on one item";
@@ -99,8 +99,7 @@ impl TransactWriteItems {
             .collect();
         let consumed_capacity = if repeated {
             let units = writes.iter();
-            let units =
-                units.map(|&(table, bytes, _)| (table, capacity::read(bytes, Consistency::Strong)));
+            let units = units.map(|it| (it.0, units::of_write(it.2, units::WriteEnd::Repeated)));
             self.wanted.capacity.report_all(units, Units::transact_read)
         } else {
             self.wanted.report(&writes, Units::transact_write)
@@ -182,8 +181,10 @@ impl TransactGetItems {
     pub fn response(&self, items: &[Option<EncodedItem>]) -> Vec<u8> {
         let reads = || self.reads.iter().zip(items);
         let units = reads().map(|(read, item)| {
-            let bytes = item.as_ref().map_or(0, EncodedItem::size);
-            (&read.table, capacity::read(bytes, Consistency::Strong))
+            (
+                &read.table,
+                units::of_get(item.as_ref(), Consistency::Strong),
+            )
         });
         let responses = reads().map(|(read, item)| {
             let item = item.as_ref().map(|item| read.project(item));

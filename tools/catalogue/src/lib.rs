@@ -2373,6 +2373,24 @@ catalogue! {
         needs: "a batch of which one shard answers too late",
         caught_by: Ci("items", "batches-tell-the-truth"),
     }
+    FailedReadIsFree "failed-read-is-free" {
+        mistake: "A read that fails does not pay for what it has read.",
+        violates: "limits hold",
+        needs: "a key with a limit, and large items",
+        caught_by: Test("router"),
+    }
+    StoredSizeIsFree "stored-size-is-free" {
+        mistake: "A transaction does not pay the capacity that it reports.",
+        violates: "limits hold",
+        needs: "a key with a limit, and large items",
+        caught_by: Test("router"),
+    }
+    ThrottledWriteReads "throttled-write-reads" {
+        mistake: "A throttled write reads its item to report its capacity.",
+        violates: "limits hold",
+        needs: "a key with a limit, and large items",
+        caught_by: Test("router"),
+    }
     WebTokenEnded "web-token-ended" {
         mistake: "A web token works after its end.",
         violates: "rights hold",

@@ -9,11 +9,11 @@ use super::execute::returned;
 use super::item::Lookup;
 use super::statement::{Members, Statement};
 use crate::attribute::ItemJson;
-use crate::capacity::{self, ConsumedCapacity, Units};
+use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
 use crate::error::to_json;
 use crate::json::Json;
-use crate::{Error, Exception, batch, index, key};
+use crate::{Error, Exception, batch, index, key, units};
 
 const MAX_STATEMENTS: usize = 25;
 
@@ -129,8 +129,7 @@ impl BatchExecuteStatement {
         for outcome in outcomes {
             match outcome {
                 Outcome::Read(statement, _, item) => {
-                    let bytes = item.as_ref().map_or(0, EncodedItem::size);
-                    let units = capacity::read(bytes, statement.consistency);
+                    let units = units::of_get(item.as_ref(), statement.consistency);
                     reads.push((&statement.table, units));
                 }
                 Outcome::Written(statement, written, cost) => {

@@ -15,9 +15,9 @@ use super::next_token::{self, Position};
 use super::ranges::{Keys, point};
 use super::statement::{Order, Statement};
 use crate::attribute::ItemJson;
-use crate::capacity::{self, ConsumedCapacity, Detail, Units};
+use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::page::{self, Plan, Usage};
-use crate::{Error, index, key};
+use crate::{Error, index, key, units};
 
 /// One read for a [`Selection`].
 #[derive(Debug)]
@@ -275,7 +275,7 @@ impl<'s> Selection<'s> {
         self.limit = self.limit.saturating_sub(scanned);
         self.scanned += scanned;
         self.max_bytes = self.max_bytes.saturating_sub(bytes);
-        let units = |bytes: u32| capacity::read(bytes as usize, self.statement.consistency);
+        let units = |bytes: u32| units::read(bytes as usize, self.statement.consistency);
         match self.index {
             None => self.table_units += units(bytes),
             Some((_, IndexSource::Local { whole_items, .. })) if whole_items => {

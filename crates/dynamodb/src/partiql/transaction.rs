@@ -6,12 +6,12 @@ use model::{Consistency, Image, TableName, limits};
 use super::item::Lookup;
 use super::statement::{Form, Members, Statement, duplicate_item};
 use crate::access::Right;
-use crate::capacity::{self, Units};
+use crate::capacity::Units;
 use crate::cost::{Cost, Wanted};
 use crate::error::{CancellationReason, to_json};
 use crate::json::Json;
 use crate::transaction::{self, ItemResponse, Response, TransactWriteItems};
-use crate::{Error, Exception, key, member};
+use crate::{Error, Exception, key, member, units};
 
 /// `ExecuteTransaction`
 #[derive(Debug)]
@@ -88,8 +88,10 @@ impl ExecuteTransaction {
             Ok(ItemResponse { item })
         });
         let units = self.statements.iter().zip(items).map(|(statement, item)| {
-            let bytes = item.as_ref().map_or(0, EncodedItem::size);
-            (&statement.table, capacity::read(bytes, Consistency::Strong))
+            (
+                &statement.table,
+                units::of_get(item.as_ref(), Consistency::Strong),
+            )
         });
         Ok(to_json(&Response {
             responses: Some(responses.collect::<Result<_, Error>>()?),

@@ -132,6 +132,7 @@ impl Service {
                 caller: Caller::Client(&visit),
                 deadline,
                 waits_for_leader: true,
+                is_free: false,
             },
             http: Some((&head.headers, body)),
             is_encrypted: peer.is_encrypted(),

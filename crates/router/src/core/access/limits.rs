@@ -7,13 +7,10 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use model::{Action, Consistency, Write};
+use ::dynamodb::units;
+use model::{Action, Write};
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-/// The sizes of DynamoDB's capacity units.
-pub(crate) const READ_UNIT_BYTES: usize = 4096;
-pub(crate) const WRITE_UNIT_BYTES: usize = 1024;
 
 /// Which of a key's two limits applies.
 #[derive(Debug, Clone, Copy)]
@@ -22,19 +19,9 @@ pub(crate) enum Use {
     Write,
 }
 
-/// The units of a read of so many bytes. Those of a transaction count twice.
-pub(crate) fn read_units(bytes: usize, consistency: Consistency) -> f64 {
-    let units = bytes.div_ceil(READ_UNIT_BYTES).max(1) as f64;
-    if consistency == Consistency::Strong {
-        units
-    } else {
-        units / 2.0
-    }
-}
-
 /// The least units of a write. Only its response shows the size of an updated or deleted item.
 pub(crate) fn write_units(write: &Write) -> f64 {
-    write_units_of(sent_bytes(write))
+    units::write(sent_bytes(write))
 }
 
 /// The size of a write's item or update.
@@ -44,11 +31,6 @@ pub(crate) fn sent_bytes(write: &Write) -> usize {
         Action::Update(update) => model::codec::encoded_len(update),
         Action::Delete | Action::Keep => 0,
     }
-}
-
-/// The units of a write of an item of this size.
-pub(crate) fn write_units_of(bytes: usize) -> f64 {
-    bytes.div_ceil(WRITE_UNIT_BYTES).max(1) as f64
 }
 
 /// It holds the units of at most one second.
@@ -89,6 +71,8 @@ impl Bucket {
 
 #[cfg(test)]
 mod tests {
+    use model::Consistency;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -118,7 +102,7 @@ mod tests {
             (4097, Strong),
             (9000, Eventual),
         ];
-        let halves = reads.map(|(bytes, how)| (2.0 * read_units(bytes, how)) as u32);
+        let halves = reads.map(|(bytes, how)| (2.0 * units::read(bytes, how)) as u32);
         assert_eq!(halves, [1, 2, 4, 3]);
     }
 }

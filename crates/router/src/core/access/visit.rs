@@ -36,11 +36,16 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
+    /// Whether it can read several items at once, or write them.
     pub(crate) fn is_batch(&self) -> bool {
-        use OperationName::{BatchExecuteStatement, BatchGetItem, BatchWriteItem};
+        use OperationName::{
+            BatchExecuteStatement, BatchGetItem, BatchWriteItem, ExecuteTransaction,
+            TransactWriteItems,
+        };
         match self {
             Self::Dynamodb(it) => {
                 matches!(it, BatchExecuteStatement | BatchGetItem | BatchWriteItem)
+                    || matches!(it, ExecuteTransaction | TransactWriteItems)
             }
             Self::Call(_) => matches!(self.name(), "BatchGet" | "BatchPut"),
             Self::Lambda(_) | Self::Control(_) | Self::Sts(_) | Self::Streamed(_) => false,

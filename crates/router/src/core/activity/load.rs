@@ -3,7 +3,7 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
-use crate::core::access::limits::{READ_UNIT_BYTES, Use, WRITE_UNIT_BYTES};
+use crate::core::access::limits::Use;
 
 /// Time is divided into slots of this length.
 pub(super) const SLOT_SECONDS: u64 = 2;
@@ -38,8 +38,8 @@ impl Load {
     pub(crate) fn of(kind: Use, bytes: Option<usize>, took: Duration) -> Self {
         let size = bytes.unwrap_or(0);
         let (reads, writes, work) = match kind {
-            Use::Read => (1, 0, size.div_ceil(READ_UNIT_BYTES)),
-            Use::Write => (0, 1, size.div_ceil(WRITE_UNIT_BYTES)),
+            Use::Read => (1, 0, size.div_ceil(::dynamodb::units::READ_BYTES)),
+            Use::Write => (0, 1, size.div_ceil(::dynamodb::units::WRITE_BYTES)),
         };
         Self {
             reads,

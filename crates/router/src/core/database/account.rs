@@ -5,6 +5,7 @@
 //! | first | refuses the operation while its key is in debt. Otherwise charges the key the least cost, so that a client does not escape by cancelling |
 //! | for each attempt | counts it for the metrics, and waits for its [`turn`] |
 //! | after a success | charges the key and the turn the whole cost |
+//! | after a failure | charges the key what the error says was read |
 //! | at the end, also if the client has left | [`measure`]s it for its table and its key |
 //!
 //! Only this module can do any of these. An attempt gets a [`Pass`], without which nothing can be
@@ -20,9 +21,11 @@ mod turn;
 
 use std::sync::Arc;
 
+use ::dynamodb::units;
 use api::Error;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use model::{Consistency, Write};
 use rpc::Few;
 use tokio::time::{Instant, sleep};
 
@@ -30,8 +33,10 @@ pub(super) use self::subject::{Subject, Used};
 pub(super) use self::turn::Effort;
 use super::Database;
 use super::call::{Call, PAUSE};
+use crate::core::access::limits::{Use, write_units};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::TableEntry;
+use crate::core::transaction::read::bytes_read;
 
 /// Lets an operation be sent to its shard, until the deadline.
 #[derive(Clone, Copy)]
@@ -123,6 +128,31 @@ impl Database {
         bill.close()
     }
 
+    /// How many of these writes the caller's key may begin now. Fails while it is in debt.
+    pub(crate) fn affordable<'w>(
+        &self,
+        call: Call<'_>,
+        writes: impl Iterator<Item = &'w Write>,
+    ) -> Result<usize, Error> {
+        self.check_rate(call, Use::Write)?;
+        let bucket = call.caller.visit().and_then(|it| it.bucket(Use::Write));
+        let mut left = bucket.map_or(f64::INFINITY, |it| it.charge(0.0).max(0.0));
+        let begins = |write: &&Write| {
+            let before = left;
+            left -= write_units(write);
+            before >= 0.0
+        };
+        Ok(writes.take_while(begins).count())
+    }
+
+    /// Charges the rest of a write whose shard has not told the item's size. `units` are all of it.
+    pub(crate) fn charge_rest(call: Call<'_>, write: &Write, units: f64, factor: f64) {
+        let visit = call.caller.visit().filter(|_| !mutant!(StoredSizeIsFree));
+        if let Some(bucket) = visit.and_then(|it| it.bucket(Use::Write)) {
+            bucket.charge(factor * (units - write_units(write)).max(0.0));
+        }
+    }
+
     /// Sorts the lines into parts. Writes of one item keep their order.
     fn divide<'l, 'a, T>(
         &self,
@@ -203,8 +233,10 @@ impl<'a, T> Bill<'a, T> {
     fn open(database: &'a Database, call: Call<'a>, subjects: Few<Subject<'a>>) -> Self {
         let begun = Instant::now();
         let line = |(position, subject): (usize, Subject<'a>)| {
-            let admitted = subject.check();
-            let admitted = admitted.and_then(|()| database.check_rate(call, subject.uses()));
+            let mut admitted = subject.check();
+            if admitted.is_ok() && !call.is_free {
+                admitted = database.check_rate(call, subject.uses());
+            }
             if admitted.is_ok() {
                 charge(call, subject, || subject.least_units());
             }
@@ -252,13 +284,23 @@ impl<'a, T> Line<'a, T> {
             });
             self.bytes = used.bytes;
         }
+        if let Some(bytes) = result
+            .as_ref()
+            .err()
+            .and_then(bytes_read)
+            .filter(|_| !mutant!(FailedReadIsFree))
+        {
+            charge(call, subject, || {
+                units::TRANSACTION * units::read(bytes, Consistency::Strong)
+            });
+        }
         (self.result, self.ended) = (Some(result.map(|(value, _)| value)), Some(now));
     }
 }
 
 /// Charges the caller's key, if it has a limit.
 fn charge(call: Call<'_>, subject: Subject<'_>, units: impl FnOnce() -> f64) {
-    let visit = call.caller.visit();
+    let visit = call.caller.visit().filter(|_| !call.is_free);
     if let Some(bucket) = visit.and_then(|it| it.bucket(subject.uses())) {
         bucket.charge(units());
     }

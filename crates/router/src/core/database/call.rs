@@ -60,6 +60,8 @@ pub(crate) struct Call<'a> {
     pub(crate) deadline: Instant,
     /// Whether the database repeats an operation while its shard elects a leader.
     pub(crate) waits_for_leader: bool,
+    /// The limits of the caller's key don't apply, because it pays for this with a write.
+    pub(crate) is_free: bool,
 }
 
 impl Call<'_> {
@@ -69,6 +71,7 @@ impl Call<'_> {
             caller: Caller::Trusted,
             deadline,
             waits_for_leader: false,
+            is_free: false,
         }
     }
 

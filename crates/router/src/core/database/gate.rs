@@ -144,7 +144,7 @@ impl Database {
     }
 
     /// Fails while the caller's key is in debt. Only the beginning of an operation checks this.
-    pub(super) fn check_rate(&self, call: Call<'_>, of: Use) -> Result<(), Error> {
+    pub(crate) fn check_rate(&self, call: Call<'_>, of: Use) -> Result<(), Error> {
         self.check(call, |visit| visit.check_rate(of))
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ::dynamodb::units;
 use api::Error;
 use environment::Clock;
 use futures::FutureExt as _;
@@ -18,7 +19,7 @@ use super::Database;
 use super::account::{Attempted, Pass, Subject, Used, only};
 use super::call::Call;
 use super::gate::TableRef;
-use crate::core::access::limits::{Use, read_units, write_units_of};
+use crate::core::access::limits::Use;
 use crate::core::access::visit::Visit;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::transaction;
@@ -250,7 +251,7 @@ impl Database {
         let attempt = |pass: Pass| async move {
             let items = transaction::read::read(&self.transactions, keys, pass.deadline()).await?;
             let sizes = items.iter().map(|it| size(it.as_ref()));
-            let units = |bytes| 2.0 * read_units(bytes, Consistency::Strong);
+            let units = |bytes| units::TRANSACTION * units::read(bytes, Consistency::Strong);
             let used = Used {
                 more_units: sizes.clone().map(units).sum(),
                 ..Used::read(sizes.sum())
@@ -272,7 +273,9 @@ fn transacted(
         Ok(_) => used.bytes = Some(0),
         Err(WriteFailure { rejected, error }) => {
             let returned = rejected.as_ref().ok_or_else(|| error.clone())?.items.iter();
-            used.more_units = returned.map(|it| 2.0 * write_units_of(it.1.len())).sum();
+            used.more_units = returned
+                .map(|it| units::TRANSACTION * units::write(it.1.len()))
+                .sum();
             used.failure = Some(error.reason);
         }
     }

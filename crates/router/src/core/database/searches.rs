@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::dynamodb::units;
 use api::Error;
 use environment::Held;
 use items::EncodedItem;
@@ -13,7 +14,6 @@ use super::Database;
 use super::account::{Attempted, Effort, Pass, Subject, Used};
 use super::call::Call;
 use super::gate::OpenTable;
-use crate::core::access::limits::read_units;
 use crate::core::admin::shards::gone;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
@@ -63,7 +63,7 @@ impl Database {
         let read = effort.read_bytes as usize;
         let used = Used {
             bytes: fits.then_some(read),
-            more_units: read_units(read, Consistency::Eventual),
+            more_units: units::read(read, Consistency::Eventual),
             more_work: effort.cost(search),
             ..Used::read(bytes)
         };

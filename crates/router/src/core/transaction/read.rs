@@ -25,6 +25,8 @@ const READ_PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::fr
 /// longer.
 const CONCURRENT_READS: usize = 32;
 
+const BYTES_READ: &str = "bytes_read";
+
 /// The last known state of a key.
 #[derive(Debug, Clone, Default)]
 struct Known {
@@ -51,23 +53,36 @@ pub(crate) async fn read(
     let named: Vec<_> = keys.iter().map(|(table, key)| (*table, key)).collect();
     loop {
         let plan = transactions.plan("keys", &named, deadline).await?;
-        match read_by(transactions, &plan, deadline).await {
+        let mut known = vec![Known::default(); plan.participants.len()];
+        match read_by(transactions, &plan, &mut known, deadline).await {
             Err(error) if error.moved_at().is_some() => {}
-            items => return items,
+            Ok(()) => return Ok(known.into_iter().map(Known::item).collect()),
+            Err(error) => {
+                let values = known.iter().filter_map(|it| it.value.as_ref());
+                return Err(match values.map(Bytes::len).sum::<usize>() {
+                    0 => error,
+                    bytes => error.with(BYTES_READ, bytes),
+                });
+            }
         }
     }
+}
+
+/// How much a read had received when it failed with this error.
+pub(crate) fn bytes_read(error: &Error) -> Option<usize> {
+    error.metadata.get(BYTES_READ)?.parse().ok()
 }
 
 /// All rounds have one plan, so that they compare the same tables and shards.
 async fn read_by(
     transactions: &Transactions,
     plan: &Plan,
+    known: &mut [Known],
     deadline: Instant,
-) -> Result<Vec<Option<VersionedValue>>, Error> {
-    let mut known = vec![Known::default(); plan.participants.len()];
+) -> Result<(), Error> {
     let mut rounds = Rounds::new(READ_PAUSE);
     loop {
-        round(transactions, plan, &mut known, deadline).await?;
+        round(transactions, plan, known, deadline).await?;
         let seen: Vec<Seen> = known
             .iter()
             .map(|known| Seen {
@@ -76,7 +91,7 @@ async fn read_by(
             })
             .collect();
         let pause = match rounds.round(&seen) {
-            Verdict::Consistent => return Ok(known.into_iter().map(Known::item).collect()),
+            Verdict::Consistent => return Ok(()),
             Verdict::Again(pause) => pause.mul_f64(rand::random_range(0.5..=1.0)),
             Verdict::Conflict => return Err(conflict()),
         };

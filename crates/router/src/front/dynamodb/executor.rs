@@ -9,6 +9,7 @@ mod page;
 mod transaction;
 
 use ::dynamodb::cost::{Cost, Wanted};
+use ::dynamodb::units::{self, WriteEnd};
 use ::dynamodb::{Error, index};
 use items::EncodedItem;
 use model::{Consistency, Key, RequestId, Response, VersionedValue, Write, Written};
@@ -113,9 +114,21 @@ impl<'a> Executor<'a> {
             identity = admitted?;
             with_old = Some(Box::new(Attempt::with_old(write)));
         }
-        let cost = self.costs(&[(table, write)], wanted, false).await.pop();
         let (target, sent) = (table.reference(), with_old.as_deref().unwrap_or(write));
-        let mut result = self.database().write(call, target, sent, identity).await;
+        let (mut result, cost) = match self.costs(&[(table, write)], wanted, false).await {
+            Ok(mut costs) => (
+                self.database().write(call, target, sent, identity).await,
+                costs.pop(),
+            ),
+            Err(throttled) => (Err(throttled), None),
+        };
+        let lacks_size = match &result {
+            Ok(response) => matches!(response, Response::UpdateFailed(_)),
+            Err(error) => error.reason == api::Reason::ConditionFailed,
+        };
+        if let Some(cost) = cost.as_ref().filter(|_| lacks_size) {
+            Database::charge_rest(call, write, units::of_write(cost, WriteEnd::Refused), 1.0);
+        }
         if let Some(attempt) = self.context.attempt {
             result = attempt.has_written(&table.value, write, result);
         }

@@ -124,6 +124,7 @@ impl Service {
             caller: Caller::Client(&visit),
             deadline,
             waits_for_leader: true,
+            is_free: false,
         };
         let result = calls::execute(
             &self.database,

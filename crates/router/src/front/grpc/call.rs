@@ -25,6 +25,7 @@ impl Accepted {
             caller: Caller::Client(&self.visit),
             deadline: self.deadline,
             waits_for_leader: false,
+            is_free: false,
         }
     }
 

@@ -1,9 +1,10 @@
 //! What is accounted: an operation, and what it has used.
 
+use ::dynamodb::units;
 use api::{Error, Reason};
 use model::{Consistency, Key, Response, Scan, Search, Table, TableId, Write};
 
-use crate::core::access::limits::{Use, read_units, sent_bytes, write_units, write_units_of};
+use crate::core::access::limits::{Use, sent_bytes, write_units};
 use crate::core::database::gate::TableRef;
 use crate::core::metrics::Kind;
 
@@ -123,10 +124,11 @@ impl<'a> Subject<'a> {
     pub(super) fn least_units(self) -> f64 {
         match self {
             Self::Write(_, write) => write_units(write),
-            Self::TransactWrite(writes, _) => {
-                writes.iter().map(|it| 2.0 * write_units(&it.1)).sum()
-            }
-            _ => read_units(0, Consistency::Eventual),
+            Self::TransactWrite(writes, _) => writes
+                .iter()
+                .map(|it| units::TRANSACTION * write_units(&it.1))
+                .sum(),
+            _ => units::read(0, Consistency::Eventual),
         }
     }
 
@@ -134,8 +136,10 @@ impl<'a> Subject<'a> {
     pub(super) fn units(self, used: &Used) -> f64 {
         let bytes = used.item_bytes.unwrap_or(0);
         let explained = match self {
-            Self::Get(.., it) | Self::Page(.., it) | Self::Changes(.., it) => read_units(bytes, it),
-            Self::Write(_, write) => write_units_of(sent_bytes(write).max(bytes)),
+            Self::Get(.., it) | Self::Page(.., it) | Self::Changes(.., it) => {
+                units::read(bytes, it)
+            }
+            Self::Write(_, write) => units::write(sent_bytes(write).max(bytes)),
             Self::TransactWrite(..) => self.least_units(),
             Self::Search(..) | Self::TransactGet(_) => 0.0,
         };

@@ -91,8 +91,23 @@ impl Executor<'_> {
         }
         let parts = writes.iter();
         self.admit(parts.map(|it| Part::item(&it.0.value, &it.1.key, Access::Write)))?;
-        let costs = self.costs(&writes, batch.wanted, false).await;
-        let writes = self.write_parts(&writes);
+        let mut positions: Vec<_> = (0..writes.len()).collect();
+        positions.retain(|&it| self.check_part(it).is_ok());
+        let mut costs = Vec::new();
+        if batch.wanted != Wanted::default() {
+            // Nothing is read for the writes that the key's limit would refuse.
+            let sent = positions.iter().map(|&it| writes[it].1);
+            positions.truncate(self.database().affordable(self.context.call, sent)?);
+            let sent: Vec<_> = positions.iter().map(|&it| writes[it]).collect();
+            costs.resize_with(writes.len(), Default::default);
+            for (&at, cost) in positions
+                .iter()
+                .zip(self.costs(&sent, batch.wanted, false).await?)
+            {
+                costs[at] = cost;
+            }
+        }
+        let writes = self.write_parts(&writes, positions);
         let parts = match batch.sync_id {
             None => writes.await,
             // A write may wait for a leader or a lock for longer than a promotion takes.
@@ -118,13 +133,15 @@ impl Executor<'_> {
         }
     }
 
-    async fn write_parts(self, writes: &[(&OpenTable, &Write)]) -> Vec<Fate<Option<Written>>> {
+    async fn write_parts(
+        self,
+        writes: &[(&OpenTable, &Write)],
+        positions: Vec<usize>,
+    ) -> Vec<Fate<Option<Written>>> {
         let mut with_old = Vec::new();
         if self.context.attempt.is_some() {
             with_old.extend(writes.iter().map(|it| Attempt::with_old(it.1)));
         }
-        let mut positions: Vec<_> = (0..writes.len()).collect();
-        positions.retain(|&it| self.check_part(it).is_ok());
         let item = |&position: &usize| ItemWrite {
             table: writes[position].0.reference(),
             write: with_old.get(position).unwrap_or(writes[position].1),

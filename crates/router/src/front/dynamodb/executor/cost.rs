@@ -8,7 +8,8 @@ use model::{Consistency, Write};
 use tokio::time::Instant;
 
 use super::Executor;
-use crate::core::database::call::{Call, Caller};
+use crate::core::access::limits::Use;
+use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 use crate::front::dynamodb::stream::some_at_a_time;
 
@@ -16,27 +17,31 @@ use crate::front::dynamodb::stream::some_at_a_time;
 const PATIENCE: Duration = Duration::from_secs(1);
 
 impl Executor<'_> {
-    /// One cost for each write, or none if the request wants to know nothing.
+    /// One cost for each write, or none if the request wants to know nothing. It reads nothing for a
+    /// key in debt.
     pub(super) async fn costs(
         self,
         writes: &[(&OpenTable, &Write)],
         wanted: Wanted,
         in_transaction: bool,
-    ) -> Vec<Cost> {
+    ) -> Result<Vec<Cost>, api::Error> {
         if wanted == Wanted::default() {
-            return Vec::new();
+            return Ok(Vec::new());
+        }
+        if !mutant!(ThrottledWriteReads) {
+            self.database().check_rate(self.context.call, Use::Write)?;
         }
         let call = Call {
             deadline: self.context.call.deadline.min(Instant::now() + PATIENCE),
             waits_for_leader: false,
-            // The tables are open, and the client's key pays only for its writes.
-            caller: Caller::Trusted,
+            is_free: true,
+            ..self.context.call
         };
         let reads = writes.iter();
         let reads =
             reads.map(|(table, write)| self.cost(call, table, write, wanted, in_transaction));
         // In a box, so that the futures of all other writes stay small.
-        Box::pin(some_at_a_time(reads)).await
+        Ok(Box::pin(some_at_a_time(reads)).await)
     }
 
     async fn cost(

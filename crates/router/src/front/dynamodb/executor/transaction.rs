@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use ::dynamodb::cost::Cost;
 use ::dynamodb::transaction::{TransactWriteItems, canceled, canceled_in};
+use ::dynamodb::units::{self, WriteEnd};
 use ::dynamodb::{Exception, index};
 use api::Reason;
 use items::EncodedItem;
 use model::{CancellationReason, Consistency, Key, Rejected};
 use tokio::time::{Instant, sleep};
 
-use super::{Executor, Failure, OpenTable, part_of};
+use super::{Database, Executor, Failure, OpenTable, part_of};
 use crate::core::database::call::PAUSE;
+use crate::core::transaction::read::bytes_read;
 use crate::core::transaction::tokens;
 use crate::front::dynamodb::steps::Tables;
 
@@ -32,12 +34,19 @@ impl Executor<'_> {
         let keys = keys.map(|(table, key)| (table.reference(), key.clone()));
         let keys: Vec<_> = keys.collect();
         let items = self.database().transact_get(call, &keys).await;
+        if let (Some(attempt), Err(error)) = (self.context.attempt, &items)
+            && let Some(bytes) = bytes_read(error)
+        {
+            parts().for_each(|it| attempt.has_read_atomically(it, bytes / keys.len()));
+        }
         let items = items.map_err(|error| not_read(error, keys.len()))?;
         let items = items.into_iter();
         let items = items.map(|item| item.map(|item| EncodedItem::from_bytes(item.value)));
         let items: Vec<_> = items.collect();
         if let Some(attempt) = self.context.attempt {
-            attempt.has_read_atomically(parts(), &items);
+            for (part, item) in parts().zip(&items) {
+                attempt.has_read_atomically(part, item.as_ref().map_or(0, EncodedItem::size));
+            }
         }
         Ok(items)
     }
@@ -53,12 +62,20 @@ impl Executor<'_> {
         let writes = tables.join(transaction.writes(|name| tables.schema(name))?)?;
         let writes: &Vec<_> = &writes.iter().map(|it| (it.0, &it.1)).collect();
         index::check_transaction(writes.iter().map(|it| (it.1, &it.0.value.features)))?;
-        let costs = self.costs(writes, transaction.wanted, true).await;
         let token = transaction.token.as_deref().unwrap_or_default();
         let mut olds = Vec::new();
         if let Some(attempt) = self.context.attempt {
             olds = Box::pin(attempt.admit_transaction((self.database(), call), writes)).await?;
         }
+        let costs = self.costs(writes, transaction.wanted, true).await?;
+        let charge = |end, versions: &[u64]| {
+            for ((_, write), cost) in writes.iter().zip(&costs) {
+                Database::charge_rest(call, write, units::of_write(cost, end), units::TRANSACTION);
+            }
+            if let Some(attempt) = self.context.attempt {
+                attempt.has_transacted(writes, &olds, (end, versions));
+            }
+        };
         let tables = writes;
         let writes = writes.iter();
         let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
@@ -66,11 +83,13 @@ impl Executor<'_> {
         let mut first_failure = None;
         loop {
             let failure = match self.database().transact_write(call, &writes, token).await {
+                Ok(versions) if versions.is_empty() => {
+                    charge(WriteEnd::Repeated, &[]);
+                    return Ok((costs, true));
+                }
                 Ok(versions) => {
-                    if let Some(attempt) = self.context.attempt {
-                        attempt.has_committed(tables, &olds, &versions);
-                    }
-                    return Ok((costs, versions.is_empty()));
+                    charge(WriteEnd::Applied, &versions);
+                    return Ok((costs, false));
                 }
                 Err(failure) => failure,
             };
@@ -84,6 +103,7 @@ impl Executor<'_> {
             }
             // Without a reason, a shard was not reached, and nothing was applied.
             return Err(if rejected.reasons.iter().any(Option::is_some) {
+                charge(WriteEnd::Refused, &[]);
                 let features: Vec<_> = tables.iter().map(|(it, _)| &it.value.features).collect();
                 canceled_in(rejected, &features).into()
             } else {

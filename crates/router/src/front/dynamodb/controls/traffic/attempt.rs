@@ -7,6 +7,7 @@ use ::dynamodb::cost::Cost;
 use ::dynamodb::json::Json;
 use ::dynamodb::page::Usage;
 use ::dynamodb::throttling::Resource;
+use ::dynamodb::units::{self, TRANSACTION, WriteEnd};
 use ::dynamodb::{Error, OperationName, Region, index};
 use api::Reason;
 use items::EncodedItem;
@@ -23,7 +24,7 @@ use super::buckets::{Account, account};
 use super::calls::{self, Request};
 use super::plan::{Access, Part, Plan, Subject, internal_error, name};
 use super::rough::cut_length;
-use crate::core::access::limits::{read_units, write_units};
+use crate::core::access::limits::Use;
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
@@ -71,13 +72,14 @@ impl State {
         table: &Table,
         write: &Write,
         old: Option<&EncodedItem>,
-        factor: f64,
+        (end, factor): (WriteEnd, f64),
     ) {
         let mut cost = Cost::default();
         cost.set_item(table, write, old);
-        let of_table = (None, factor * cost.table_units());
-        for (index, units) in [of_table].into_iter().chain(cost.index_units()) {
-            let is_write = true;
+        let of_table = (None, factor * units::of_write(&cost, end));
+        let of_indexes = cost.index_units().filter(|_| end == WriteEnd::Applied);
+        for (index, units) in [of_table].into_iter().chain(of_indexes) {
+            let is_write = end != WriteEnd::Repeated;
             self.spend(
                 Resource {
                     table,
@@ -208,7 +210,7 @@ impl Attempt<'_> {
             }
         }
         if !state.is_page {
-            let units = read_units(item.as_ref().map_or(0, EncodedItem::size), consistency);
+            let units = units::of_get(item.as_ref(), consistency);
             state.spend(
                 Part::item(table, key, Access::Get(consistency)).resource(),
                 units,
@@ -217,20 +219,10 @@ impl Attempt<'_> {
         item
     }
 
-    /// Counts what a transaction has read.
-    pub(crate) fn has_read_atomically<'p>(
-        &self,
-        parts: impl Iterator<Item = Part<'p>>,
-        items: &[Option<EncodedItem>],
-    ) {
-        let mut state = self.state.lock();
-        for (part, item) in parts.zip(items) {
-            let bytes = item.as_ref().map_or(0, EncodedItem::size);
-            state.spend(
-                part.resource(),
-                2.0 * read_units(bytes, Consistency::Strong),
-            );
-        }
+    /// Counts what a part of a transaction has read.
+    pub(crate) fn has_read_atomically(&self, part: Part<'_>, bytes: usize) {
+        let units = TRANSACTION * units::read(bytes, Consistency::Strong);
+        self.state.lock().spend(part.resource(), units);
     }
 
     /// Counts the results of a search.
@@ -285,7 +277,7 @@ impl Attempt<'_> {
         Write {
             returns: Some(Returns {
                 image: Image::Old,
-                ..write.returns.unwrap_or_default()
+                failed: true,
             }),
             ..write.clone()
         }
@@ -304,14 +296,24 @@ impl Attempt<'_> {
             // The repeat of a write that found no item.
             Ok(Response::Applied { version }) => (*version, 0, None),
             Err(error) if error.reason != Reason::ConditionFailed => return result,
+            Ok(Response::FailedFor(stored)) => {
+                let stored = EncodedItem::from_bytes(stored.clone());
+                state.spend_on_write(table, write, Some(&stored), (WriteEnd::Refused, 1.0));
+                if write.returns.is_some_and(|it| it.failed) {
+                    return result;
+                }
+                return Err(api::Error::new(
+                    Reason::ConditionFailed,
+                    "the condition has failed",
+                ));
+            }
             _ => {
-                let resource = Part::item(table, &write.key, Access::Write).resource();
-                state.spend(resource, write_units(write));
+                state.spend_on_write(table, write, None, (WriteEnd::Refused, 1.0));
                 return result;
             }
         };
         let old = old.map(EncodedItem::from_bytes);
-        state.spend_on_write(table, write, old.as_ref(), 1.0);
+        state.spend_on_write(table, write, old.as_ref(), (WriteEnd::Applied, 1.0));
         let images = &mut self.traffic.memory.lock().images;
         images.add(
             (table.id, &write.key),
@@ -335,31 +337,31 @@ impl Attempt<'_> {
         &self,
         (database, call): (&Database, Call<'_>),
         writes: &[(&OpenTable, &Write)],
-    ) -> Result<Vec<Option<EncodedItem>>, Error> {
+    ) -> Result<Vec<Option<EncodedItem>>, Failure> {
         let parts = writes.iter();
         let parts = parts.map(|(table, write)| Part::item(&table.value, &write.key, Access::Write));
         self.admit(&parts.collect::<Vec<_>>())?;
+        database.check_rate(call, Use::Write)?;
         let caller = Caller::Trusted;
         let call = Call { caller, ..call };
         let reads = writes.iter().map(|&(table, write)| async move {
             let old = database.get(call, table.reference(), &write.key, Consistency::Eventual);
             Some(EncodedItem::from_bytes(old.await.ok()??.value))
         });
-        let olds = some_at_a_time(reads).await;
-        let mut state = self.state.lock();
-        for ((table, write), old) in writes.iter().zip(&olds) {
-            state.spend_on_write(&table.value, write, old.as_ref(), 2.0);
-        }
-        Ok(olds)
+        Ok(some_at_a_time(reads).await)
     }
 
-    /// Remembers the items before a transaction that has given them these versions.
-    pub(crate) fn has_committed(
+    /// Counts a transaction, and remembers the items to which it has given these versions.
+    pub(crate) fn has_transacted(
         &self,
         writes: &[(&OpenTable, &Write)],
         olds: &[Option<EncodedItem>],
-        versions: &[u64],
+        (end, versions): (WriteEnd, &[u64]),
     ) {
+        for ((table, write), old) in writes.iter().zip(olds) {
+            let mut state = self.state.lock();
+            state.spend_on_write(&table.value, write, old.as_ref(), (end, TRANSACTION));
+        }
         let (images, now) = (&mut self.traffic.memory.lock().images, Instant::now());
         for (((table, write), old), version) in writes.iter().zip(olds).zip(versions) {
             if write.action != Action::Keep {

@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 
 use ::dynamodb::throttling::{Limit, Resource};
-use model::{Consistency, TableId};
+use ::dynamodb::units;
+use model::TableId;
 use tokio::time::Instant;
 
 use super::plan::{Access, Part, Plan, Subject, name};
@@ -76,9 +77,9 @@ impl Buckets {
                 _ if plan.refusal.is_some() || plan.withholds(at).is_some() => continue,
                 // Searches are billed by their bytes.
                 Access::Search => continue,
-                _ if subject.is_transaction() => 2.0,
-                Access::Get(Consistency::Eventual) | Access::Page(Consistency::Eventual) => 0.5,
-                _ => 1.0,
+                _ if subject.is_transaction() => units::TRANSACTION,
+                Access::Get(it) | Access::Page(it) => units::read(0, it),
+                Access::Write => units::write(0),
             };
             match self.pay(*part, least, now) {
                 Ok(()) => paid.push((account(part.resource()), least)),
