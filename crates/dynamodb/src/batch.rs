@@ -249,7 +249,8 @@ impl<'r> BatchWriteItem<'r> {
         for (name, requests) in request_items(request)? {
             let table = table_name::from_text(name)?;
             let requests = requests.as_array()?;
-            member::check_length(name, requests.len(), MAX_WRITES)?;
+            let path = format!("RequestItems.{name}.member");
+            member::check_length(&path, requests.len(), MAX_WRITES)?;
             for request in requests {
                 request.as_object()?;
                 if writes.len() == MAX_WRITES {

@@ -78,10 +78,16 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// `true` or `false`.
+    /// `true` or `false`. DynamoDB also takes some words for them.
     pub fn as_bool(&self) -> Result<bool, Error> {
         match self {
             Self::Bool(value) => Ok(*value),
+            Self::String(text) => {
+                let is = |word: &&str| text.eq_ignore_ascii_case(word);
+                let at = ["true", "yes", "1", "false", "no", "0"].iter().position(is);
+                at.map(|it| it < 3)
+                    .ok_or_else(|| Error::serialization("Unexpected token received from parser"))
+            }
             other => Err(other.cannot_be("Boolean")),
         }
     }

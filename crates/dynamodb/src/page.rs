@@ -377,7 +377,9 @@ fn parse_select(request: &Json<'_>, projection: Option<Projection>) -> Result<Se
             } else {
                 selected
             };
-            format!("Cannot specify the {projection} when choosing to get {selected}")
+            let message =
+                format!("Cannot specify the {projection} when choosing to get {selected}");
+            return Err(Error::validation(message).counted());
         }
     };
     Err(Error::validation(message))

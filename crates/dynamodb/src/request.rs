@@ -191,3 +191,56 @@ impl OnItems<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_have_the_texts_of_dynamodb() {
+        let condition = |it| format!("'Key':{{}},'ConditionExpression':'{it}(a, a) = b'");
+        let keys = ["{'AttributeName':'a','KeyType':'HASH'}"; 3].join(",");
+        let writes = format!("'RequestItems':{{'abc':[{}]}}", ["{}"; 26].join(","));
+        for (operation, members, expected) in [
+            (Name::Scan, "'ConsistentRead':'perhaps'", "Unexpected token"),
+            (
+                Name::Scan,
+                "'Select':'COUNT','ProjectionExpression':'a'",
+                "detected: Cannot specify",
+            ),
+            (
+                Name::ListStreams,
+                "'Limit':101",
+                "maximum allowed size: 100",
+            ),
+            (
+                Name::ExecuteStatement,
+                r"'Statement':'UPDATE abc\nSET a[-12] = 0 WHERE p = 1'",
+                "[-12] at 2:8:2",
+            ),
+            (Name::BatchWriteItem, &writes, "'RequestItems.abc.member'"),
+            (
+                Name::CreateTable,
+                &format!("'KeySchema':[{keys}]"),
+                "[KeySchemaElement(attributeName=a, keyType=HASH), ",
+            ),
+            (Name::DeleteItem, &condition("size"), "number of operands"),
+            (Name::DeleteItem, &condition("if_not_exists"), "not allowed"),
+        ] {
+            let body = format!("{{'TableName':'abc',{members}}}").replace('\'', "\"");
+            let json = Json::parse(body.as_bytes()).unwrap();
+            let parsed = Request::parse(operation, &json, Default::default(), &|| 1);
+            let error = parsed.err().unwrap();
+            assert!(error.message.contains(expected), "{body}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_boolean_may_be_a_word() {
+        for (words, value) in [(["true", "YES", "1"], true), (["False", "no", "0"], false)] {
+            for word in words {
+                assert_eq!(Json::String(word.into()).as_bool(), Ok(value));
+            }
+        }
+    }
+}

@@ -13,6 +13,16 @@ pub const MAX_POLICY_BYTES: usize = 512 * 1024;
 /// The version of the language that has variables.
 const VERSION: &str = "2012-10-17";
 
+/// The members around a document in the output of `aws iam get-policy-version`, `get-role-policy`,
+/// `get-role` and the like.
+const WRAPPERS: [&str; 5] = [
+    "PolicyVersion",
+    "Document",
+    "PolicyDocument",
+    "Role",
+    "AssumeRolePolicyDocument",
+];
+
 /// What a policy is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -110,7 +120,12 @@ fn outline(text: &str) -> Result<(Vec<&RawValue>, bool), String> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let json = serde_json::from_str(text)
         .map_err(|error| format!("the policy is not JSON ({error}); correct it"))?;
-    let object = Object::parse("the policy", json)?;
+    let mut object = Object::parse("the policy", json)?;
+    for name in WRAPPERS {
+        if let (Some(inner), None) = (object.get(name), object.get("Statement")) {
+            object = Object::parse(&format!("`{name}`"), inner)?;
+        }
+    }
     object.only(&["Version", "Id", "Statement"])?;
     object.text("Id")?;
     let has_variables = match object.text("Version")?.as_deref() {

@@ -185,7 +185,14 @@ impl<'a> Parser<'a> {
     }
 
     fn condition_function(&mut self, name: &'a str, operands: &[Operand<'a>]) -> Operand<'a> {
-        self.check_operands(name, operands);
+        // A wrong function or a wrong number of operands is reported first.
+        if matches!(
+            (name, operands.len()),
+            ("size" | "attribute_exists" | "attribute_not_exists", 1)
+                | ("attribute_type" | "begins_with" | "contains", 2)
+        ) {
+            self.check_operands(name, operands);
+        }
         let mut result = Operand::default();
         match (name, operands) {
             ("size", &[operand]) => {

@@ -75,6 +75,7 @@ const KEYWORDS: [&str; 54] = [
 /// Methods return only syntax errors, which take precedence. For all others they call
 /// [`Self::refuse`].
 pub(super) struct Parser<'a> {
+    text: &'a str,
     tokens: Vec<Token<'a>>,
     position: usize,
     /// One for each `?` that is still to come.
@@ -96,6 +97,7 @@ impl<'a> Parser<'a> {
             ));
         }
         Ok(Self {
+            text,
             tokens,
             position: 0,
             parameters: parameters.into_iter(),
@@ -262,10 +264,27 @@ impl<'a> Parser<'a> {
                 ));
                 0
             })),
+            Token::Symbol("-") if let Token::Number(digits) = self.peek() => {
+                if self.refused.is_none() {
+                    let place = self.place();
+                    self.refuse(format!("List index is not within the allowable range; index: [-{digits}] at {place}"));
+                }
+                self.advance();
+                Step::Element(0)
+            }
             _ => return Err(unexpected_term()),
         };
         self.expect("]")?;
         Ok(step)
+    }
+
+    /// The line, the column and the length of the next token.
+    fn place(&self) -> String {
+        let places = token::places(self.text).unwrap_or_default();
+        let place = places.get(self.position).cloned().unwrap_or_default();
+        let lines = self.text[..place.start].split('\n');
+        let column = lines.clone().next_back().map_or(0, |it| it.chars().count()) + 1;
+        format!("{}:{column}:{}", lines.count(), place.len())
     }
 
     /// Refuses an operand whose type is known and not one of these.

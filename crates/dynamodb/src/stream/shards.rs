@@ -16,7 +16,11 @@ const MAX_LISTED: u32 = 100;
 
 /// The member `Limit`. A value above `max` is refused.
 fn limit(request: &Json<'_>, max: u32) -> Result<usize, Error> {
-    let limit = member::integer(request, "Limit", 1..=max)?;
+    let limit = member::integer(request, "Limit", 1..=u32::MAX)?;
+    if limit > Some(max) {
+        let rule = format!("Limit cannot be greater than the maximum allowed size: {max}");
+        return Err(Error::invalid_value(&rule));
+    }
     Ok(limit.map_or(MAX_LISTED, |limit| limit.min(MAX_LISTED)) as usize)
 }
 

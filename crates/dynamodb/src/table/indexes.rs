@@ -345,6 +345,11 @@ impl IndexUpdate {
                 features.global.remove(position);
                 store(settings, name, &Value::Null)
             }
+            (Self::Delete(_), None) if features.local.iter().any(|it| it.name == *name) => {
+                Err(Error::validation(format!(
+                    "Cannot delete an index that is not a GlobalSecondaryIndex: {name}"
+                )))
+            }
             _ => Err(not_found(name, table)),
         }
     }

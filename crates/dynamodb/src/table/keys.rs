@@ -165,7 +165,11 @@ impl KeyElements {
         if let Some(list) = request.get("KeySchema")?
             && let Some(rule) = outside("length", keys.0.len(), &(0..=2))
         {
-            constraints.broken(&list, &format!("[{}]", names(&keys.0)), &rule);
+            let shown = |(name, kind): &_| {
+                format!("KeySchemaElement(attributeName={name}, keyType={kind})")
+            };
+            let all: Vec<_> = keys.0.iter().map(shown).collect();
+            constraints.broken(&list, &format!("[{}]", all.join(", ")), &rule);
         }
         Ok(keys)
     }

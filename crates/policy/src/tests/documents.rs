@@ -246,3 +246,17 @@ fn without_the_version_a_variable_is_text_and_gives_a_warning() {
         assert_eq!(allows(&policies, GET, TABLE, &context), expected);
     }
 }
+
+#[test]
+fn the_output_of_the_command_line_of_aws_is_read() {
+    let statements = statement("Deny", &json!({}));
+    let inner = json!({"Version": "2012-10-17", "Statement": statements});
+    let read = |it: Value| Policy::parse("shop.json", &it.to_string(), Kind::Identity).ok();
+    for wrapped in [
+        json!({"PolicyVersion": {"Document": inner, "VersionId": "v3"}}),
+        json!({"RoleName": "a", "PolicyDocument": inner}),
+    ] {
+        assert_eq!(read(wrapped), Some(parse(&statements)));
+    }
+    assert_eq!(read(json!({"Statement": [], "Document": inner})), None);
+}
