@@ -60,8 +60,24 @@ enum Resource {
     Stream(StreamName),
     /// What follows the table's ARN and a `/`, such as `backup/ID`. It has no tags.
     Below(String),
-    /// A trigger, by its UUID.
-    Trigger(String),
+    /// `*`, or else all streams of the table. DynamoDB's guide and IAM's reference differ here.
+    Streams,
+    Trigger(Box<Trigger>),
+}
+
+/// A trigger, as policies see it.
+#[derive(Debug, Clone, Default)]
+pub struct Trigger {
+    /// `None` in a call without a resource: a creation or a list.
+    pub uuid: Option<String>,
+    /// The tags that it has before the call.
+    pub tags: Tags,
+    /// Its function's name, which alone selects the address.
+    pub function: String,
+    /// The tags that the call sets.
+    pub added: Tags,
+    /// The tags that the call removes.
+    pub removed: Vec<String>,
 }
 
 /// What an action touches. The condition keys follow from it.
@@ -72,6 +88,8 @@ enum Subject {
     Items(Facts),
     /// It shows or copies all items of the table.
     Source,
+    /// It shows any items of an index, with all their attributes.
+    Search,
     /// It writes all items of a new table.
     Target,
     Tags(Tags),
@@ -162,13 +180,17 @@ impl Need {
     /// changes a trigger must also be allowed to read its stream.
     pub fn of_trigger(
         call: &'static str,
-        uuid: Option<&str>,
+        trigger: Trigger,
         table: &TableName,
         stream_arn: &str,
     ) -> Vec<Self> {
-        let trigger = uuid.map_or(Resource::Any, |uuid| Resource::Trigger(uuid.to_owned()));
+        let subject = if trigger.removed.is_empty() {
+            Subject::Tags(trigger.added.clone())
+        } else {
+            Subject::RemovedTags(trigger.removed.clone())
+        };
         let own = Self::new(format!("lambda:{call}"), Some(table.clone()), Right::Admin);
-        let mut needs = vec![own.on(trigger)];
+        let mut needs = vec![own.on(Resource::Trigger(Box::new(trigger))).about(subject)];
         if matches!(
             call,
             "CreateEventSourceMapping" | "UpdateEventSourceMapping"
@@ -189,6 +211,27 @@ impl Need {
         needs
     }
 
+    /// Whether it shows or copies all items of its table.
+    pub fn is_source(&self) -> bool {
+        matches!(self.subject, Subject::Source)
+    }
+
+    /// Whether an Allow with a condition on items does not count for it.
+    fn has_all_items(&self) -> bool {
+        matches!(
+            self.subject,
+            Subject::Source | Subject::Target | Subject::Search
+        )
+    }
+
+    /// A search of an index.
+    fn searching(self) -> Self {
+        if mutant!(SearchIgnoresLimits) {
+            return self;
+        }
+        self.about(Subject::Search)
+    }
+
     /// The action, such as `dynamodb:GetItem`.
     pub fn action(&self) -> &str {
         &self.action
@@ -197,15 +240,15 @@ impl Need {
     /// The resource's ARN, or `*`.
     pub fn arn(&self, scope: &Scope) -> String {
         match &self.resource {
-            Resource::Any => "*".to_owned(),
+            Resource::Any | Resource::Streams => "*".to_owned(),
             Resource::Table | Resource::NewTable => self.table_arn(scope, "", ""),
             Resource::Index(name) => self.table_arn(scope, "/index/", name),
             Resource::Stream(name) => self.table_arn(scope, "/stream/", &name.label),
             Resource::Below(rest) => self.table_arn(scope, "/", rest),
-            Resource::Trigger(uuid) => {
-                let (region, account) = (scope.region(), scope.account());
-                format!("arn:aws:lambda:{region}:{account}:event-source-mapping:{uuid}")
-            }
+            Resource::Trigger(trigger) => match &trigger.uuid {
+                Some(uuid) => lambda_arn(scope, "event-source-mapping", uuid),
+                None => "*".to_owned(),
+            },
         }
     }
 
@@ -220,6 +263,11 @@ impl Need {
         ]
         .concat()
     }
+}
+
+fn lambda_arn(scope: &Scope, kind: &str, name: &str) -> String {
+    let (region, account) = (scope.region(), scope.account());
+    format!("arn:aws:lambda:{region}:{account}:{kind}:{name}")
 }
 
 /// The error of an `ExecuteTransaction` with refused statements. `denials` has an entry for each

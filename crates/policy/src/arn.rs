@@ -7,7 +7,7 @@ use crate::context::Facts;
 use crate::json::shown;
 use crate::key::Key;
 use crate::pattern::{Pattern, Syntax};
-use crate::scope::Scope;
+use crate::scope::{OWN_ACCOUNT, Scope};
 
 /// Places are matched with each other when policies load, so their length has a bound.
 const MAX_PLACE_BYTES: usize = 256;
@@ -72,7 +72,7 @@ pub(crate) struct Fields {
     service: Pattern,
     pub(crate) region: Place,
     pub(crate) account: Place,
-    resource: Pattern,
+    pub(crate) resource: Pattern,
 }
 
 impl Fields {
@@ -80,10 +80,28 @@ impl Fields {
     fn lead_to(&self, arn: Arn<'_>, scope: Option<&Scope>, facts: Facts<'_>) -> bool {
         let has_region = scope.is_none_or(|it| it.region.is_some());
         let has_account = scope.is_none_or(|it| it.account.is_some());
+        let aliases = scope.filter(|_| !mutant!(PolicyMissesOwnArn));
         self.service.matches(arn.service, facts)
-            && self.partition.matches(arn.partition, has_region, facts)
+            && (self.partition.matches(arn.partition, has_region, facts)
+                || aliases.is_some_and(|it| self.partition.pattern.matches(it.partition(), facts)))
             && self.region.matches(arn.region, has_region, facts)
-            && self.account.matches(arn.account, has_account, facts)
+            && (self.account.matches(arn.account, has_account, facts)
+                || aliases.is_some() && self.account.text == OWN_ACCOUNT)
+    }
+
+    /// Whether it can name a resource of this cluster. `None` unless it names DynamoDB.
+    pub(crate) fn can_be_ours(&self, scope: &Scope) -> Option<bool> {
+        let ours = Arn {
+            partition: "aws",
+            service: "dynamodb",
+            region: scope.region(),
+            account: scope.account(),
+            resource: "",
+        };
+        let places = [&self.partition, &self.region, &self.account];
+        let varies = places.iter().any(|it| it.pattern.keys().next().is_some());
+        (self.service.outline() == ours.service)
+            .then(|| varies || self.lead_to(ours, Some(scope), Facts::NONE))
     }
 }
 
@@ -167,23 +185,11 @@ impl ArnPattern {
     }
 
     pub(crate) fn matches(&self, text: &str, scope: Option<&Scope>, facts: Facts<'_>) -> bool {
-        self.last_field(text, scope, facts)
-            .is_some_and(|(pattern, rest)| pattern.matches(rest, facts))
-    }
-
-    /// The pattern of the last field and the text that it must match, if the other fields match.
-    pub(crate) fn last_field<'t>(
-        &self,
-        text: &'t str,
-        scope: Option<&Scope>,
-        facts: Facts<'_>,
-    ) -> Option<(&Pattern, &'t str)> {
         match self {
-            Self::Whole(pattern) => Some((pattern, text)),
-            Self::Fields(fields) => {
-                let arn = Arn::split(text).filter(|it| fields.lead_to(*it, scope, facts))?;
-                Some((&fields.resource, arn.resource))
-            }
+            Self::Whole(pattern) => pattern.matches(text, facts),
+            Self::Fields(fields) => Arn::split(text).is_some_and(|arn| {
+                fields.lead_to(arn, scope, facts) && fields.resource.matches(arn.resource, facts)
+            }),
         }
     }
 }

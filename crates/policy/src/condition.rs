@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use crate::arn::ArnPattern;
 use crate::context::Facts;
 use crate::json::shown;
-use crate::key::Key;
+use crate::key::{FUNCTION_ARN, Key};
 use crate::pattern::{Pattern, Syntax};
 use crate::scalar::{self, Network, Number};
 
@@ -117,6 +117,8 @@ enum Value {
     Text(Pattern),
     TextIgnoringCase(Pattern),
     Arn(ArnPattern),
+    /// An ARN whose account and region count as in a `Resource`.
+    Resource(ArnPattern),
     Number(String, &'static [Ordering]),
     Date(i64, &'static [Ordering]),
     Bool(bool),
@@ -167,6 +169,7 @@ impl Value {
             Self::Text(pattern) => pattern.matches(given, facts),
             Self::TextIgnoringCase(pattern) => pattern.equals_ignoring_case(given, facts),
             Self::Arn(pattern) => pattern.matches(given, None, facts),
+            Self::Resource(pattern) => pattern.matches(given, facts.scope, facts),
             Self::Number(number, orders) => Number::parse(given)
                 .zip(Number::parse(number))
                 .is_some_and(|(given, number)| orders.contains(&given.compare(number))),
@@ -212,6 +215,14 @@ impl Condition {
                 _ => {}
             }
             condition.values.push(value);
+            let has_wildcards = matches!(operator.comparison, Comparison::Like | Comparison::Arn);
+            if condition.key.name == FUNCTION_ARN
+                && text.contains(":function:")
+                && (has_wildcards || !text.contains(['*', '?']))
+            {
+                let pattern = ArnPattern::parse(text, has_variables)?;
+                condition.values.push(Value::Resource(pattern));
+            }
         }
         Ok(condition)
     }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::key::{self, Key};
+use crate::scope::Scope;
 
 /// Condition keys with their values. Keys ignore case.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,12 +60,14 @@ pub(crate) enum Open {
 pub(crate) struct Facts<'a> {
     pub(crate) contexts: &'a [&'a Context],
     pub(crate) open: Open,
+    pub(crate) scope: Option<&'a Scope>,
 }
 
 impl<'a> Facts<'a> {
     pub(crate) const NONE: Facts<'static> = Facts {
         contexts: &[],
         open: Open::None,
+        scope: None,
     };
 
     /// Empty if the key is absent.

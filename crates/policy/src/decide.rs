@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::action::in_lower_case;
 use crate::context::{Context, Facts, Open};
 use crate::document::{Invalid, Policy};
-use crate::key;
+use crate::key::{self, Key};
 use crate::principal::{Principal, Who};
 use crate::scope::Scope;
 use crate::statement::Statement;
@@ -99,27 +99,25 @@ impl Policies {
         })
     }
 
-    /// A Deny of one of these actions that can apply to some items of this table or of an index.
+    /// A Deny of one of these actions that can apply to some items of one of these resources.
     ///
-    /// The keys of `dynamodb:` can have any value. Other keys have those in `context`.
+    /// The keys of `dynamodb:` can have any value. Other keys have those in `context`. With
+    /// `only_partial`, a Deny counts only if it names keys or attributes.
     pub fn may_deny(
         &self,
         actions: &[&str],
-        table_arn: &str,
+        resources: &[String],
         context: &[&Context],
+        only_partial: bool,
     ) -> Option<Source<'_>> {
-        let facts = Facts {
-            contexts: context,
-            open: Open::OfDynamodb,
-        };
-        let indexes = format!("{table_arn}/index/");
+        let facts = self.facts(context, Open::OfDynamodb);
         let can_apply = |statement: &&Statement| {
             let is_named = |it: &&str| in_lower_case(it, |it| statement.actions.contain(it));
-            let resources = &statement.resources;
+            let is_listed = |it: &String| statement.resources.contain(it, facts);
             statement.is_deny
                 && actions.iter().any(is_named)
-                && (resources.contain(table_arn, &self.scope, facts)
-                    || resources.contain_a_name_after(&indexes, &self.scope, facts))
+                && (!only_partial || statement.keys().any(Key::names_parts))
+                && resources.iter().any(is_listed)
                 && statement.conditions_hold(facts)
         };
         (self.statements().find(can_apply)).map(|it| Source(&it.label))
@@ -144,7 +142,7 @@ impl Policies {
         contexts: &[&Context],
         accounts_count: bool,
     ) -> Decision<'_> {
-        let open = Open::None;
+        let facts = self.facts(contexts, Open::None);
         in_lower_case(action, |action| {
             self.verdict(|statement| {
                 let includes = |it: &Principal| {
@@ -153,22 +151,30 @@ impl Policies {
                 };
                 statement.actions.contain(action)
                     && statement.principals.iter().any(includes)
-                    && statement.conditions_hold(Facts { contexts, open })
+                    && statement.conditions_hold(facts)
             })
         })
     }
 
-    fn statements(&self) -> impl Iterator<Item = &Statement> {
+    fn facts<'a>(&'a self, contexts: &'a [&'a Context], open: Open) -> Facts<'a> {
+        let scope = Some(&self.scope);
+        Facts {
+            contexts,
+            open,
+            scope,
+        }
+    }
+
+    pub(crate) fn statements(&self) -> impl Iterator<Item = &Statement> {
         self.all.iter().flat_map(|it| &it.statements)
     }
 
     fn applies(&self, it: &Statement, action: &str, request: &Request<'_>, open: Open) -> bool {
-        let contexts = request.context;
-        let facts = Facts { contexts, open };
+        let facts = self.facts(request.context, open);
         let is_too_narrow = request.all_items && !it.is_deny && it.is_on_items();
         (!is_too_narrow || mutant!(PolicyItemRuleAllowsAll))
             && it.actions.contain(action)
-            && it.resources.contain(request.resource, &self.scope, facts)
+            && it.resources.contain(request.resource, facts)
             && (it.is_deny || !it.resources.lack_an_exception(facts))
             && it.conditions_hold(facts)
     }

@@ -94,8 +94,9 @@ impl Policy {
         &self.warnings
     }
 
-    /// A warning for each statement that names a principal of another account.
-    pub fn foreign_principals(&self, scope: &Scope) -> Vec<String> {
+    /// A warning for each statement that names a principal of another account, and for each Deny with
+    /// a resource that can never match.
+    pub fn warnings_in(&self, scope: &Scope) -> Vec<String> {
         let own = scope.account();
         let warning = |statement: &Statement| {
             let mut accounts = statement.principals.iter().filter_map(Principal::account);
@@ -106,7 +107,8 @@ impl Policy {
                 statement.label
             ))
         };
-        self.statements.iter().filter_map(warning).collect()
+        let any = |it| warning(it).or_else(|| crate::gaps::unmatched(it, scope));
+        self.statements.iter().filter_map(any).collect()
     }
 }
 

@@ -3,10 +3,12 @@
 //! A key that the server never supplies would look absent, and an absent key makes many operators
 //! true. So a policy may use only the keys on these lists.
 
+use crate::document::Kind;
 use crate::json::shown;
 
 pub(crate) const LEADING_KEYS: &str = "dynamodb:LeadingKeys";
 pub(crate) const FULL_TABLE_SCAN: &str = "dynamodb:FullTableScan";
+pub(crate) const FUNCTION_ARN: &str = "lambda:FunctionArn";
 
 /// These limit which items or attributes a caller reaches.
 const ON_ITEMS: &[&str] = &[
@@ -30,17 +32,35 @@ const OTHERS: &[&str] = &[
     "aws:PrincipalIsAWSService",
     "aws:PrincipalType",
     "aws:RequestedRegion",
+    "aws:ResourceAccount",
     "aws:SecureTransport",
     "aws:SourceIp",
     "aws:TagKeys",
+    "aws:TokenIssueTime",
     "aws:userid",
     "aws:username",
+    FUNCTION_ARN,
     "sts:ExternalId",
     "sts:RoleSessionName",
 ];
 
 const TAGS: &[&str] = &["aws:PrincipalTag/", "aws:RequestTag/", "aws:ResourceTag/"];
 const CLAIMS: &[&str] = &["sub", "aud", "amr"];
+/// The claims of a web token that only a trust policy can use. All but the first two are GitHub's.
+pub const TRUST_CLAIMS: &[&str] = &[
+    "oaud",
+    "email",
+    "actor",
+    "actor_id",
+    "enterprise_id",
+    "environment",
+    "job_workflow_ref",
+    "ref",
+    "repository",
+    "repository_id",
+    "repository_owner_id",
+    "workflow",
+];
 
 /// The names of the lists, in their usual spelling.
 pub(crate) fn listed() -> impl Iterator<Item = &'static str> {
@@ -73,7 +93,7 @@ pub(crate) fn folded(text: &str) -> impl Iterator<Item = char> {
     text.chars().flat_map(char::to_lowercase)
 }
 
-fn has_prefix(name: &str, prefix: &str) -> bool {
+pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
     let start = name.get(..prefix.len());
     start.is_some_and(|it| it.eq_ignore_ascii_case(prefix))
 }
@@ -82,7 +102,8 @@ fn has_prefix(name: &str, prefix: &str) -> bool {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Key {
     pub(crate) name: String,
-    pub(crate) is_known: bool,
+    is_known: bool,
+    is_only_for_trust: bool,
     pub(crate) is_of_dynamodb: bool,
 }
 
@@ -103,7 +124,9 @@ impl Key {
         let is_tag = |it: &&str| has_prefix(name, it) && name.len() > it.len();
         let is_tag = TAGS.iter().any(is_tag);
         let claim = name.rsplit_once(':').filter(|(issuer, claim)| {
-            !is_tag && !same(issuer, "aws") && CLAIMS.iter().any(|it| same(it, claim))
+            !is_tag
+                && !same(issuer, "aws")
+                && CLAIMS.iter().chain(TRUST_CLAIMS).any(|it| same(it, claim))
         });
         Ok(Self {
             name: match claim {
@@ -112,8 +135,19 @@ impl Key {
                 None => usual.unwrap_or(name).to_owned(),
             },
             is_known: usual.is_some() || is_tag || claim.is_some(),
+            is_only_for_trust: claim
+                .is_some_and(|(_, claim)| !CLAIMS.iter().any(|it| same(it, claim))),
             is_of_dynamodb,
         })
+    }
+
+    pub(crate) fn is_known_in(&self, kind: Kind) -> bool {
+        self.is_known && (kind == Kind::Trust || !self.is_only_for_trust)
+    }
+
+    /// Whether it singles out partition keys or attributes of a read.
+    pub(crate) fn names_parts(&self) -> bool {
+        self.is_on_items() && ![FULL_TABLE_SCAN, "dynamodb:ReturnValues"].contains(&&*self.name)
     }
 
     pub(crate) fn is_on_items(&self) -> bool {

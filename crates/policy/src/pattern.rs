@@ -214,54 +214,16 @@ impl Pattern {
         }
     }
 
-    /// Whether this matches `prefix` followed by some name without a slash.
-    pub(crate) fn matches_a_name_after(&self, prefix: &str, facts: Facts<'_>) -> bool {
-        let Some(steps) = self.steps(facts) else {
-            return false;
+    /// The pattern as text, with `*` for each wildcard and variable.
+    pub(crate) fn outline(&self) -> String {
+        let of_run = |run: &Run| -> String {
+            let pieces = run.0.iter().map(|piece| match piece {
+                Piece::Text(text) => text.as_str(),
+                _ => "*",
+            });
+            pieces.collect()
         };
-        // The positions in `steps` that the prefix can lead to, in ascending order.
-        let enter = |reached: &mut Vec<usize>, at: usize| {
-            let last = at + usize::from(steps.get(at) == Some(&Step::Star));
-            let first = reached.last().map_or(at, |it| at.max(it + 1));
-            reached.extend(first..=last);
-        };
-        let mut reached = Vec::new();
-        enter(&mut reached, 0);
-        for char in prefix.chars() {
-            for at in std::mem::take(&mut reached) {
-                match steps.get(at) {
-                    Some(Step::Star) => enter(&mut reached, at),
-                    Some(Step::Char(wanted)) if *wanted != char => {}
-                    Some(_) => enter(&mut reached, at + 1),
-                    None => {}
-                }
-            }
-        }
-        let slash = steps.iter().rposition(|it| *it == Step::Char('/'));
-        (reached.iter()).any(|&at| at < steps.len() && slash.is_none_or(|it| it < at))
+        let runs = std::iter::once(&self.first).chain(&self.others);
+        runs.map(of_run).collect::<Vec<_>>().join("*")
     }
-
-    fn steps(&self, facts: Facts<'_>) -> Option<Vec<Step>> {
-        let mut steps = Vec::new();
-        for (index, run) in std::iter::once(&self.first).chain(&self.others).enumerate() {
-            if index > 0 && steps.last() != Some(&Step::Star) {
-                steps.push(Step::Star);
-            }
-            for piece in &run.0 {
-                match piece {
-                    Piece::AnyChar => steps.push(Step::AnyChar),
-                    _ => steps.extend(piece.text(facts)?.chars().map(Step::Char)),
-                }
-            }
-        }
-        Some(steps)
-    }
-}
-
-/// One character of a pattern whose variables are filled in.
-#[derive(PartialEq)]
-enum Step {
-    Char(char),
-    AnyChar,
-    Star,
 }

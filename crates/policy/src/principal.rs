@@ -110,7 +110,12 @@ impl Principal {
             // Only a statement that names the issuer has been checked for its condition on `sub`.
             (Self::Anyone, Who::Issuer(_)) => in_deny,
             (Self::Account(account), Who::User(arn)) => account == scope.account() && is_ours(arn),
-            (Self::User(named), Who::User(arn)) => named == arn && is_ours(arn),
+            (Self::User(named), Who::User(arn)) => {
+                let partition = Arn::split(named).map_or("", |it| it.partition);
+                scope.has_partition(partition)
+                    && named.replacen(partition, "aws", 1) == arn
+                    && is_ours(arn)
+            }
             (Self::Issuer { account, url }, Who::Issuer(issuer)) => {
                 url == issuer.trim_end_matches('/')
                     && account.as_ref().is_none_or(|it| it == scope.account())

@@ -10,6 +10,20 @@ use crate::document::Invalid;
 use crate::json::shown;
 use crate::statement::Statement;
 
+/// The account in the ARNs of responses. In a `Resource` it always means this cluster.
+pub(crate) const OWN_ACCOUNT: &str = "000000000000";
+
+/// How the regions outside the partition `aws` begin, by botocore's `partitions.json`.
+const PARTITIONS: [(&str, &str); 7] = [
+    ("cn-", "aws-cn"),
+    ("eu-isoe-", "aws-iso-e"),
+    ("eusc-", "aws-eusc"),
+    ("us-gov-", "aws-us-gov"),
+    ("us-iso-", "aws-iso"),
+    ("us-isob-", "aws-iso-b"),
+    ("us-isof-", "aws-iso-f"),
+];
+
 /// The account and the region in our ARNs. Where one is not set, any matches.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scope {
@@ -22,12 +36,23 @@ pub struct Scope {
 impl Scope {
     /// The account, by default `000000000000`.
     pub fn account(&self) -> &str {
-        self.account.as_deref().unwrap_or("000000000000")
+        self.account.as_deref().unwrap_or(OWN_ACCOUNT)
     }
 
     /// The region, by default `local`.
     pub fn region(&self) -> &str {
         self.region.as_deref().unwrap_or("local")
+    }
+
+    /// The region's partition, which counts beside `aws`.
+    pub(crate) fn partition(&self) -> &'static str {
+        let found = PARTITIONS.iter().find(|it| self.region().starts_with(it.0));
+        found.map_or("aws", |it| it.1)
+    }
+
+    /// Whether an ARN of this partition can be ours.
+    pub fn has_partition(&self, name: &str) -> bool {
+        name == "aws" || name == self.partition()
     }
 
     /// Refuses statements that name several places where this scope sets none.
@@ -52,7 +77,7 @@ fn check_one(
     let named = || {
         let all = statements.iter();
         all.flat_map(|it| it.arns().map(move |arn| (&it.label, field(arn))))
-            .filter(|it| it.1.is_named)
+            .filter(|it| it.1.is_named && it.1.text != OWN_ACCOUNT)
     };
     let exact = named().find(|it| !it.1.text.contains(['*', '?']));
     let Some((label, ours)) = exact.or_else(|| named().next()) else {

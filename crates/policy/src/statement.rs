@@ -13,13 +13,12 @@ use crate::json::{self, Object, shown};
 use crate::key::{self, FULL_TABLE_SCAN, Key, LEADING_KEYS};
 use crate::misspelt;
 use crate::principal::Principal;
-use crate::scope::Scope;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Resources {
-    patterns: Vec<ArnPattern>,
+    pub(crate) patterns: Vec<ArnPattern>,
     variables: Vec<Key>,
-    is_negated: bool,
+    pub(crate) is_negated: bool,
 }
 
 impl Resources {
@@ -44,13 +43,13 @@ impl Resources {
     }
 
     /// Whether they contain this resource, or may, if a variable is open.
-    pub(crate) fn contain(&self, resource: &str, scope: &Scope, facts: Facts<'_>) -> bool {
+    pub(crate) fn contain(&self, resource: &str, facts: Facts<'_>) -> bool {
         let has_open = self.variables.iter().any(|it| facts.is_open(it));
         let is_listed = self.patterns.iter().any(|pattern| {
             if has_open && pattern.keys().any(|it| facts.is_open(it)) {
                 return !self.is_negated;
             }
-            pattern.matches(resource, Some(scope), facts)
+            pattern.matches(resource, facts.scope, facts)
         });
         is_listed != self.is_negated
     }
@@ -59,22 +58,6 @@ impl Resources {
     pub(crate) fn lack_an_exception(&self, facts: Facts<'_>) -> bool {
         let mut parts = self.patterns.iter().flat_map(ArnPattern::parts);
         self.is_negated && !parts.all(|it| it.is_filled(facts))
-    }
-
-    /// Whether they can contain a resource that is `prefix` and a name.
-    pub(crate) fn contain_a_name_after(
-        &self,
-        prefix: &str,
-        scope: &Scope,
-        facts: Facts<'_>,
-    ) -> bool {
-        let patterns = self.patterns.iter();
-        let mut near = patterns.filter_map(|it| it.last_field(prefix, Some(scope), facts));
-        if self.is_negated {
-            !near.any(|(it, rest)| it.ends_with_star() && it.matches(rest, facts))
-        } else {
-            near.any(|(it, rest)| it.matches_a_name_after(rest, facts))
-        }
     }
 }
 
@@ -175,15 +158,19 @@ impl Statement {
             statement.conditions = conditions(json, has_variables, is_used)?;
         }
         if !is_used {
+            let names_ours = !is_negated && names.iter().any(|it| key::has_prefix(it, "dynamodb:"));
+            if is_deny && names_ours && kind == Kind::Identity {
+                warnings.push(format!("{label}: this Deny names no resource of DynamoDB, so it refuses nothing; correct it"));
+            }
             return Ok(None);
         }
-        statement.checked(warnings)
+        statement.checked(kind, warnings)
     }
 
-    fn checked(self, warnings: &mut Vec<String>) -> Result<Option<Self>, String> {
+    fn checked(self, kind: Kind, warnings: &mut Vec<String>) -> Result<Option<Self>, String> {
         self.check_subjects()?;
         let label = &self.label;
-        let unknown = self.keys().find(|it| !it.is_known);
+        let unknown = self.keys().find(|it| !it.is_known_in(kind));
         if let Some(key) = unknown.map(|it| shown(&it.name)) {
             let problem = format!("the server does not know the key `{key}`");
             if self.is_deny {
@@ -233,17 +220,25 @@ impl Statement {
 
     /// The actions that pass this Allow's limit on partition keys by naming no key.
     fn reads_without_key(&self) -> Vec<&'static str> {
-        let on = |key| self.conditions.iter().filter(move |it| it.key.name == key);
-        let is_limited = on(LEADING_KEYS).next().is_some();
-        if self.is_deny || !is_limited || !on(LEADING_KEYS).all(Condition::holds_if_absent) {
+        if self.is_deny || self.on(LEADING_KEYS).next().is_none() || self.needs_a_key() {
             return Vec::new();
         }
-        let mut actions = vec!["Scan", "SearchVectors"];
-        if on(FULL_TABLE_SCAN).next().is_none() {
+        let mut actions = vec!["Scan"];
+        if self.on(FULL_TABLE_SCAN).next().is_none() {
             actions.push("PartiQLSelect");
         }
         actions.retain(|it| (self.actions).contain(&format!("dynamodb:{it}").to_lowercase()));
         actions
+    }
+
+    /// The conditions on this key.
+    pub(crate) fn on(&self, key: &'static str) -> impl Iterator<Item = &Condition> {
+        self.conditions.iter().filter(move |it| it.key.name == key)
+    }
+
+    /// Whether it applies only to requests that name a partition key.
+    pub(crate) fn needs_a_key(&self) -> bool {
+        !self.on(LEADING_KEYS).all(Condition::holds_if_absent)
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {

@@ -64,7 +64,11 @@ fn allows(policies: &Policies, action: &str, resource: &str, context: &Context) 
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::Mutant;
-    let cases: [(Mutant, fn()); 5] = [
+    let cases: [(Mutant, fn()); 6] = [
+        (
+            Mutant("PolicyMissesOwnArn"),
+            documents::a_deny_matches_or_warns,
+        ),
         (
             Mutant("PolicyDenyIgnored"),
             decisions::a_deny_in_any_policy_wins_and_is_named,

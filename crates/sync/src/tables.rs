@@ -98,7 +98,7 @@ pub(crate) async fn open(
         from.check_target(found)?;
     }
     let identity = found.as_ref().map(Description::identity);
-    let notes = notes_about(source, &from, identity.as_deref()).await?;
+    let (notes, of_source) = notes_about(source, &from, identity.as_deref()).await?;
     let (stream_arn, _) = from
         .stream()
         .ok_or_else(|| no_stream(&source.address(), name))?;
@@ -132,6 +132,7 @@ pub(crate) async fn open(
     refresh(source, &pair).await?;
     stop_expiry(target, &pair).await?;
     indexes::warn(target, &from, &to);
+    warn_of_tags(target, &to, &of_source).await?;
     Ok(pair)
 }
 
@@ -178,19 +179,20 @@ pub(crate) async fn refresh(source: &Side, pair: &Pair) -> Result<(), Error> {
         Some(from) if from.identity() == pair.identities.source && from.stream().is_some() => {
             let notes = notes_about(source, &from, Some(&pair.identities.target)).await;
             pair.lease.hold().await?;
-            pair.lease.tag(notes?).await
+            pair.lease.tag(notes?.0).await
         }
         // The reader of the stream reports this.
         _ => Ok(()),
     }
 }
 
-/// The tags that describe a source. Refuses one that follows the target with this identity.
+/// The tags that describe a source, and its own. Refuses one that follows the target with this
+/// identity.
 async fn notes_about(
     source: &Side,
     from: &Description,
     target: Option<&str>,
-) -> Result<Tags, Error> {
+) -> Result<(Tags, Tags), Error> {
     let (name, tags) = (&from.name, Tags::read(source, from).await?);
     if tags.sources().any(|it| Some(it) == target) && !mutant!(SyncFollowsItsFollower) {
         return Err(Error::Unfit(format!(
@@ -199,7 +201,22 @@ async fn notes_about(
     }
     let expiry = description::expiry(source, name).await?;
     let (_, view) = from.stream().unwrap_or_default();
-    Ok(tags.for_follower(&from.identity(), view, expiry))
+    Ok((tags.for_follower(&from.identity(), view, expiry), tags))
+}
+
+/// Policies can depend on tags, so a copy without them may be open to more callers.
+async fn warn_of_tags(target: &Side, to: &Description, of_source: &Tags) -> Result<(), Error> {
+    if of_source.missing_in(&Tags::default()).is_empty() {
+        return Ok(());
+    }
+    let (name, missing) = (
+        &to.name,
+        of_source.missing_in(&Tags::read(target, to).await?),
+    );
+    if !missing.is_empty() {
+        target.context().watcher.warn(&format!("{name}: sync copies no tags, and the target differs in {missing:?}: set them if policies depend on them"));
+    }
+    Ok(())
 }
 
 async fn create(target: &Side, from: &Description, tags: &Tags) -> Result<Description, Error> {

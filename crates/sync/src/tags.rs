@@ -124,6 +124,13 @@ impl Tags {
             .all(|(key, value)| self.0.get(key) == Some(value))
     }
 
+    /// The keys of the user's own tags that `other` lacks, or has with another value.
+    pub(crate) fn missing_in(&self, other: &Self) -> Vec<&str> {
+        let keys = self.0.keys().map(String::as_str);
+        let own = keys.filter(|it| !it.starts_with("minidynamo:") && !it.starts_with("aws:"));
+        own.filter(|it| self.get(it) != other.get(it)).collect()
+    }
+
     pub(crate) fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
     }

@@ -2391,6 +2391,36 @@ catalogue! {
         needs: "a key with a limit, and large items",
         caught_by: Test("router"),
     }
+    PolicyMissesOwnArn "policy-misses-own-arn" {
+        mistake: "A Deny misses the account of responses, and the region's partition.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("policy"),
+    }
+    SearchIgnoresLimits "search-ignores-limits" {
+        mistake: "A search passes conditions on items and attributes.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TriggerHasNoTags "trigger-has-no-tags" {
+        mistake: "A trigger is judged without its tags.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    ArchiveJudgedByName "archive-judged-by-name" {
+        mistake: "A restore is judged only by today's table of that name.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
+    TriggerTakesAnyFunction "trigger-takes-any-function" {
+        mistake: "An update of a trigger is not judged with its new function.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("router"),
+    }
     WebTokenEnded "web-token-ended" {
         mistake: "A web token works after its end.",
         violates: "rights hold",

@@ -145,7 +145,7 @@ pub(super) fn read(
     let mut warnings = Vec::new();
     for policy in loader.parsed.values() {
         warnings.extend_from_slice(policy.warnings());
-        warnings.extend(policy.foreign_principals(&loader.scope));
+        warnings.extend(policy.warnings_in(&loader.scope));
     }
     Ok(AccessKeys {
         keys,

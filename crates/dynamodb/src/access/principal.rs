@@ -74,6 +74,7 @@ impl Principal {
             context.set(&format!("aws:PrincipalTag/{name}"), value.as_str());
         }
         context.set("aws:PrincipalAccount", scope.account());
+        context.set("aws:ResourceAccount", scope.account());
         context.set("aws:PrincipalIsAWSService", "false");
         context.set("aws:userid", user_id.as_str());
         context.set("aws:RequestedRegion", scope.region());

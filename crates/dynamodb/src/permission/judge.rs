@@ -8,12 +8,12 @@ use model::{Table, TableName};
 use policy::{Context, Decision, Policies, Request, Source};
 
 use super::facts::{Facts, Reach};
-use super::{Need, Resource, Subject};
+use super::{Need, Resource, Subject, lambda_arn};
 use crate::access::{AccessKey, Principal};
 use crate::tags::{self, Tags};
-use crate::time;
+use crate::{OperationName, time};
 
-/// The actions that read items. A Deny of one of them also keeps a caller from copies of all items.
+/// The actions that read items. A Deny of one of them can keep a caller from copies of all items.
 const READS: [&str; 6] = [
     "dynamodb:BatchGetItem",
     "dynamodb:GetItem",
@@ -104,7 +104,9 @@ impl<'a> Judge<'a> {
 
     /// Refuses a need that nothing can allow, whatever its table is like.
     pub fn precheck(&self, need: &Need) -> Result<(), Denial> {
-        if self.has_right(need) {
+        if self.has_right(need)
+            || matches!(need.resource, Resource::Streams) && self.decide(need, None).is_ok()
+        {
             return Ok(());
         }
         let arn = need.arn(&self.principal.scope);
@@ -112,7 +114,7 @@ impl<'a> Judge<'a> {
             action: &need.action,
             resource: &arn,
             context: &[&self.principal.context, &self.circumstances],
-            all_items: matches!(need.subject, Subject::Source | Subject::Target),
+            all_items: need.has_all_items(),
         };
         let policies = self.key.policies().filter(|_| takes_allow(need));
         if policies.is_some_and(|it| it.may_allow(&request)) {
@@ -132,6 +134,13 @@ impl<'a> Judge<'a> {
             (None, _) => self.by_rights(need),
             (Some(policies), Subject::Items(facts)) => self.on_items(policies, &case, facts),
             (Some(policies), _) => self.on_others(policies, &case),
+        };
+        let verdict = match (verdict, self.key.policies(), &need.resource) {
+            (Err(None), Some(policies), Resource::Streams) if need.table.is_some() => {
+                let arn = &need.table_arn(&self.principal.scope, "/stream/", "*");
+                self.on_others(policies, &Case { arn, ..case })
+            }
+            (verdict, ..) => verdict,
         };
         verdict.map_err(|deny| self.denial(need, arn, deny))
     }
@@ -166,7 +175,7 @@ impl<'a> Judge<'a> {
                 }
             };
             if is_unknown {
-                self.refuse_if_deniable(policies, case, &[&case.need.action])?;
+                self.refuse_if_deniable(policies, case, &[&case.need.action], false)?;
             }
             Ok(allowed)
         };
@@ -194,7 +203,7 @@ impl<'a> Judge<'a> {
 
     fn on_others(&self, policies: &'a Policies, case: &Case<'_>) -> Verdict<'a> {
         let subject = &case.need.subject;
-        let all_items = matches!(subject, Subject::Source | Subject::Target);
+        let all_items = case.need.has_all_items();
         let (added, keys) = match subject {
             Subject::Tags(tags) => (Some(tags), tags.keys().cloned().collect()),
             Subject::RemovedTags(keys) => (None, keys.clone()),
@@ -205,12 +214,31 @@ impl<'a> Judge<'a> {
             if !keys.is_empty() {
                 context.set_all("aws:TagKeys", keys.clone());
             }
+            if let Resource::Trigger(it) = &case.need.resource {
+                context.set(
+                    "lambda:FunctionArn",
+                    lambda_arn(&self.principal.scope, "function", &it.function),
+                );
+            }
             self.ask(policies, case, &context, all_items)
         })?;
         if matches!(subject, Subject::Source) && !mutant!(JudgeCopiesDespiteDeny) {
-            self.refuse_if_deniable(policies, case, &READS)?;
+            // A Deny of one way to read hides nothing from a caller who may scan it all.
+            let may_scan = self.may_scan(policies, case);
+            self.refuse_if_deniable(policies, case, &READS, may_scan)?;
+        } else if matches!(subject, Subject::Search) {
+            self.refuse_if_deniable(policies, case, &[&case.need.action], true)?;
         }
         Ok(allowed)
+    }
+
+    fn may_scan(&self, policies: &'a Policies, case: &Case<'_>) -> bool {
+        let need = &Need::own(OperationName::Scan, case.need.table.clone());
+        let (arn, mut context) = (&need.arn(&self.principal.scope), Context::default());
+        context.set("dynamodb:Select", super::on_items::ALL);
+        context.set("dynamodb:ReturnConsumedCapacity", "NONE");
+        self.ask(policies, &Case { need, arn, ..*case }, &context, true)
+            .is_ok()
     }
 
     /// The verdict with the request's own condition keys.
@@ -232,6 +260,7 @@ impl<'a> Judge<'a> {
                 of_stream = resource.tags(table, self.now_millis).ok();
                 of_stream.as_ref()
             }
+            (Resource::Trigger(it), _) if !mutant!(TriggerHasNoTags) => Some(&it.tags),
             _ => None,
         };
         // A policy reaches the entries of an index only by the names of the table and the index.
@@ -252,18 +281,27 @@ impl<'a> Judge<'a> {
         })
     }
 
-    /// Fails if a Deny of one of these actions can apply to some items of the table.
+    /// Fails if a Deny of one of these actions can apply to some items of the table, or of the index
+    /// that is read.
     fn refuse_if_deniable(
         &self,
         policies: &'a Policies,
         case: &Case<'_>,
         actions: &[&str],
+        only_partial: bool,
     ) -> Result<(), Option<Source<'a>>> {
-        let arn = case.need.table_arn(&self.principal.scope, "", "");
+        let arn = |kind, name| case.need.table_arn(&self.principal.scope, kind, name);
+        let mut arns = vec![arn("", "")];
+        if let Resource::Index(name) = &case.need.resource {
+            arns.push(arn("/index/", name));
+        } else {
+            let indexes = case.table.into_iter().flat_map(|it| it.features.indexes());
+            arns.extend(indexes.map(|it| arn("/index/", &it.name)));
+        }
         let tags = case.table.map(|table| &table.settings.tags);
         for_tags(RESOURCE_TAG, tags, |tags| {
             let context = [tags, &self.principal.context, &self.circumstances];
-            let deny = policies.may_deny(actions, &arn, &context);
+            let deny = policies.may_deny(actions, &arns, &context, only_partial);
             deny.map_or(Ok(()), |source| Err(Some(source)))
         })
     }

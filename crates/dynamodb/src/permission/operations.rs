@@ -55,7 +55,8 @@ fn of_items(operation: Name, request: &OnItems<'_>) -> Vec<Need> {
         ),
         OnItems::Statements(_) => return Vec::new(),
         OnItems::Search(it) => {
-            return vec![Need::of_table(operation, it.table.clone()).in_index(Some(&it.index))];
+            let need = Need::of_table(operation, it.table.clone());
+            return vec![need.in_index(Some(&it.index)).searching()];
         }
     };
     let is_transaction = matches!(
@@ -83,7 +84,7 @@ fn of_tables(operation: Name, request: &OnTables<'_>) -> Vec<Need> {
         On::GetResourcePolicy(resource, _) | On::ListTags(resource, _) => tagged(resource),
         On::Tag(it) => return retag(&it.resource, Subject::Tags(it.tags.clone())),
         On::Untag(it) => return retag(&it.resource, Subject::RemovedTags(it.keys.clone())),
-        On::ListStreams(it) => Need::list(operation, it.table.clone()).on(Resource::Any),
+        On::ListStreams(it) => Need::list(operation, it.table.clone()).on(Resource::Streams),
         On::DescribeStream(it) => stream(&it.name).about(Subject::Source),
         On::GetShardIterator(it) => stream(&it.name).about(Subject::Source),
         On::GetRecords(it) => stream(&it.name).about(Subject::Source),

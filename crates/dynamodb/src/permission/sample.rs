@@ -28,7 +28,8 @@ pub fn sample(action: &str, resource: &str, key: Option<&str>) -> Result<Need, S
     let mut need = Need::new(format!("dynamodb:{name}"), None, right);
     match name {
         "ListTables" => return Ok(Need::of_list_tables()),
-        "DescribeEndpoints" | "DescribeLimits" | "ListStreams" => return Ok(need.on(Resource::Any)),
+        "DescribeEndpoints" | "DescribeLimits" => return Ok(need.on(Resource::Any)),
+        "ListStreams" if table.parse::<TableName>().is_err() => return Ok(need.on(Resource::Any)),
         _ => {}
     }
     let is_index = index.is_none_or(|index| index.parse::<TableName>().is_ok());
@@ -63,7 +64,9 @@ pub fn sample(action: &str, resource: &str, key: Option<&str>) -> Result<Need, S
         "RestoreTableFromBackup" => need.on(below("backup")).about(Subject::Source),
         "ExportTableToPointInTime" | "RestoreTableToPointInTime" => need.about(Subject::Source),
         "DeleteBackup" | "DescribeBackup" | "ListBackups" => need.on(below("backup")),
+        "SearchVectors" => need.searching(),
         "DescribeExport" => need.on(below("export")),
+        "ListStreams" => need.on(Resource::Streams),
         "DescribeImport" => need.on(below("import")),
         "CreateTable" | "ImportTable" => need.on(Resource::NewTable),
         _ => need,

@@ -339,7 +339,12 @@ fn copies_of_all_items_need_all_items() {
     limited["Condition"] = json!({"ForAllValues:StringEquals": {"dynamodb:LeadingKeys": "acme"}});
     let secret = json!({"ForAnyValue:StringEquals": {"dynamodb:Attributes": "secret"}});
     let (shop, stream) = ("shop".parse().unwrap(), format!("{ARN}shop/{STREAM}"));
-    let trigger = Need::of_trigger("CreateEventSourceMapping", None, &shop, &stream);
+    let trigger = Need::of_trigger(
+        "CreateEventSourceMapping",
+        Trigger::default(),
+        &shop,
+        &stream,
+    );
     for (caller, verdict) in [
         (
             Caller::new("", &json!([limited, allow(&["lambda:*"])])),
@@ -347,10 +352,82 @@ fn copies_of_all_items_need_all_items() {
         ),
         (all_but("dynamodb:Query", &secret), "deny"),
         (all_but("dynamodb:PutItem", &secret), "yes"),
+        (
+            all_but(
+                "dynamodb:PartiQLSelect",
+                &json!({"Bool": {"dynamodb:FullTableScan": true}}),
+            ),
+            "yes",
+        ),
+        (all_but("dynamodb:SearchVectors", &json!({})), "yes"),
+        (all_but("dynamodb:Scan", &json!({})), "deny"),
     ] {
         caller.check(&cases.replace('?', verdict));
         assert_eq!(caller.verdict(&trigger), verdict);
         assert_eq!(caller.verdict(&[Need::of_all_items(shop.clone())]), verdict);
+    }
+}
+
+#[test]
+fn a_search_obeys_limits_on_items() {
+    let search = "? SearchVectors SHOP,'IndexName':'near','SearchVector':[{'N':'1'}],'TopK':1";
+    let limit = |operator: &str| json!({operator: {"dynamodb:Attributes": "a"}});
+    let mut limited = allow(&["dynamodb:*"]);
+    limited["Condition"] = limit("ForAllValues:StringEquals");
+    for (caller, verdict) in [
+        (Caller::new("", &limited), "no"),
+        (
+            all_but("dynamodb:*", &limit("ForAnyValue:StringEquals")),
+            "deny",
+        ),
+        (
+            all_but(
+                "dynamodb:*",
+                &json!({"Bool": {"dynamodb:FullTableScan": true}}),
+            ),
+            "yes",
+        ),
+    ] {
+        caller.check(&search.replace('?', verdict));
+    }
+}
+
+#[test]
+fn the_streams_of_a_table_may_be_listed_by_their_arn() {
+    let mut statement = allow(&["dynamodb:ListStreams"]);
+    statement["Resource"] = format!("{ARN}shop/stream/*").into();
+    Caller::new("", &statement).check(
+        "
+        yes ListStreams SHOP
+        no ListStreams 'TableName':'plain'
+        no ListStreams 'Limit':1
+        ",
+    );
+}
+
+#[test]
+fn a_trigger_has_its_tags_and_its_function() {
+    let tags = |value: &str| Tags::from([("team".to_owned(), value.to_owned())]);
+    let trigger = Trigger {
+        tags: tags("red"),
+        added: tags("blue"),
+        function: "f".to_owned(),
+        ..Trigger::default()
+    };
+    let needs = Need::of_trigger("TagResource", trigger, &"shop".parse().unwrap(), "");
+    for (key, value) in [
+        ("aws:ResourceTag/team", "red"),
+        ("aws:RequestTag/team", "blue"),
+        ("aws:TagKeys", "team"),
+        (
+            "lambda:FunctionArn",
+            "arn:aws:lambda:eu-west-1:123456789012:function:f",
+        ),
+    ] {
+        for (value, verdict) in [(value, "deny"), (&format!("{value}2"), "yes")] {
+            let caller = all_but("lambda:*", &json!({"StringEquals": {key: value}}));
+            assert_eq!(caller.verdict(&needs), verdict, "{key}");
+        }
     }
 }
 
@@ -516,7 +593,15 @@ fn plain_values_and_samples_are_judged_like_items() {
 fn the_mutants_are_noticed() {
     use mutants::Mutant;
 
-    let tests: [(Mutant, fn()); 6] = [
+    let tests: [(Mutant, fn()); 8] = [
+        (
+            Mutant("SearchIgnoresLimits"),
+            a_search_obeys_limits_on_items,
+        ),
+        (
+            Mutant("TriggerHasNoTags"),
+            a_trigger_has_its_tags_and_its_function,
+        ),
         (Mutant("JudgeFirstKeyOnly"), every_partition_key_counts),
         (Mutant("JudgeSkipsConditions"), every_attribute_counts),
         (

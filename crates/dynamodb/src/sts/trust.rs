@@ -127,6 +127,7 @@ fn facts(keys: &AccessKeys, role: &Role, assume: &Assume, at: &Circumstances) ->
     facts.set("aws:EpochTime", seconds.to_string());
     facts.set("aws:SecureTransport", at.is_secure.to_string());
     facts.set("aws:RequestedRegion", keys.scope().region());
+    facts.set("aws:ResourceAccount", keys.scope().account());
     if let Some(source) = at.source {
         facts.set("aws:SourceIp", source.to_canonical().to_string());
     }

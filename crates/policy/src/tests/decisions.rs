@@ -238,7 +238,8 @@ fn a_deny_that_can_hide_items_is_found() {
             statement("Allow", &json!({})),
             statement("Deny", &elements)
         ]));
-        let found = policies.may_deny(&[GET, "dynamodb:Query"], TABLE, &[&context]);
+        let resources = [TABLE.to_owned(), format!("{TABLE}/index/by-secret")];
+        let found = policies.may_deny(&[GET, "dynamodb:Query"], &resources, &[&context], false);
         assert_eq!(found.is_some(), expected, "{elements}");
     }
 }

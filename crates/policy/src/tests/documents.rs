@@ -196,7 +196,7 @@ fn a_principal_of_another_account_gives_a_warning() {
             let principal = json!({kind: name.replace("ACCOUNT", account)});
             let trust = json!({"Effect": "Deny", "Action": "sts:*", "Principal": principal});
             let policy = Policy::parse("trust.json", &document(&trust), Kind::Trust).unwrap();
-            let warnings = policy.foreign_principals(&Scope::default());
+            let warnings = policy.warnings_in(&Scope::default());
             assert_eq!(warnings.len(), count, "{principal}");
         }
     }
@@ -259,4 +259,64 @@ fn the_output_of_the_command_line_of_aws_is_read() {
         assert_eq!(read(wrapped), Some(parse(&statements)));
     }
     assert_eq!(read(json!({"Statement": [], "Document": inner})), None);
+}
+
+#[test]
+pub(super) fn a_deny_matches_or_warns() {
+    let scope = Scope {
+        account: Some("123456789012".to_owned()),
+        region: Some("cn-north-1".to_owned()),
+    };
+    let table = "arn:aws:dynamodb:cn-north-1:123456789012:table/books";
+    let cases = "
+        denies aws:dynamodb:*:000000000000:table/books
+        denies aws-cn:dynamodb:cn-north-1:*:tab*
+        denies aws:dynamodb:*:*:*books
+        silent aws:dynamodb:*:*:table/${aws:username}
+        silent aws:dynamodb:*:*:table/other
+        warned aws-us-gov:dynamodb:*:*:table/books
+        warned aws:dynamodb:eu-west-1:*:table/books
+        warned aws:dynamodb:*:999999999999:table/books
+        warned aws:dynamodb:::table/books
+        warned aws:dynamo:*:*:table/books
+        warned aws:dynamodb:*:*:books
+        warned aws:dynamodb:*:*:table:books
+        warned aws:dynamodb:*:*:table/books\x20
+        warned aws:dynamodb:*:*:table/books/
+        warned aws:dynamodb:*:*:table/books/*
+        warned aws:dynamodb:*:*:table/*/indexes/*";
+    for (expected, arn) in cases
+        .lines()
+        .filter_map(|it| it.trim_start().split_once(' '))
+    {
+        let elements = json!({"Action": GET, "Resource": format!("arn:{arn}")});
+        let policy = parse(&statement("Deny", &elements));
+        let warnings = policy.warnings().len() + policy.warnings_in(&scope).len();
+        let policies = Policies::new(vec![policy.into()], &scope).unwrap();
+        let denies = policies.decide(&request(GET, table, &[])) != Decision::Nothing;
+        assert_eq!(
+            (denies, warnings == 1),
+            (expected == "denies", expected == "warned"),
+            "{arn}"
+        );
+    }
+}
+
+#[test]
+fn a_deny_on_partition_keys_warns_while_scans_are_open() {
+    let keys = json!({"Condition": {"ForAnyValue:StringEquals": {"dynamodb:LeadingKeys": "a"}}});
+    let scans = json!({"Action": ["dynamodb:Scan", "dynamodb:PartiQLSelect"]});
+    for (other, has_rights, warns) in [
+        (statement("Allow", &scans), false, true),
+        (statement("Allow", &json!({"Action": GET})), false, false),
+        (statement("Allow", &json!({"Action": GET})), true, true),
+        (statement("Deny", &scans), true, false),
+    ] {
+        let policies = policies(&json!([statement("Deny", &keys), other]));
+        assert_eq!(
+            policies.scans_past_a_deny(has_rights).is_some(),
+            warns,
+            "{other}"
+        );
+    }
 }

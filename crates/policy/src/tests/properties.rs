@@ -64,14 +64,6 @@ proptest! {
     }
 
     #[test]
-    fn a_name_after_a_prefix_is_found_if_there_is_one(wanted in "[a/*?]{0,6}", prefix in "[ab/]{0,4}") {
-        let pattern = pattern(&wanted);
-        let mut names = (1..=6).map(|length| prefix.clone() + &"a".repeat(length));
-        let expected = names.any(|it| pattern.matches(&it, Facts::NONE));
-        prop_assert_eq!(pattern.matches_a_name_after(&prefix, Facts::NONE), expected);
-    }
-
-    #[test]
     fn a_damaged_policy_is_refused_in_one_line_or_decides(
         kind in select(&[Kind::Identity, Kind::Trust][..]),
         is_deny: bool,
@@ -94,7 +86,7 @@ proptest! {
                 // The steps that know less must not contradict the decision.
                 prop_assert!(!is_allowed || policies.may_allow(&request(GET, TABLE, &[])));
                 let decision = policies.decide(&request(GET, TABLE, &[&context]));
-                let may_deny = policies.may_deny(&[GET], TABLE, &[&context]).is_some();
+                let may_deny = policies.may_deny(&[GET], &[TABLE.to_owned()], &[&context], false).is_some();
                 prop_assert!(may_deny || !matches!(decision, Decision::Deny(_)));
                 let trust = policies.trusts(Who::Issuer("a.b"), "sts:TagSession", &[&context]);
                 prop_assert!(kind == Kind::Trust || trust == Decision::Nothing);

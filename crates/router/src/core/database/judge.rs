@@ -13,12 +13,13 @@ use std::sync::Arc;
 use ::dynamodb::access::Right;
 use ::dynamodb::permission::{Denial, Need};
 use api::{Error, Reason};
-use model::{TableName, TableState};
+use model::{Table, TableName, TableState};
 
 use super::Database;
 use super::call::Call;
 use super::gate::{may_be_hidden, needed, owners};
 use crate::core::access::clearance::Judged;
+use crate::core::access::visit::Visit;
 use crate::core::directory::TableEntry;
 use crate::core::metrics::Kind;
 use crate::core::tables::describe;
@@ -66,9 +67,7 @@ impl Database {
         }
         let mut verdicts = denials.iter().zip(&needs);
         if let Some((denial, need)) = verdicts.find_map(|(it, need)| Some((it.as_ref()?, need))) {
-            visit.deny(need.table.as_ref().map(TableName::as_str), denial);
-            let reason = Some(Reason::PermissionDenied);
-            self.requests.begin(Kind::Refused).end(reason);
+            self.note_denial(visit, need, denial);
             return Ok(denials);
         }
         for (need, (how, record, hidden)) in needs.iter().zip(allowed) {
@@ -87,6 +86,33 @@ impl Database {
             }
         }
         Ok(denials)
+    }
+
+    /// Judges needs again, on what the operation has found meanwhile. It clears nothing.
+    pub(crate) fn confirm(
+        &self,
+        call: Call<'_>,
+        needs: &[Need],
+        table: Option<&Table>,
+    ) -> Result<(), Error> {
+        let visit = call.caller.visit();
+        let Some((visit, judge)) = visit.and_then(|it| Some((it, it.judge(self.now_millis())?)))
+        else {
+            return Ok(());
+        };
+        for need in needs {
+            if let Err(denial) = judge.decide(need, table) {
+                self.note_denial(visit, need, &denial);
+                return Err(Error::new(Reason::PermissionDenied, denial.message));
+            }
+        }
+        Ok(())
+    }
+
+    fn note_denial(&self, visit: &Visit, need: &Need, denial: &Denial) {
+        visit.deny(need.table.as_ref().map(TableName::as_str), denial);
+        let reason = Some(Reason::PermissionDenied);
+        self.requests.begin(Kind::Refused).end(reason);
     }
 
     /// Whether a list may show something. It goes by the router's copy, and is not audited.

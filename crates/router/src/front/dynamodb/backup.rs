@@ -4,6 +4,7 @@ use ::dynamodb::access::Right;
 use ::dynamodb::backup::{
     self as protocol, Backup, BackupArn, CreateBackup, ListBackups, Status, UpdateContinuousBackups,
 };
+use ::dynamodb::permission::Need;
 use ::dynamodb::request::OnBackups;
 use ::dynamodb::table::{self, Restore, RestoreSource};
 use ::dynamodb::{Error, Exception, Region, constant};
@@ -20,10 +21,12 @@ use crate::work::backups::catalog::{self, State};
 use crate::work::backups::{self, continuous, on_demand, restore};
 
 impl Service {
-    /// The response, or an error at the deadline.
+    /// The response, or an error at the deadline. `sources` are the needs that the archive must meet
+    /// which a restore or an export chooses.
     pub(super) async fn back_up(
         &self,
         request: OnBackups<'_>,
+        sources: &[Need],
         context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let (call, region) = (context.call, context.region);
@@ -38,10 +41,11 @@ impl Service {
                 OnBackups::List(list) => self.list_backups(list, region, call).await,
                 OnBackups::DescribeRecovery(name) => self.describe_recovery(name, call).await,
                 OnBackups::UpdateRecovery(update) => self.update_recovery(update, call).await,
-                OnBackups::Restore(restore) => self.restore(&restore, region, call).await,
-                OnBackups::BeginJob(new) => {
-                    Ok(job::described(&self.begin_job(new, call).await?, region))
-                }
+                OnBackups::Restore(restore) => self.restore(&restore, sources, region, call).await,
+                OnBackups::BeginJob(new) => Ok(job::described(
+                    &self.begin_job(new, sources, call).await?,
+                    region,
+                )),
                 OnBackups::DescribeJob(kind, it) => Ok(job::described(
                     &self.find_job(kind, it, call).await?,
                     region,
@@ -77,6 +81,10 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let admin = self.admin_of(call, &tables)?;
+        let tables = tables
+            .iter()
+            .map(|it| (it, call.caller.judged(it.as_str())));
+        let tables: Vec<_> = tables.collect();
         let created = on_demand::create(admin, &tables, &name, call.deadline).await?;
         Ok(Backup::created(
             &created.into_iter().map(described).collect::<Vec<_>>(),
@@ -146,9 +154,10 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let admin = self.admin_of(call, [&table])?;
+        let table = (&table, call.caller.judged(table.as_str()));
         Ok(recovery(match days {
-            Some(days) => Some(continuous::turn_on(admin, &table, days, call.deadline).await?),
-            None => continuous::turn_off(admin, &table, call.deadline)
+            Some(days) => Some(continuous::turn_on(admin, table, days, call.deadline).await?),
+            None => continuous::turn_off(admin, table, call.deadline)
                 .await
                 .map(|()| None)?,
         }))
@@ -157,6 +166,7 @@ impl Service {
     async fn restore(
         &self,
         restore: &Restore<'_>,
+        sources: &[Need],
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
@@ -176,6 +186,7 @@ impl Service {
                 restore::at_time(admin, name, restore.at, call.deadline).await?
             }
         };
+        self.judge_archive(call, sources, &point)?;
         let source = point.table.table(point.archive.table);
         let (settings, features) = restore.apply(&source, point.time.millis(), region)?;
         let begun = restore::begin(
@@ -198,6 +209,23 @@ impl Service {
             (&source, point.items, point.table.recovery_days),
             region,
         ))
+    }
+
+    /// An archive may be that of an earlier table with this name, which had other tags.
+    pub(super) fn judge_archive(
+        &self,
+        call: Call<'_>,
+        needs: &[Need],
+        point: &restore::Point,
+    ) -> Result<(), api::Error> {
+        if mutant!(ArchiveJudgedByName) {
+            return Ok(());
+        }
+        let mut table = point.table.table(point.archive.table);
+        if let Some(living) = self.database.directory.snapshot().by_id(table.id) {
+            table.settings.tags.clone_from(&living.value.settings.tags);
+        }
+        self.database.confirm(call, needs, Some(&table))
     }
 
     async fn find_backup(

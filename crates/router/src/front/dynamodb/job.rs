@@ -2,6 +2,7 @@
 
 use ::dynamodb::access::Right;
 use ::dynamodb::job::{self as protocol, Kind, List, NewJob};
+use ::dynamodb::permission::Need;
 use ::dynamodb::{Error, Exception, Region, table};
 use api::Reason;
 use model::job::{Job, JobId};
@@ -24,7 +25,12 @@ pub(super) fn described(job: &Job, region: Region<'_>) -> String {
 }
 
 impl Service {
-    pub(super) async fn begin_job(&self, mut new: NewJob, call: Call<'_>) -> Result<Job, Failure> {
+    pub(super) async fn begin_job(
+        &self,
+        mut new: NewJob,
+        sources: &[Need],
+        call: Call<'_>,
+    ) -> Result<Job, Failure> {
         let admin = self
             .database
             .admin(call, Some(&new.table), Right::Operator)?;
@@ -55,6 +61,7 @@ impl Service {
             }
             (None, Kind::Export, true) => {
                 let point = point(admin, new, call.deadline).await?;
+                self.judge_archive(call, sources, &point)?;
                 record::add(admin, jobs, new, Some(&point)).await?
             }
         };

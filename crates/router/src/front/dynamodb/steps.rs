@@ -81,6 +81,10 @@ impl Service {
         if let Some(attempt) = context.attempt {
             attempt.admit_change(database, call)?;
         }
+        let mut sources = Vec::new();
+        if matches!(request, Request::Backups(_)) && call.caller.has_policies() {
+            sources.extend(request.needs(operation).into_iter().filter(Need::is_source));
+        }
         // In boxes, so that the futures of a get and a put stay small.
         match request {
             Request::Items(mut request) => {
@@ -91,7 +95,7 @@ impl Service {
                 item::run(Executor::new(self, context), &request, &tables).await
             }
             Request::Tables(request) => Box::pin(self.administer(*request, context)).await,
-            Request::Backups(request) => Box::pin(self.back_up(*request, context)).await,
+            Request::Backups(request) => Box::pin(self.back_up(*request, &sources, context)).await,
         }
     }
 

@@ -6,8 +6,10 @@ use backup::{Definition, End, Ending, Gap, Info};
 use model::{Archive, Level, Table, TableId, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::record::Named;
 use super::round::Writer;
 use super::{Error, own_folder, period_start, record};
+use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::background::shards::soon;
@@ -43,7 +45,7 @@ pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) ->
 /// If the store has lost the archive, another one begins.
 pub(crate) async fn turn_on(
     admin: &Admin,
-    name: &TableName,
+    name: Named<'_>,
     days: u32,
     deadline: Instant,
 ) -> Result<Recovery, Error> {
@@ -87,7 +89,7 @@ pub(crate) async fn turn_on(
 /// Turns point-in-time restore off. The archive stays until its period is over.
 pub(crate) async fn turn_off(
     admin: &Admin,
-    name: &TableName,
+    name: Named<'_>,
     deadline: Instant,
 ) -> Result<(), Error> {
     let continuous = |table: &Table| table.features.backups.continuous();
@@ -134,7 +136,7 @@ pub(super) async fn replace(
 ) -> Result<(), Error> {
     loop {
         let deadline = soon();
-        let entry = record::available(admin, name, deadline).await?;
+        let entry = record::available(admin, (name, Judged::ByName), deadline).await?;
         let archive = entry.value.features.backups.archive(broken);
         let Some(days) = archive.and_then(|it| it.recovery_days) else {
             return Ok(());

@@ -17,7 +17,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 
 use super::catalog::{Backup, State};
+use super::record::Named;
 use super::{Error, close, own_cluster, own_folder, record, repository};
+use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::tables::{A_MOMENT, describe};
@@ -30,12 +32,12 @@ const AT_ONCE: usize = 32;
 /// Begins a backup of each table. All have the same time, so they cut through no transaction.
 pub(crate) async fn create(
     admin: &Admin,
-    tables: &[TableName],
+    tables: &[Named<'_>],
     name: &str,
     deadline: Instant,
 ) -> Result<Vec<Backup>, Error> {
     for table in tables {
-        record::available(admin, table, deadline).await?;
+        record::available(admin, *table, deadline).await?;
     }
     repository(admin)?;
     admin.check_level(Level::BACKUPS, deadline).await?;
@@ -44,7 +46,7 @@ pub(crate) async fn create(
     let mut added = Vec::new();
     let begun = async {
         for some in tables.chunks(AT_ONCE) {
-            let results = join_all(some.iter().map(|table| add(admin, table, deadline))).await;
+            let results = join_all(some.iter().map(|table| add(admin, *table, deadline))).await;
             added.extend(results.iter().flatten().cloned());
             results
                 .into_iter()
@@ -65,12 +67,12 @@ pub(crate) async fn create(
     begun
 }
 
-async fn add(admin: &Admin, name: &TableName, deadline: Instant) -> Result<(Table, u64), Error> {
+async fn add(admin: &Admin, name: Named<'_>, deadline: Instant) -> Result<(Table, u64), Error> {
     loop {
         let entry = record::available(admin, name, deadline).await?;
         let mut backups = entry.value.features.backups.clone();
         if backups.on_demand().count() >= MAX_RUNNING {
-            return Err(Error::TooManyBackups(name.clone()));
+            return Err(Error::TooManyBackups(name.0.clone()));
         }
         let id = record::next_archive(admin, &entry.value, false).await?;
         backups.archives.push(Archive {
@@ -207,7 +209,8 @@ pub(crate) async fn cancel(
             .find(|it| key(id(it)) == wanted)
             .copied()
     };
-    match record::cancel(admin, table, running, deadline).await {
+    // The key holds the table's id.
+    match record::cancel(admin, (table, Judged::ByName), running, deadline).await {
         Ok(_) | Err(Error::TableNotFound(_) | Error::TableInUse(_)) => Ok(()),
         Err(error) => Err(error),
     }

@@ -7,15 +7,19 @@ use model::{Archive, Backups, Table, TableId, TableName, TableState};
 use tokio::time::Instant;
 
 use super::Error;
+use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::shards::{current, has_shards, soon};
 use crate::core::directory::TableEntry;
 use crate::core::tables::settings;
 
+/// A table's name, and which table of that name the caller may use.
+pub(crate) type Named<'a> = (&'a TableName, Judged);
+
 /// The latest record of a table that serves clients.
 pub(super) async fn available(
     admin: &Admin,
-    name: &TableName,
+    name: Named<'_>,
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
     available_or(admin, name, |_| false, deadline).await
@@ -23,13 +27,14 @@ pub(super) async fn available(
 
 async fn available_or(
     admin: &Admin,
-    name: &TableName,
+    (name, judged): Named<'_>,
     also: fn(&Table) -> bool,
     deadline: Instant,
 ) -> Result<Arc<TableEntry>, Error> {
     let entry = admin.directory.look_up(name.clone(), deadline).await?;
     let entry = entry.filter(|entry| !entry.value.is_hidden());
     let entry = entry.ok_or_else(|| Error::TableNotFound(name.clone()))?;
+    judged.check(name.as_str(), entry.value.id)?;
     if entry.value.state == TableState::Available || also(&entry.value) {
         return Ok(entry);
     }
@@ -141,7 +146,7 @@ pub(super) async fn remove_archive(
 /// deleted. Returns the table if it had an archive that `chooses` takes.
 pub(super) async fn cancel(
     admin: &Admin,
-    name: &TableName,
+    name: Named<'_>,
     chooses: impl Fn(&Table) -> Option<Archive>,
     deadline: Instant,
 ) -> Result<Option<Arc<TableEntry>>, Error> {

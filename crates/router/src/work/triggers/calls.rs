@@ -5,12 +5,11 @@
 //! In place of `admin`, a policy may allow Lambda's action and the reading of the stream.
 
 use ::dynamodb::access::{Right, matches};
-use ::dynamodb::permission::Need;
+use ::dynamodb::permission::{self, Need};
 use ::triggers::{
     Destination, Error, Exception, OWN_URL, Operation, Request, Settings, parse_tags, uuid_of_arn,
 };
 use api::Reason;
-use model::TableName;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout_at;
 
@@ -136,7 +135,15 @@ impl Calls<'_> {
         {
             Request::Create(settings) => {
                 let table = settings.stream()?.table;
-                self.judge(None, &table, &settings).await?;
+                let new = permission::Trigger {
+                    function: settings.function.clone(),
+                    added: settings.tags.clone(),
+                    ..Default::default()
+                };
+                let name = self.action.name();
+                self.judge(Need::of_trigger(name, new, &table, &settings.stream_arn))
+                    .await?;
+                let judged = self.call.caller.judged(table.as_str());
                 self.permit(table.as_str(), Right::Admin)?;
                 self.permit_targets(table.as_str(), &settings)?;
                 if request[OWN_URL] == true
@@ -144,11 +151,12 @@ impl Calls<'_> {
                 {
                     return Err(Error::no_function());
                 }
-                catalog.create_trigger(settings, self.call.deadline).await?
+                catalog
+                    .create_trigger(settings, judged, self.call.deadline)
+                    .await?
             }
             Request::List(list) => {
-                let need = || Ok(vec![Need::of_list_triggers()]);
-                self.database.judge(self.call, need).await.map_err(denied)?;
+                self.judge(vec![Need::of_list_triggers()]).await?;
                 let permitted = self.database.permit(self.call, None, Right::Admin);
                 permitted.map_err(denied)?;
                 let mut all = catalog.triggers().await?;
@@ -156,11 +164,22 @@ impl Calls<'_> {
                 let answer = || list.answer(all.iter().map(|it| catalog.mapping(it)).collect());
                 return Ok(scheduler.compute(|| answer().to_string()).await);
             }
-            Request::Get(uuid) => self.open(&uuid).await?,
+            Request::Get(uuid) => self.open(&uuid, request).await?,
             Request::Update(uuid, update) => {
-                self.open(&uuid).await?;
+                self.open(&uuid, request).await?;
                 let edit = |trigger: &Trigger| {
                     let settings = update.apply(&trigger.settings)?;
+                    self.confirm(trigger, request)?;
+                    if !mutant!(TriggerTakesAnyFunction) {
+                        let settings = settings.clone();
+                        self.confirm(
+                            &Trigger {
+                                settings,
+                                ..trigger.clone()
+                            },
+                            request,
+                        )?;
+                    }
                     // Also if the targets stay, because filters and `Enabled` decide what they get.
                     if !mutant!(TriggerUpdateUnchecked) {
                         self.permit_targets(trigger.table.as_str(), &settings)?;
@@ -170,7 +189,7 @@ impl Calls<'_> {
                 catalog.update_trigger(&uuid, edit).await?
             }
             Request::Delete(uuid) => {
-                self.open(&uuid).await?;
+                self.open(&uuid, request).await?;
                 catalog.delete_trigger(&uuid).await?
             }
         };
@@ -181,7 +200,9 @@ impl Calls<'_> {
 
     async fn tags(&self, action: Action, request: &Value) -> Result<String, Error> {
         let uuid = request["Resource"].as_str().and_then(uuid_of_arn);
-        let trigger = self.open(uuid.ok_or_else(Error::not_found)?).await?;
+        let trigger = self
+            .open(uuid.ok_or_else(Error::not_found)?, request)
+            .await?;
         if action == Action::ListTags {
             return Ok(json!({"Tags": trigger.settings.tags}).to_string());
         }
@@ -196,6 +217,10 @@ impl Calls<'_> {
                     .tags
                     .retain(|key, _| !keys.iter().any(|it| it == key));
             }
+            // After a lost answer, the trigger has its new tags already.
+            if settings.tags != trigger.settings.tags {
+                self.confirm(trigger, request)?;
+            }
             Ok(settings)
         };
         self.catalog.update_trigger(&trigger.uuid, edit).await?;
@@ -203,10 +228,9 @@ impl Calls<'_> {
     }
 
     /// A trigger of a table that the caller administers. A refusal does not name the table.
-    async fn open(&self, uuid: &str) -> Result<Trigger, Error> {
+    async fn open(&self, uuid: &str, request: &Value) -> Result<Trigger, Error> {
         let trigger = self.catalog.trigger(uuid).await?;
-        let judged = self.judge(Some(uuid), &trigger.table, &trigger.settings);
-        judged.await?;
+        self.judge(self.needs(&trigger, request)).await?;
         let message =
             "the access key lacks the right `admin` for this trigger's table: use another key";
         let permitted = self.permit(trigger.table.as_str(), Right::Admin);
@@ -214,21 +238,48 @@ impl Calls<'_> {
         Ok(trigger)
     }
 
-    async fn judge(
-        &self,
-        uuid: Option<&str>,
-        table: &TableName,
-        settings: &Settings,
-    ) -> Result<(), Error> {
-        let needs = || {
-            Ok(Need::of_trigger(
-                self.action.name(),
-                uuid,
-                table,
-                &settings.stream_arn,
-            ))
+    /// What this call needs for a trigger that exists.
+    fn needs(&self, trigger: &Trigger, request: &Value) -> Vec<Need> {
+        let settings = &trigger.settings;
+        let mut seen = permission::Trigger {
+            uuid: Some(trigger.uuid.clone()),
+            tags: settings.tags.clone(),
+            function: settings.function.clone(),
+            ..Default::default()
         };
-        self.database.judge(self.call, needs).await.map_err(denied)
+        match self.action {
+            Action::Mapping(Operation::List) => seen.uuid = None,
+            // The call itself refuses invalid tags.
+            Action::Tag => seen.added = parse_tags(&request["Tags"]).unwrap_or_default(),
+            Action::Untag => {
+                let keys = request["TagKeys"].as_array().into_iter().flatten();
+                seen.removed = keys.filter_map(Value::as_str).map(str::to_owned).collect();
+            }
+            Action::Mapping(_) | Action::ListTags => {}
+        }
+        Need::of_trigger(
+            self.action.name(),
+            seen,
+            &trigger.table,
+            &settings.stream_arn,
+        )
+    }
+
+    async fn judge(&self, needs: Vec<Need>) -> Result<(), Error> {
+        let judged = self.database.judge(self.call, || Ok(needs));
+        judged.await.map_err(denied)
+    }
+
+    /// Judges the very version of a trigger that is replaced or written.
+    fn confirm(&self, trigger: &Trigger, request: &Value) -> Result<(), Error> {
+        let (needs, snapshot) = (
+            self.needs(trigger, request),
+            self.database.directory.snapshot(),
+        );
+        let table = snapshot.by_id(trigger.table_id).map(|it| &it.value);
+        self.database
+            .confirm(self.call, &needs, table)
+            .map_err(denied)
     }
 
     fn may_list(&self, trigger: &Trigger) -> bool {
@@ -236,13 +287,7 @@ impl Calls<'_> {
         if !caller.has_policies() {
             return caller.allows(Right::Admin, Some(table.as_str()));
         }
-        let needs = Need::of_trigger(
-            self.action.name(),
-            None,
-            table,
-            &trigger.settings.stream_arn,
-        );
-        needs
+        self.needs(trigger, &Value::Null)
             .iter()
             .all(|it| self.database.policies_allow(self.call, it))
     }

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::record::{self, Known, State, Trigger};
 use super::{Triggers, start};
+use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::share;
 
@@ -60,6 +61,7 @@ impl Catalog<'_> {
     pub(super) async fn create_trigger(
         &self,
         settings: Settings,
+        judged: Judged,
         deadline: Instant,
     ) -> Result<Trigger, Error> {
         let name = settings.stream()?;
@@ -78,6 +80,7 @@ impl Catalog<'_> {
         if table.state == TableState::Deleting || table.is_hidden() {
             return Err(no_stream());
         }
+        (judged.check(name.table.as_str(), table.id)).map_err(translate)?;
         let stream = name
             .find(table, self.admin.now_millis())
             .map_err(|_| no_stream())?

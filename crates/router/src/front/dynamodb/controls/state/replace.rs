@@ -26,6 +26,7 @@ use tokio::time::Instant;
 use super::WORK_TIMEOUT;
 use super::cluster::{Cluster, pauses, text};
 use super::image::{Match, TableImage};
+use crate::core::access::clearance::Judged;
 use crate::core::background::shards::soon;
 use crate::core::directory::nodes_of;
 use crate::core::tables::create::{self, NewTable};
@@ -139,7 +140,8 @@ pub(super) async fn create(cluster: &Cluster, image: &Arc<TableImage>) -> Result
         .continuous()
         .and_then(|it| it.recovery_days)
     {
-        let turned_on = Box::pin(continuous::turn_on(admin, &table.name, days, soon()));
+        let named = (&table.name, Judged::ByName);
+        let turned_on = Box::pin(continuous::turn_on(admin, named, days, soon()));
         turned_on.await.map_err(text)?;
         record = edit(cluster, table.id, |_| {}).await?;
     }
