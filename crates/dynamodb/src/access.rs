@@ -3,7 +3,6 @@
 //! One file lists the keys, the roles and the issuers of web tokens. It names further files, such
 //! as policies. The caller reads them all into [`KeyFiles`], so this module does no I/O.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::num::NonZeroU32;
@@ -18,13 +17,14 @@ mod fields;
 mod file;
 #[cfg(test)]
 mod file_tests;
+mod load;
 mod order;
 mod principal;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use fields::is_safe_url;
-use file::Missing;
+use load::{OWN_PATH, Texts};
 pub use principal::Principal;
 
 /// The text of the file of access keys, and of the files that it names.
@@ -34,9 +34,12 @@ pub struct KeyFiles {
     pub text: String,
     /// The text for each of the [named files](AccessKeys::named_files).
     pub files: BTreeMap<String, String>,
+    /// Why files could not be read. The file of access keys has the empty path.
+    pub unread: BTreeMap<String, String>,
 }
 
 /// The access keys, roles and issuers in a file.
+#[derive(Default)]
 pub struct AccessKeys {
     keys: Vec<AccessKey>,
     positions: HashMap<String, usize>,
@@ -44,7 +47,8 @@ pub struct AccessKeys {
     issuers: Vec<Issuer>,
     token_secrets: Vec<String>,
     scope: Scope,
-    named_files: BTreeSet<String>,
+    texts: Texts,
+    mistakes: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -135,26 +139,39 @@ impl Right {
 pub struct InvalidAccessKeys(String);
 
 impl KeyFiles {
-    /// Collects the files that `text` names. `open` gets each path as the file spells it.
+    /// Collects the files that `text` names, or else its last good version in `old`. `open` gets each
+    /// path as the file spells it.
     pub fn read(
-        text: String,
+        text: Result<String, String>,
+        old: Option<&AccessKeys>,
         mut open: impl FnMut(&str) -> Result<String, String>,
-    ) -> Result<Self, String> {
-        let mut files = BTreeMap::new();
-        // The second round finds the paths in an included file.
-        for _ in 0..2 {
-            let known = files.len();
-            for path in file::read(&text, &files, Missing::IsEmpty)?.named_files {
-                if let Entry::Vacant(entry) = files.entry(path) {
-                    let text = open(entry.key())?;
-                    entry.insert(text);
-                }
+    ) -> Self {
+        let mut all = Self::default();
+        match text {
+            Ok(text) => all.text = text,
+            Err(why) => drop(all.unread.insert(OWN_PATH.to_owned(), why)),
+        }
+        let mut collect = |path: &str, _| {
+            if path != OWN_PATH && !all.files.contains_key(path) {
+                match open(path) {
+                    Ok(text) => all.files.insert(path.to_owned(), text),
+                    Err(why) => all.unread.insert(path.to_owned(), why),
+                };
             }
-            if files.len() == known {
-                break;
+            all.get(path)
+        };
+        load::load(&mut collect, old);
+        all
+    }
+
+    fn get(&self, path: &str) -> Result<String, String> {
+        match (self.unread.get(path), self.files.get(path)) {
+            (Some(why), _) => Err(why.clone()),
+            _ if path == OWN_PATH => Ok(self.text.clone()),
+            (_, text) => {
+                (text.cloned()).ok_or_else(|| format!("the file {path} is missing: create it"))
             }
         }
-        Ok(Self { text, files })
     }
 
     /// Tells these files apart from those of other routers.
@@ -182,17 +199,41 @@ impl AccessKeys {
     /// Parses a file with one `[[key]]` for each access key, without the files that it names. Their
     /// policies are empty, so a server must use [`load`](Self::load).
     pub fn parse(text: &str) -> Result<Self, InvalidAccessKeys> {
-        file::read(text, &BTreeMap::new(), Missing::IsEmpty).map_err(InvalidAccessKeys)
+        let mut open = |path: &str, purpose: load::Purpose| match path {
+            OWN_PATH => Ok(text.to_owned()),
+            _ => Ok(purpose.empty_text().to_owned()),
+        };
+        load::load(&mut open, None).flawless()
     }
 
     /// Parses a file of access keys together with the files that it names.
     pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
-        file::read(&files.text, &files.files, Missing::IsError).map_err(InvalidAccessKeys)
+        Self::default().updated(files).flawless()
+    }
+
+    /// The next version. A file that can't be loaded keeps its last good text. The keys and roles whose
+    /// files have none are left out.
+    #[must_use]
+    pub fn updated(&self, files: &KeyFiles) -> Self {
+        load::load(&mut |path, _| files.get(path), Some(self))
+    }
+
+    /// Why it is not what its files say. Only [`updated`](Self::updated) leaves any.
+    pub fn mistakes(&self) -> &[String] {
+        &self.mistakes
+    }
+
+    fn flawless(self) -> Result<Self, InvalidAccessKeys> {
+        match self.mistakes.first() {
+            Some(first) => Err(InvalidAccessKeys(first.clone())),
+            None => Ok(self),
+        }
     }
 
     /// The paths of policies, of issuers' keys and of an included file, as the file spells them.
     pub fn named_files(&self) -> BTreeSet<&str> {
-        self.named_files.iter().map(String::as_str).collect()
+        let paths = self.texts.keys().map(|it| it.0.as_str());
+        paths.filter(|it| *it != OWN_PATH).collect()
     }
 
     /// The role with this name.

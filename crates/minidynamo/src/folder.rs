@@ -62,14 +62,13 @@ pub(crate) fn keys(path: &Path) -> Result<AccessKeys, Failure> {
 
 /// The access keys with their policies.
 pub(crate) fn keys_with_policies(path: &Path) -> Result<AccessKeys, Failure> {
-    let files = key_files(path, read(path)?)
-        .and_then(|files| AccessKeys::load(&files).map_err(|error| error.to_string()));
-    files.map_err(|why| invalid(path, why))
+    AccessKeys::load(&key_files(path)?).map_err(|why| invalid(path, why))
 }
 
-/// Adds the files that it names to the `text` of the access keys at `path`.
-pub(crate) fn key_files(path: &Path, text: String) -> Result<KeyFiles, String> {
-    KeyFiles::read(text, |name| read_named(&parent(path).join(name)))
+/// The file of access keys, and those that it names.
+pub(crate) fn key_files(path: &Path) -> Result<KeyFiles, Failure> {
+    let open = |name: &str| read_named(&parent(path).join(name));
+    Ok(KeyFiles::read(Ok(read(path)?), None, open))
 }
 
 /// The text of a policy, or of another file that the access keys name.

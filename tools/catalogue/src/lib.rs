@@ -2421,6 +2421,18 @@ catalogue! {
         needs: "a caller with policies or a temporary key",
         caught_by: Test("router"),
     }
+    KeyWorksWithoutItsPolicy "key-works-without-its-policy" {
+        mistake: "A key works although one of its policies has never loaded.",
+        violates: "rights hold",
+        needs: "a damaged policy",
+        caught_by: Test("dynamodb"),
+    }
+    MistakeKeepsRevokedKey "mistake-keeps-revoked-key" {
+        mistake: "A mistake in the file of access keys keeps a key that it no longer lists.",
+        violates: "rights hold",
+        needs: "a mistake beside a revocation",
+        caught_by: Test("dynamodb"),
+    }
     WebTokenEnded "web-token-ended" {
         mistake: "A web token works after its end.",
         violates: "rights hold",

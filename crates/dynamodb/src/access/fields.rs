@@ -91,10 +91,10 @@ pub(super) fn region<'de, D: Deserializer<'de>>(
 
 pub(super) fn policies<'de, D: Deserializer<'de>>(
     deserializer: D,
-) -> Result<Vec<String>, D::Error> {
+) -> Result<Option<Vec<String>>, D::Error> {
     let rule = "`policies` must be a list of paths, such as [\"shop.json\"]";
     let is_valid = |paths: &Vec<String>| paths.iter().all(|it| is_path(it));
-    checked(deserializer, is_valid, rule)
+    checked(deserializer, is_valid, rule).map(Some)
 }
 
 pub(super) fn trust<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {

@@ -1,169 +1,179 @@
 //! The format of the file of access keys, and the rules between its fields.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashSet};
 use std::num::NonZeroU32;
-use std::sync::Arc;
 
-use policy::{Kind, Policies, Policy, Scope};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
-use super::{AccessKey, AccessKeys, Issuer, IssuerKeys, Right, Role, fields, order};
-use crate::sts::KeySet;
+use super::{Right, fields, order};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
-    key: Vec<KeyEntry>,
+pub(super) struct File {
+    pub(super) key: Vec<KeyEntry>,
     #[serde(default)]
-    role: Vec<RoleEntry>,
+    pub(super) role: Vec<RoleEntry>,
     #[serde(default)]
-    issuer: Vec<IssuerEntry>,
+    pub(super) issuer: Vec<IssuerEntry>,
     #[serde(default, deserialize_with = "fields::token_secrets")]
-    token_secret: Vec<String>,
+    pub(super) token_secret: Vec<String>,
     #[serde(default, deserialize_with = "fields::account")]
-    account: Option<String>,
+    pub(super) account: Option<String>,
     #[serde(default, deserialize_with = "fields::region")]
-    region: Option<String>,
+    pub(super) region: Option<String>,
     #[serde(default, deserialize_with = "fields::include")]
-    include: Option<String>,
+    pub(super) include: Option<String>,
 }
 
 /// Further roles and issuers. They have no secrets, so a tool such as Helm can write their file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Included {
+pub(super) struct Included {
     #[serde(default)]
-    role: Vec<RoleEntry>,
+    pub(super) role: Vec<RoleEntry>,
     #[serde(default)]
-    issuer: Vec<IssuerEntry>,
+    pub(super) issuer: Vec<IssuerEntry>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct KeyEntry {
+pub(super) struct KeyEntry {
     #[serde(deserialize_with = "fields::id")]
-    id: String,
+    pub(super) id: String,
     #[serde(deserialize_with = "fields::secret")]
-    secret: String,
-    rights: Option<Right>,
-    tables: Option<Vec<String>>,
-    read_units: Option<NonZeroU32>,
-    write_units: Option<NonZeroU32>,
+    pub(super) secret: String,
+    pub(super) rights: Option<Right>,
+    pub(super) tables: Option<Vec<String>>,
+    pub(super) read_units: Option<NonZeroU32>,
+    pub(super) write_units: Option<NonZeroU32>,
     #[serde(default, deserialize_with = "fields::policies")]
-    policies: Vec<String>,
+    pub(super) policies: Option<Vec<String>>,
     #[serde(default, deserialize_with = "fields::tags")]
-    tags: BTreeMap<String, String>,
+    pub(super) tags: BTreeMap<String, String>,
     #[serde(default, deserialize_with = "fields::expires")]
-    expires: Option<u64>,
+    pub(super) expires: Option<u64>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RoleEntry {
+pub(super) struct RoleEntry {
     #[serde(deserialize_with = "fields::role_name")]
-    name: String,
-    rights: Option<Right>,
-    tables: Option<Vec<String>>,
-    read_units: Option<NonZeroU32>,
-    write_units: Option<NonZeroU32>,
+    pub(super) name: String,
+    pub(super) rights: Option<Right>,
+    pub(super) tables: Option<Vec<String>>,
+    pub(super) read_units: Option<NonZeroU32>,
+    pub(super) write_units: Option<NonZeroU32>,
     #[serde(default, deserialize_with = "fields::policies")]
-    policies: Vec<String>,
+    pub(super) policies: Option<Vec<String>>,
     #[serde(default, deserialize_with = "fields::tags")]
-    tags: BTreeMap<String, String>,
+    pub(super) tags: BTreeMap<String, String>,
     #[serde(deserialize_with = "fields::trust")]
-    trust: String,
+    pub(super) trust: String,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct IssuerEntry {
+pub(super) struct IssuerEntry {
     #[serde(deserialize_with = "fields::issuer_url")]
-    url: String,
+    pub(super) url: String,
     #[serde(default, deserialize_with = "fields::issuer_keys")]
-    keys: Option<String>,
+    pub(super) keys: Option<String>,
     #[serde(deserialize_with = "fields::audiences")]
-    audiences: Vec<String>,
+    pub(super) audiences: Vec<String>,
 }
 
-/// What a named file counts as if the caller has not opened it.
-#[derive(Clone, Copy)]
-pub(super) enum Missing {
-    IsEmpty,
-    IsError,
-}
-
-pub(super) fn read(
-    text: &str,
-    files: &BTreeMap<String, String>,
-    missing: Missing,
-) -> Result<AccessKeys, String> {
-    let mut file: File = parse(text)?;
-    let mut loader = Loader {
-        files,
-        missing,
-        scope: Scope {
-            account: file.account,
-            region: file.region,
-        },
-        named: BTreeSet::new(),
-        parsed: BTreeMap::new(),
-    };
-    if let Some(path) = &file.include {
-        let text = loader.text(path)?.unwrap_or_default();
-        let included: Included = parse(text).map_err(|why| format!("{path}, {why}"))?;
-        file.role.extend(included.role);
-        file.issuer.extend(included.issuer);
-    }
-    if !file.role.is_empty() && file.token_secret.is_empty() {
-        let why =
-            "roles need a `token_secret`: put one with a long random text into the first line";
-        return Err(why.to_owned());
-    }
-    let (mut keys, mut positions) = (Vec::new(), HashMap::new());
-    for entry in file.key {
-        let key = loader.key(entry)?;
-        if positions.insert(key.id.clone(), keys.len()).is_some() {
-            return Err(twice("keys have the id", &key.id));
+impl File {
+    pub(super) fn check(&self) -> Result<(), String> {
+        for key in &self.key {
+            let who = format!("the key `{}`", key.id);
+            if key.rights == Some(Right::Operator) && key.tables.is_some() {
+                return Err(format!(
+                    "{who} has the right `operator`, which holds for all tables: leave out its \
+                     tables, or choose `admin`"
+                ));
+            }
+            check_rights(
+                &who,
+                key.rights,
+                key.policies.is_some(),
+                key.tables.is_some(),
+            )?;
         }
-        keys.push(key);
+        check_unique("keys have the id", self.key.iter().map(|it| &it.id))?;
+        self.check_roles(&self.role, &self.issuer)
     }
-    let mut roles = BTreeMap::new();
-    for entry in file.role {
-        if let Some(other) = roles.insert(entry.name.clone(), loader.role(entry)?) {
-            return Err(twice("roles have the name", &other.name));
+
+    /// Checks its own roles and issuers, or those of the file that it includes.
+    pub(super) fn check_roles(
+        &self,
+        roles: &[RoleEntry],
+        issuers: &[IssuerEntry],
+    ) -> Result<(), String> {
+        if !roles.is_empty() && self.token_secret.is_empty() {
+            let why =
+                "roles need a `token_secret`: put one with a long random text into the first line";
+            return Err(why.to_owned());
         }
-    }
-    let mut issuers = Vec::<Issuer>::new();
-    for entry in file.issuer {
-        if issuers.iter().any(|other| other.url == entry.url) {
-            return Err(twice("issuers have the url", &entry.url));
+        for role in roles {
+            let who = format!("the role `{}`", role.name);
+            if role.rights == Some(Right::Operator) {
+                return Err(format!(
+                    "{who} has the right `operator`, which only keys can have: choose `admin`"
+                ));
+            }
+            check_rights(
+                &who,
+                role.rights,
+                role.policies.is_some(),
+                role.tables.is_some(),
+            )?;
         }
-        issuers.push(loader.issuer(entry)?);
+        check_unique("roles have the name", roles.iter().map(|it| &it.name))?;
+        check_unique("issuers have the url", issuers.iter().map(|it| &it.url))
     }
-    let mut warnings = Vec::new();
-    for policy in loader.parsed.values() {
-        warnings.extend_from_slice(policy.warnings());
-        warnings.extend(policy.warnings_in(&loader.scope));
+
+    /// Adds the roles and issuers of another file. Of two with one name, it keeps its own, and fails.
+    pub(super) fn include(&mut self, mut other: Included) -> Result<(), String> {
+        let roles = self.role.iter().chain(&other.role).map(|it| &it.name);
+        let issuers = self.issuer.iter().chain(&other.issuer).map(|it| &it.url);
+        let checked = check_unique("roles have the name", roles)
+            .and(check_unique("issuers have the url", issuers));
+        (other.role).retain(|new| self.role.iter().all(|it| it.name != new.name));
+        (other.issuer).retain(|new| self.issuer.iter().all(|it| it.url != new.url));
+        self.role.extend(other.role);
+        self.issuer.extend(other.issuer);
+        checked
     }
-    Ok(AccessKeys {
-        keys,
-        positions,
-        roles,
-        issuers,
-        token_secrets: file.token_secret,
-        warnings,
-        scope: loader.scope,
-        named_files: loader.named,
-    })
 }
 
-fn twice(what: &str, name: &str) -> String {
-    format!("two {what} `{name}`: remove or rename one of them")
+fn check_rights(
+    who: &str,
+    rights: Option<Right>,
+    has_policies: bool,
+    has_tables: bool,
+) -> Result<(), String> {
+    match rights {
+        None if !has_policies => Err(format!(
+            "{who} allows nothing: give it `rights` or `policies`"
+        )),
+        None if has_tables => Err(format!(
+            "{who} has `tables`, which limit only `rights`: add `rights`, or name the tables in its \
+             policies"
+        )),
+        _ => Ok(()),
+    }
 }
 
-fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+fn check_unique<'a>(what: &str, mut names: impl Iterator<Item = &'a String>) -> Result<(), String> {
+    let mut seen = HashSet::new();
+    let twice = |name| Err(format!("two {what} `{name}`: remove or rename one of them"));
+    names.find(|it| !seen.insert(*it)).map_or(Ok(()), twice)
+}
+
+/// Only a new text can be cut off, so only its order of fields matters.
+pub(super) fn parse<T: DeserializeOwned>(text: &str, is_new: bool) -> Result<T, String> {
     let at = |offset: usize, why: &str| {
         let line = text.get(..offset).unwrap_or_default().matches('\n').count() + 1;
         format!("line {line}: {why}")
@@ -172,145 +182,33 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let located =
         |error: toml::de::Error| at(error.span().map_or(0, |it| it.start), error.message());
     let file = toml::from_str(text).map_err(located)?;
-    let table = DeTable::parse(text).map_err(located)?;
-    order::check(table.get_ref()).map_err(|(offset, why)| at(offset, &why))?;
+    if is_new {
+        let table = DeTable::parse(text).map_err(located)?;
+        order::check(table.get_ref()).map_err(|(offset, why)| at(offset, &why))?;
+    }
     Ok(file)
 }
 
-/// Joins the entries with the files that they name.
-struct Loader<'a> {
-    files: &'a BTreeMap<String, String>,
-    missing: Missing,
-    scope: Scope,
-    named: BTreeSet<String>,
-    /// By path, and by whether it is a trust policy. Many keys can share a policy.
-    parsed: BTreeMap<(String, bool), Arc<Policy>>,
-}
-
-impl<'a> Loader<'a> {
-    fn key(&mut self, entry: KeyEntry) -> Result<AccessKey, String> {
-        let who = format!("the key `{}`", entry.id);
-        if entry.rights == Some(Right::Operator) && entry.tables.is_some() {
-            return Err(format!(
-                "{who} has the right `operator`, which holds for all tables: leave out its tables, \
-                 or choose `admin`"
-            ));
+/// The `old` text without the keys, roles and issuers that a `new` one with a mistake no longer lists.
+/// `None` if that is no TOML, has no entry, or ends within one.
+pub(super) fn without_unlisted(old: &str, new: &str) -> Option<String> {
+    let (mut old, new): (toml::Table, toml::Table) = (old.parse().ok()?, new.parse().ok()?);
+    new.values().find(|it| it.is_array())?;
+    for ((kind, last), name) in order::LAST_FIELDS.into_iter().zip(["id", "name", "url"]) {
+        let listed = new
+            .get(kind)
+            .map_or(Some(&[][..]), |it| Some(it.as_array()?))?;
+        if listed.last().is_some_and(|it| it.get(last).is_none()) {
+            return None;
         }
-        let key = AccessKey {
-            id: entry.id,
-            secret: entry.secret,
-            rights: entry.rights,
-            tables: entry.tables,
-            read_units: entry.read_units,
-            write_units: entry.write_units,
-            policy_files: entry.policies,
-            policies: None,
-            tags: entry.tags,
-            expires: entry.expires,
+        // A key with a new secret is another key.
+        let identity = |it: &toml::Value| {
+            [name, "secret"].map(|field| Some(it.get(field)?.as_str()?.to_owned()))
         };
-        self.with_policies(&who, key)
-    }
-
-    fn role(&mut self, entry: RoleEntry) -> Result<Role, String> {
-        let who = format!("the role `{}`", entry.name);
-        if entry.rights == Some(Right::Operator) {
-            return Err(format!(
-                "{who} has the right `operator`, which only keys can have: choose `admin`"
-            ));
-        }
-        let key = AccessKey {
-            id: format!("role/{}", entry.name),
-            rights: entry.rights,
-            tables: entry.tables,
-            read_units: entry.read_units,
-            write_units: entry.write_units,
-            policy_files: entry.policies,
-            tags: entry.tags,
-            ..AccessKey::default()
-        };
-        let trust = std::slice::from_ref(&entry.trust);
-        Ok(Role {
-            name: entry.name,
-            key: self.with_policies(&who, key)?,
-            trust: self.policies(&who, trust, true)?,
-            trust_text: self.text(&entry.trust)?.unwrap_or_default().to_owned(),
-        })
-    }
-
-    fn issuer(&mut self, entry: IssuerEntry) -> Result<Issuer, String> {
-        let keys = match entry.keys {
-            None => IssuerKeys::Discovery,
-            Some(url) if fields::is_url(&url) => IssuerKeys::Url(url),
-            Some(path) => match self.text(&path)? {
-                Some(text) if !KeySet::is_whole(text) => {
-                    return Err(format!(
-                        "{path} is no JSON Web Key Set, or a key lacks a part: save the issuer's \
-                         document with the list \"keys\" there"
-                    ));
-                }
-                text => IssuerKeys::Text(text.unwrap_or_default().to_owned()),
-            },
-        };
-        Ok(Issuer {
-            url: entry.url,
-            keys,
-            audiences: entry.audiences,
-        })
-    }
-
-    fn with_policies(&mut self, who: &str, mut key: AccessKey) -> Result<AccessKey, String> {
-        let has_policies = !key.policy_files.is_empty();
-        if key.rights.is_none() && !has_policies {
-            return Err(format!(
-                "{who} allows nothing: give it `rights` or `policies`"
-            ));
-        }
-        if key.rights.is_none() && key.tables.is_some() {
-            return Err(format!(
-                "{who} has `tables`, which limit only `rights`: add `rights`, or name the tables in \
-                 its policies"
-            ));
-        }
-        if has_policies {
-            key.policies = Some(self.policies(who, &key.policy_files, false)?);
-        }
-        Ok(key)
-    }
-
-    fn policies(
-        &mut self,
-        who: &str,
-        paths: &[String],
-        is_trust: bool,
-    ) -> Result<Policies, String> {
-        let mut all = Vec::new();
-        for path in paths {
-            let Some(text) = self.text(path)? else {
-                continue;
-            };
-            let name = (path.clone(), is_trust);
-            if let Some(policy) = self.parsed.get(&name) {
-                all.push(Arc::clone(policy));
-                continue;
-            }
-            let kind = if is_trust {
-                Kind::Trust
-            } else {
-                Kind::Identity
-            };
-            let policy = Arc::new(Policy::parse(path, text, kind).map_err(|it| it.to_string())?);
-            self.parsed.insert(name, Arc::clone(&policy));
-            all.push(policy);
-        }
-        Policies::new(all, &self.scope).map_err(|error| format!("{who}: {error}"))
-    }
-
-    /// `None` if the caller has not opened the file, and need not.
-    fn text(&mut self, path: &str) -> Result<Option<&'a str>, String> {
-        self.named.insert(path.to_owned());
-        match (self.files.get(path), self.missing) {
-            (None, Missing::IsError) => Err(format!("the file {path} is missing: create it")),
-            (text, _) => Ok(text.map(String::as_str)),
+        let listed: HashSet<_> = listed.iter().map(identity).collect();
+        if let Some(entries) = old.get_mut(kind).and_then(toml::Value::as_array_mut) {
+            entries.retain(|it| listed.contains(&identity(it)));
         }
     }
+    toml::to_string(&old).ok()
 }

@@ -1,3 +1,7 @@
+use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::{Config, RngSeed};
+
 use super::*;
 
 const FILE: &str = r#"token_secret = ["hidden-0123456789", "hidden-9876543210"]
@@ -55,7 +59,8 @@ fn open(name: &str) -> Result<String, String> {
 }
 
 fn load(text: &str) -> Result<AccessKeys, String> {
-    AccessKeys::load(&KeyFiles::read(text.to_owned(), open)?).map_err(|error| error.to_string())
+    AccessKeys::load(&KeyFiles::read(Ok(text.to_owned()), None, open))
+        .map_err(|error| error.to_string())
 }
 
 #[test]
@@ -90,7 +95,7 @@ fn times_are_those_of_the_calendar() {
 fn only_loading_needs_the_named_files() {
     let text = format!("include = 'roles.toml'\n{FILE}");
     assert_eq!(AccessKeys::parse(&text).unwrap().iter().count(), 2);
-    let files = KeyFiles::read(text, open).unwrap();
+    let files = KeyFiles::read(Ok(text), None, open);
     let keys = AccessKeys::load(&files).unwrap();
     assert!(keys.role("pod").is_some());
     assert_eq!(keys.named_files().len(), 6);
@@ -106,7 +111,7 @@ fn only_loading_needs_the_named_files() {
 
 #[test]
 fn without_named_files_the_checksum_is_that_of_the_text() {
-    let files = KeyFiles::read("key = []".to_owned(), open).unwrap();
+    let files = KeyFiles::read(Ok("key = []".to_owned()), None, open);
     assert_eq!(files.checksum(), crc32fast::hash(b"key = []"));
 }
 
@@ -211,7 +216,7 @@ fn mistakes_are_named_and_secrets_are_not() {
         assert!(error.contains(expected), "{to}: {error}");
         assert!(!error.contains("hidden"), "{error}");
     }
-    let files = KeyFiles::read(FILE.to_owned(), open).unwrap();
+    let files = KeyFiles::read(Ok(FILE.to_owned()), None, open);
     assert!(!format!("{files:?} {:?}", load(FILE)).contains("hidden"));
 }
 
@@ -244,7 +249,101 @@ fn a_key_set_with_half_a_key_is_refused() {
             "jwks.json" => Ok(format!(r#"{{"keys": [{key}]}}"#)),
             _ => open(name),
         };
-        let error = KeyFiles::read(FILE.to_owned(), open).unwrap_err();
+        let files = KeyFiles::read(Ok(FILE.to_owned()), None, open);
+        let error = AccessKeys::load(&files).unwrap_err().to_string();
         assert!(error.contains("a key lacks a part"), "{error}");
+    }
+}
+
+#[test]
+fn an_empty_list_of_policies_allows_nothing() {
+    let keys = load(&FILE.replace("[\"allow.json\"]", "[]")).unwrap();
+    let key = &keys.role("tenant").unwrap().key;
+    assert!(key.rights().is_none() && key.policies().unwrap().documents().is_empty());
+}
+
+/// A router runs with all files. Then the key `plain` is revoked, and the key `new` comes with a new
+/// Deny. The role `tenant` loses its Allow. Each step reads these files with one of them damaged.
+fn check_damage(steps: &[(Index, u8, Index)]) {
+    let first = format!("include = 'roles.toml'\n{FILE}");
+    let plain = "secret = \"hidden-1\"\nid = \"plain\"\nrights = \"read\"";
+    let second = first.replace(
+        plain,
+        "id = 'new'\nrights = 'admin'\npolicies = ['new.json']\nsecret = 's'",
+    );
+    let changed = |path: &str| match path {
+        "" => Ok(second.clone()),
+        "new.json" | "allow.json" => open("deny.json"),
+        _ => open(path),
+    };
+    let wanted = AccessKeys::load(&KeyFiles::read(changed(""), None, changed)).unwrap();
+    let paths: Vec<_> = wanted.named_files().into_iter().chain([""; 3]).collect();
+    let mut keys = load(&first).unwrap();
+    for (path, damage, place) in steps {
+        let damaged = *path.get(&paths);
+        let open = |path: &str| {
+            let text = changed(path)?;
+            match damage {
+                _ if path != damaged => Ok(text),
+                0 => Err("missing".to_owned()),
+                1 => Ok(text[..place.index(text.len())].to_owned()),
+                2 => Ok(text + "]"),
+                _ => Ok(format!("misspelt = 1\n{text}")),
+            }
+        };
+        let next = keys.updated(&KeyFiles::read(open(""), Some(&keys), open));
+        let versions = [&keys, &wanted];
+        assert!(
+            next.iter()
+                .all(|key| versions.iter().any(|it| it.get(key.id()) == Some(key)))
+        );
+        assert!(
+            next.roles()
+                .all(|role| versions.iter().any(|it| it.role(&role.name) == Some(role)))
+        );
+        if !damaged.is_empty() || *damage == 3 {
+            assert!(next.get("plain").is_none());
+        }
+        if let Some(role) = next.role("tenant").filter(|_| damaged != "allow.json") {
+            assert_eq!(Some(role), wanted.role("tenant"));
+        }
+        // Only a part of a list of entries can be valid. Other damage locks nobody out.
+        if *damage != 1 {
+            assert!(!next.mistakes().is_empty());
+            assert!(keys.get("shop").is_none() || next.get("shop").is_some());
+            assert!(keys.roles().all(|it| next.role(&it.name).is_some()));
+        }
+        keys = next;
+    }
+}
+
+proptest! {
+    #![proptest_config(Config {
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        max_shrink_iters: 20,
+        ..Config::default()
+    })]
+
+    #[test]
+    fn no_damaged_file_gives_a_right_or_keeps_one(
+        steps in prop::collection::vec((any::<Index>(), 0..4_u8, any::<Index>()), 1..4),
+    ) {
+        check_damage(&steps);
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn rights_that_fail_open_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    for mutant in [
+        Mutant("KeyWorksWithoutItsPolicy"),
+        Mutant("MistakeKeepsRevokedKey"),
+    ] {
+        assert!(
+            is_noticed(mutant, no_damaged_file_gives_a_right_or_keeps_one),
+            "{mutant}"
+        );
     }
 }

@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 /// A key with none of these may have its fields in any order.
 const NEED_ORDER: [&str; 3] = ["policies", "tags", "expires"];
 /// Each kind of entry, and its last field.
-const LAST_FIELDS: [(&str, &str); 3] = [
+pub(super) const LAST_FIELDS: [(&str, &str); 3] = [
     ("key", "secret"),
     ("role", "trust"),
     ("issuer", "audiences"),

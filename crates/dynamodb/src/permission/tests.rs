@@ -73,6 +73,7 @@ impl Caller {
                  secret = 'a secret that is long enough'\n"
             ),
             files: [("p.json".to_owned(), policy.to_string())].into(),
+            ..KeyFiles::default()
         };
         let keys = AccessKeys::load(&files).unwrap();
         let key = keys.get("app").unwrap();

@@ -76,7 +76,12 @@ fn load(text: &str, trust: &Value, own: [&str; 2]) -> AccessKeys {
     };
     let files = BTreeMap::from([("trust.json", trust), ("own.json", &own)].map(file));
     let text = text.to_owned();
-    AccessKeys::load(&KeyFiles { text, files }).unwrap()
+    AccessKeys::load(&KeyFiles {
+        text,
+        files,
+        ..KeyFiles::default()
+    })
+    .unwrap()
 }
 
 const NO_STS: [&str; 2] = ["Allow", "dynamodb:*"];
@@ -129,7 +134,12 @@ fn a_renewed_key_keeps_its_writes_unless_rights_depend_on_its_name() {
         };
         let files = BTreeMap::from([("trust.json", trust()), ("own.json", own)].map(file));
         let text = FILE.replace("rights = 'read'", "policies = ['own.json']");
-        let keys = AccessKeys::load(&KeyFiles { text, files }).unwrap();
+        let keys = AccessKeys::load(&KeyFiles {
+            text,
+            files,
+            ..KeyFiles::default()
+        })
+        .unwrap();
         let identity = |name: &str, more: &str| {
             let mut session = assume(&keys, more).unwrap();
             name.clone_into(&mut session.name);

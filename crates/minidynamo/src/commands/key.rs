@@ -215,12 +215,11 @@ fn create(path: &Path, may_create: bool, key: &NewKey, secret: &str) -> Result<(
     })
 }
 
-/// A router that can't load a policy ignores the whole file, and so keeps a revoked key.
 fn loaded_or_warn(path: &Path) -> Option<AccessKeys> {
     let warn = |failure: &Failure| {
+        let why = &failure.message;
         output::remark(&format!(
-            "warning: a router with only these files keeps its old keys: {}",
-            failure.message
+            "warning: no router starts with only these files: {why}"
         ));
     };
     folder::keys_with_policies(path).inspect_err(warn).ok()
@@ -242,7 +241,10 @@ fn change(
     if let Some(warning) = folder::exposed(path) {
         output::remark(&format!("warning: {warning}"));
     }
-    let has_files = loaded_or_warn(path).is_some_and(|keys| !keys.named_files().is_empty());
+    // A revocation needs no other file, and a tool such as Helm may add some at the routers.
+    let is_partial = new.len() < old.len() && !folder::key_files(path)?.unread.is_empty();
+    let has_files =
+        !is_partial && loaded_or_warn(path).is_some_and(|keys| !keys.named_files().is_empty());
     let others = if has_files {
         " with the files that it names"
     } else {

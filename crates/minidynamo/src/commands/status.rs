@@ -1,4 +1,4 @@
-//! `status [--check]`
+//! `status [--check] [--check-keys]`
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
@@ -17,12 +17,15 @@ pub struct Args {
     /// Exit with 1 if a shard can't serve, or a transaction waits for an operator
     #[arg(long)]
     pub check: bool,
+    /// Exit with 1 if a router can't load a file of keys or policies, or has other ones than the rest
+    #[arg(long)]
+    pub check_keys: bool,
     /// The columns to print.
     #[command(flatten)]
     pub columns: Columns,
 }
 
-/// Prints routers, data nodes, and shards without leader or quorum. Only with `--check` the command
+/// Prints routers, data nodes, and shards without leader or quorum. Only with a check the command
 /// fails if there are problems.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let status = context.client.status().await?;
@@ -40,8 +43,22 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         _ if args.check && !status.undecidable_transactions.is_empty() => {
             Err(Failure::new("a transaction waits for your decision"))
         }
+        _ if args.check_keys => check_keys(&status),
         _ => Ok(()),
     }
+}
+
+fn check_keys(status: &StatusResponse) -> Result<(), Failure> {
+    let says = |words| status.notices.iter().any(|it| it.contains(words));
+    Err(Failure::new(if says(api::STALE_KEYS) {
+        "a router can't load a file of its access keys: correct that file"
+    } else if says(api::DIFFERENT_KEYS) {
+        "the routers have different access keys: copy the same files to all"
+    } else if !status.outdated.is_empty() {
+        "the keys of other routers are unknown without ZooKeeper: try again later"
+    } else {
+        return Ok(());
+    }))
 }
 
 /// The number of tables that `list-tables` leaves out. Only a terminal gets them counted apart,

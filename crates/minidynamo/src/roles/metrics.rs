@@ -88,6 +88,11 @@ impl Metrics {
             "Warnings about certificates, keys and the audit log. The log and `status` have their texts.",
             security.warnings().len(),
         );
+        text.gauge(
+            "minidynamo_access_keys_stale",
+            "1 if a file of keys, roles or policies can't be loaded, so that its changes don't hold.",
+            u8::from(security.has_stale_keys()),
+        );
         if let Some((_, certificates)) = security.certificates() {
             text.gauge(
                 "minidynamo_certificate_expiry_timestamp_seconds",

@@ -1,7 +1,7 @@
 //! The certificates, access keys, policies and audit log of a process.
 //!
-//! The process reads the files again every 10 s, and on SIGHUP. If they are invalid, it keeps the old
-//! ones and warns. At the start, the same is an error. So a missing file never opens a port.
+//! The process reads the files again every 10 s, and on SIGHUP. If one is invalid, it keeps its old
+//! version and warns. At the start, the same is an error. So a missing file never opens a port.
 
 use std::io;
 use std::net::SocketAddr;
@@ -46,10 +46,7 @@ pub(super) struct Security {
 }
 
 /// One reading of the certificates and of the keys with their policies.
-type Reading = (
-    Option<Result<Files, String>>,
-    Option<Result<KeyFiles, String>>,
-);
+type Reading = (Option<Result<Files, String>>, Option<KeyFiles>);
 
 impl Security {
     /// For a data node alone, which has no clients.
@@ -74,8 +71,7 @@ impl Security {
         let certs = settings.certs.as_deref();
         let of_datanode = Self::of_datanode(certs, dynamodb.insecure_listen == Some(true))?;
         let load = |path: PathBuf| {
-            let files = folder::key_files(&path, folder::read(&path)?);
-            let keyring = files.and_then(|it| Keyring::load(&it).map_err(|it| it.to_string()));
+            let keyring = Keyring::load(&folder::key_files(&path)?);
             let keyring = keyring.map_err(|error| folder::invalid(&path, error))?;
             Ok::<_, Failure>((path, Arc::new(keyring)))
         };
@@ -106,6 +102,11 @@ impl Security {
 
     pub(super) fn has_keys(&self) -> bool {
         self.keys.is_some()
+    }
+
+    /// Whether a file of keys, roles or policies can't be loaded.
+    pub(super) fn has_stale_keys(&self) -> bool {
+        (self.keys.as_ref()).is_some_and(|it| !it.1.mistakes().is_empty())
     }
 
     /// The URL of a port for clients.
@@ -179,7 +180,9 @@ impl Security {
                 .into_iter()
                 .flat_map(|(_, it)| it.warnings(now())),
         );
-        if let Some((_, keyring)) = &self.keys {
+        if let Some((path, keyring)) = &self.keys {
+            let stale = |why| format!("{} of {}: {why}", api::STALE_KEYS, path.display());
+            warnings.extend(keyring.mistakes().iter().take(MAX_KEY_WARNINGS).map(stale));
             warnings.extend(first_few(keyring.warnings()));
         }
         warnings.extend(self.audit_log.as_ref().and_then(|log| log.trouble()));
@@ -226,9 +229,9 @@ impl Security {
             .certificates()
             .map(|(path, _)| folder::certificates(path));
         let message = |failure: Failure| failure.message;
-        let keys = self.keys.as_ref().map(|(path, _)| {
-            let text = folder::read(path).map_err(message)?;
-            folder::key_files(path, text)
+        let keys = self.keys.as_ref().map(|(path, keyring)| {
+            let open = |name: &str| folder::read_named(&folder::parent(path).join(name));
+            keyring.read(folder::read(path).map_err(message), open)
         });
         (files.map(|it| it.map_err(message)), keys)
     }
@@ -252,7 +255,7 @@ impl Security {
             report("certificates", path, files.and_then(renew));
         }
         if let (Some((path, keyring)), Some(files)) = (&self.keys, keys) {
-            report("access keys", path, keyring.reload_files(files));
+            report("access keys", path, Ok(keyring.reload_files(files)));
         }
         *lock(&self.of_files) = warnings;
     }

@@ -76,6 +76,7 @@ fn key_files() -> KeyFiles {
     KeyFiles {
         text: KEYS.to_owned(),
         files: policies.as_object().unwrap().iter().map(file).collect(),
+        ..KeyFiles::default()
     }
 }
 

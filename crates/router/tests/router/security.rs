@@ -214,8 +214,10 @@ pub const TOP: &str = "/minidynamo.v1.Cluster/Top";
 async fn rights_hold_for_every_route() {
     let (_cluster, router, keyring) = start(KEYS, |_| {}).await;
     // Neither a missing nor a damaged file changes anything.
-    assert!(keyring.reload_files(Err("missing".to_owned())).is_err());
-    assert!(keyring.reload_files(Ok(files(&KEYS[..99]))).is_err());
+    let missing = keyring.read(Err("missing".to_owned()), |_| unreachable!());
+    for damaged in [files(&KEYS[..99]), missing] {
+        keyring.reload_files(damaged);
+    }
     let others = [
         "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
         "/a/b",
@@ -423,7 +425,7 @@ async fn revoked_keys_stay_out() {
         (KEYS.to_owned(), true),
         (KEYS.replace("\"secret\"", "\"changed\""), false),
     ] {
-        keyring.reload_files(Ok(files(&keys))).unwrap();
+        keyring.reload_files(files(&keys));
         requests.unbounded_send(put.clone()).unwrap();
         let result = format!("{:?}", results.next().await.unwrap().unwrap());
         assert_eq!(result.contains("UNAUTHENTICATED"), !works, "{result}");
@@ -468,7 +470,7 @@ async fn limits_hold() {
         assert_eq!(first.get("__type"), None, "{first}");
         // A new file does not cancel a debt.
         let new = files(&format!("{keys}# {operation}"));
-        keyring.reload_files(Ok(new)).unwrap();
+        keyring.reload_files(new);
         let second = send(&router, id, operation, request).await;
         assert!(
             second.to_string().contains("ThrottlingException"),

@@ -25,7 +25,11 @@ fn files(role: &str) -> KeyFiles {
     let trust = r#"{"Version": "2012-10-17", "Statement": {"Effect": "Allow",
         "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam::000000000000:user/shop"}}}"#;
     let files = [("trust.json".to_owned(), trust.to_owned())].into();
-    KeyFiles { text, files }
+    KeyFiles {
+        text,
+        files,
+        ..KeyFiles::default()
+    }
 }
 
 async fn exchange(router: &RouterService, request: &str) -> String {
@@ -86,7 +90,7 @@ async fn a_temporary_key_has_its_roles_rights_until_the_role_is_removed() {
         ("reader", "DeleteTable", "AccessDeniedException"),
         ("other", "DescribeTable", "UnrecognizedClientException"),
     ] {
-        keyring.reload_files(Ok(files(role))).unwrap();
+        keyring.reload_files(files(role));
         let response = send(&router, &assumed, operation).await;
         assert!(response.contains(expected), "{response}");
     }

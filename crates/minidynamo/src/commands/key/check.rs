@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn a_verdict_names_what_decides() {
         let open = |name: &str| Ok(if name == "own.json" { OWN } else { TRUST }.to_owned());
-        let keys = AccessKeys::load(&KeyFiles::read(KEYS.to_owned(), open).unwrap()).unwrap();
+        let keys = AccessKeys::load(&KeyFiles::read(Ok(KEYS.to_owned()), None, open)).unwrap();
         for (id, action, key, expected) in [
             (
                 "acme",

@@ -139,10 +139,10 @@ impl Keys {
         }
     }
 
-    fn load(files: KeyFiles, old: Option<&Self>) -> Result<Self, InvalidAccessKeys> {
-        let mut keys = Self::new(Arc::new(AccessKeys::load(&files)?), files.checksum(), old);
+    fn loaded(file: AccessKeys, files: KeyFiles, old: Option<&Self>) -> Self {
+        let mut keys = Self::new(Arc::new(file), files.checksum(), old);
         keys.source = Some(files);
-        Ok(keys)
+        keys
     }
 
     /// The grant of a session. `None` if there is no such role.
@@ -174,7 +174,8 @@ impl Keys {
 impl Keyring {
     /// The keys in a file, with their policies.
     pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
-        Keys::load(files.clone(), None).map(Self::holding)
+        let keys = Keys::loaded(AccessKeys::load(files)?, files.clone(), None);
+        Ok(Self::holding(keys))
     }
 
     pub(crate) fn of(keys: Arc<AccessKeys>, checksum: u32) -> Self {
@@ -190,24 +191,35 @@ impl Keyring {
         }
     }
 
-    /// Uses the keys in these files from now on, and returns whether that has changed. If a file
-    /// could not be read or has a mistake, returns why, and the old keys stay in use.
-    pub fn reload_files(&self, read: Result<KeyFiles, String>) -> Result<bool, String> {
+    /// Collects the files for [`Self::reload_files`]. `text` is the file of access keys.
+    pub fn read(
+        &self,
+        text: Result<String, String>,
+        open: impl FnMut(&str) -> Result<String, String>,
+    ) -> KeyFiles {
+        KeyFiles::read(text, Some(&self.current().file), open)
+    }
+
+    /// Uses these files from now on, and returns whether they have changed. One that can't be loaded keeps
+    /// its last good version.
+    pub fn reload_files(&self, files: KeyFiles) -> bool {
         let old = self.current();
-        if read.is_err() && mutant!(MissingKeysOpen) {
-            let none = AccessKeys::parse("key = []").map_err(|error| error.to_string())?;
-            self.keys
-                .store(Arc::new(Keys::new(Arc::new(none), 0, None)));
-        }
-        let files = read?;
         if old.source.as_ref() == Some(&files) {
-            return Ok(false);
+            return false;
         }
-        let keys = Keys::load(files, Some(&old)).map_err(|error| error.to_string())?;
+        let mut file = old.file.updated(&files);
+        if !files.unread.is_empty() && mutant!(MissingKeysOpen) {
+            file = AccessKeys::default();
+        }
         if !mutant!(KeysNotReloaded) {
-            self.keys.store(Arc::new(keys));
+            (self.keys).store(Arc::new(Keys::loaded(file, files, Some(&old))));
         }
-        Ok(true)
+        true
+    }
+
+    /// Why the keys in use are not those of the files.
+    pub fn mistakes(&self) -> Vec<String> {
+        self.keys.load().file.mistakes().to_vec()
     }
 
     /// What is probably a mistake in the keys that are in use.

@@ -49,7 +49,8 @@ pub(super) fn notices(
         let mut groups: Vec<_> = by_keys.into_values().map(named).collect();
         groups.sort_unstable();
         notices.push(format!(
-            "Security: these routers have different access keys: {}. Copy the same file to all.",
+            "Security: {}: {}. Copy the same file to all.",
+            api::DIFFERENT_KEYS,
             groups.join(" against ")
         ));
     }
