@@ -25,7 +25,7 @@ mod tests;
 
 pub(crate) use fields::is_safe_url;
 use load::{OWN_PATH, Texts};
-pub use principal::Principal;
+pub use principal::{Principal, Requester};
 
 /// The text of the file of access keys, and of the files that it names.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -79,6 +79,8 @@ pub struct Role {
     pub trust: Policies,
     /// The text of the trust policy.
     pub trust_text: String,
+    /// Whether any change of that text ends all its temporary keys, or only the untrusted ones.
+    pub revoke_on_trust_change: bool,
 }
 
 /// An issuer of OpenID Connect tokens, such as a Kubernetes cluster.
@@ -90,6 +92,8 @@ pub struct Issuer {
     pub keys: IssuerKeys,
     /// A token must be for one of these.
     pub audiences: Vec<String>,
+    /// Whether a token's claim `azp` replaces its `aud`, as at AWS.
+    pub use_azp: bool,
 }
 
 /// Where the public keys of an issuer are, as a JSON Web Key Set.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `form` | reads a request |
 //! | `web_token` | checks a token of OpenID Connect against its issuer's keys |
+//! | `key_set` | finds and reads an issuer's keys |
 //! | `trust` | decides who may assume a role |
 //! | `session` | seals a session into a token, and opens it again |
 //! | `xml` | writes the responses |
@@ -14,6 +15,7 @@
 //! The caller of this module passes in the time and random bytes.
 
 mod form;
+mod key_set;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -22,10 +24,10 @@ mod web_token;
 mod xml;
 
 pub use form::{Action, Assume, Form};
+pub use key_set::{KUBERNETES_HOSTS, KUBERNETES_KEYS_PATH, KeySet, Location, discovered};
 pub use session::{Credentials, Opened, Session};
 pub use trust::{assume_role, assume_role_with_web_identity};
-pub use web_token::{KUBERNETES_HOSTS, KUBERNETES_KEYS_PATH, KeySet, Location};
-pub use web_token::{WebIdentity, WebToken, discovered};
+pub use web_token::{WebIdentity, WebToken};
 pub use xml::{assumed, caller_identity};
 
 use crate::{Error, Exception};

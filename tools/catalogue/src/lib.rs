@@ -2433,6 +2433,36 @@ catalogue! {
         needs: "a mistake beside a revocation",
         caught_by: Test("dynamodb"),
     }
+    WebTokenAnyParty "web-token-any-party" {
+        mistake: "A web token's `azp` is ignored despite `use_azp`.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    WebTokenAnyRole "web-token-any-role" {
+        mistake: "A web token gets a role that it does not list.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    WebTokenAnyDuration "web-token-any-duration" {
+        mistake: "A session lasts longer than its web token allows.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TokenOutlivesItsTrust "token-outlives-its-trust" {
+        mistake: "A temporary key works although its role no longer trusts its holder.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
+    TokenHasNoIssueTime "token-has-no-issue-time" {
+        mistake: "A Deny on `aws:TokenIssueTime` misses a temporary key.",
+        violates: "rights hold",
+        needs: "a caller with policies or a temporary key",
+        caught_by: Test("dynamodb"),
+    }
     WebTokenEnded "web-token-ended" {
         mistake: "A web token works after its end.",
         violates: "rights hold",

@@ -69,6 +69,7 @@ pub(super) struct RoleEntry {
     pub(super) policies: Option<Vec<String>>,
     #[serde(default, deserialize_with = "fields::tags")]
     pub(super) tags: BTreeMap<String, String>,
+    pub(super) revoke_on_trust_change: Option<bool>,
     #[serde(deserialize_with = "fields::trust")]
     pub(super) trust: String,
 }
@@ -80,6 +81,8 @@ pub(super) struct IssuerEntry {
     pub(super) url: String,
     #[serde(default, deserialize_with = "fields::issuer_keys")]
     pub(super) keys: Option<String>,
+    #[serde(default)]
+    pub(super) use_azp: bool,
     #[serde(deserialize_with = "fields::audiences")]
     pub(super) audiences: Vec<String>,
 }

@@ -148,6 +148,7 @@ impl Loader<'_> {
             name: entry.name,
             key: key?,
             trust: trust?,
+            revoke_on_trust_change: entry.revoke_on_trust_change.unwrap_or(true),
             trust_text: self.keys.texts.get(&(entry.trust, Purpose::Trust))?.clone(),
         })
     }
@@ -168,6 +169,7 @@ impl Loader<'_> {
         };
         Some(Issuer {
             url: entry.url,
+            use_azp: entry.use_azp,
             keys,
             audiences: entry.audiences,
         })

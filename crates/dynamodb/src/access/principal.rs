@@ -7,6 +7,19 @@ use ring::digest;
 
 use super::AccessKey;
 
+/// Who has asked for a role. Unlike a session's name, the caller can't choose it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Requester {
+    /// The role's name.
+    pub role: String,
+    /// The `iss` of a web token. `None`: an access key has asked.
+    pub issuer: Option<String>,
+    /// The token's `sub`, or the key's id.
+    pub subject: String,
+    /// The tags that it has passed.
+    pub tags: BTreeMap<String, String>,
+}
+
 /// A user, which is an access key, or a session of a role.
 #[derive(Debug, Clone)]
 pub struct Principal {
@@ -20,6 +33,8 @@ pub struct Principal {
     pub context: Context,
     /// Whether it has assumed a role.
     pub is_session: bool,
+    /// Only for a temporary key.
+    pub requester: Option<Requester>,
     /// A hash of the user's or the role's ARN, the tags and the claims.
     identity: digest::Digest,
     /// Whether a session of another name is another caller for [`Self::own`].
@@ -86,6 +101,7 @@ impl Principal {
             scope: scope.clone(),
             context,
             is_session: false,
+            requester: None,
             identity: digest::digest(&digest::SHA256, parts.as_bytes()),
             name_counts: true,
         }

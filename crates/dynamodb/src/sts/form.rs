@@ -6,12 +6,14 @@ use std::ops::RangeInclusive;
 
 use percent_encoding::percent_decode;
 
+use super::web_token::WebIdentity;
 use super::{Code, Fault};
 use crate::Error;
+use crate::access::Requester;
 
 const VERSION: &str = "2011-06-15";
 const DEFAULT_SECONDS: u64 = 3600;
-const SECONDS: RangeInclusive<u64> = 900..=43_200;
+pub(super) const SECONDS: RangeInclusive<u64> = 900..=43_200;
 const MAX_TAGS: usize = 50;
 
 /// The calls of STS that this server answers.
@@ -50,12 +52,41 @@ impl Action {
 /// What a caller asks of a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assume {
+    pub(super) partition: String,
     pub(super) account: String,
     pub(super) role: String,
     pub(super) name: String,
     pub(super) seconds: u64,
     pub(super) tags: BTreeMap<String, String>,
     pub(super) external_id: Option<String>,
+}
+
+impl Assume {
+    pub(super) fn arn(&self) -> String {
+        format!(
+            "arn:{}:iam::{}:role/{}",
+            self.partition, self.account, self.role
+        )
+    }
+
+    /// For the audit log, if the access key with this id asks.
+    pub fn by_key(&self, id: &str) -> Requester {
+        Requester {
+            role: self.role.clone(),
+            issuer: None,
+            subject: id.to_owned(),
+            tags: self.tags.clone(),
+        }
+    }
+
+    /// The same for the holder of a web token.
+    pub fn by_token(&self, identity: &WebIdentity) -> Requester {
+        Requester {
+            issuer: Some(identity.issuer.clone()),
+            tags: identity.terms.tags.clone(),
+            ..self.by_key(&identity.subject)
+        }
+    }
 }
 
 /// The parameters that have not been read yet. It can hold a token, so it has no `Debug`.
@@ -134,8 +165,13 @@ impl Form {
     fn assume(&mut self) -> Result<Assume, Fault> {
         let arn = self.required("RoleArn")?;
         check_name("RoleArn", &arn, 20..=2048, "_+=,.@:/-")?;
-        let parts = arn.strip_prefix("arn:aws:iam::");
-        let parts = parts.and_then(|it| it.split_once(":role/"));
+        let parts = arn
+            .strip_prefix("arn:")
+            .and_then(|it| it.split_once(":iam::"));
+        let (partition, rest) = parts.unwrap_or_default();
+        let parts = rest
+            .split_once(":role/")
+            .filter(|_| partition.starts_with("aws"));
         let is_account = |it: &str| it.len() == 12 && it.bytes().all(|it| it.is_ascii_digit());
         let Some((account, role)) = parts.filter(|(account, _)| is_account(account)) else {
             return Err(invalid(
@@ -152,6 +188,7 @@ impl Form {
             return Err(broken("DurationSeconds", &limit));
         };
         Ok(Assume {
+            partition: partition.to_owned(),
             account: account.to_owned(),
             role: role.to_owned(),
             name,

@@ -3,6 +3,9 @@
 //! A token is Base64 of a format byte, a random salt, and the session as encrypted JSON. HMAC derives
 //! two values from `token_secret` and the salt: the cipher's key, and the temporary key's secret.
 //! So each cipher key is used once, and a token alone does not show the secret.
+//!
+//! Older routers refuse a session with unknown fields. So the time of issue is in the salt's first
+//! bytes, and the last character of the key's id says that it is there.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +18,14 @@ use serde::{Deserialize, Serialize};
 use super::web_token::WebIdentity;
 use super::{Code, Fault};
 use crate::Error;
-use crate::access::{AccessKeys, Principal, Role};
+use crate::access::{AccessKeys, Principal, Requester};
 
 const FORMAT: u8 = 1;
 const SALT_BYTES: usize = 16;
+/// So many of them hold the time of issue, in milliseconds.
+const TIME_BYTES: usize = 6;
+/// The random letters of an id never are this one.
+const HAS_TIME: char = '0';
 /// The longest JSON of a session. Its token then fits the 8 KiB that proxies allow for a header.
 const MAX_SESSION_BYTES: usize = 4096;
 const MAX_TOKEN_BYTES: usize = 2 * MAX_SESSION_BYTES;
@@ -34,6 +41,22 @@ pub struct Session {
     /// In seconds since the Unix epoch.
     pub(super) ends: u64,
     pub(super) fingerprint: String,
+    #[serde(skip)]
+    pub(super) issued_millis: u64,
+    /// Only for a role without `revoke_on_trust_change`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) evidence: Option<Evidence>,
+}
+
+/// What else a trust policy can ask of the call that has made a session.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Evidence {
+    /// A [`fingerprint`] of the assuming key's secret alone.
+    pub(super) secret: String,
+    pub(super) source: Option<std::net::IpAddr>,
+    pub(super) is_secure: bool,
+    pub(super) external_id: Option<String>,
+    pub(super) claims: BTreeMap<String, Vec<String>>,
 }
 
 /// Who has assumed the role.
@@ -67,20 +90,22 @@ pub struct Opened {
 }
 
 /// Changes if the role's trust or the assuming key's secret does. A web identity has no secret.
-pub(super) fn fingerprint(role: &Role, secret: &str) -> String {
+pub(super) fn fingerprint(trust: &str, secret: &str) -> String {
     let mut hash = digest::Context::new(&digest::SHA256);
-    hash.update(digest::digest(&digest::SHA256, role.trust_text.as_bytes()).as_ref());
+    hash.update(digest::digest(&digest::SHA256, trust.as_bytes()).as_ref());
     hash.update(secret.as_bytes());
     BASE64.encode(&hash.finish().as_ref()[..18])
 }
 
 impl Session {
     /// Makes the session's temporary key.
-    pub fn seal(&self, keys: &AccessKeys, random: [u8; 32]) -> Result<Credentials, Fault> {
+    pub fn seal(&self, keys: &AccessKeys, mut random: [u8; 32]) -> Result<Credentials, Fault> {
+        random[..TIME_BYTES].copy_from_slice(&self.issued_millis.to_le_bytes()[..TIME_BYTES]);
         let (salt, rest) = random.split_at(SALT_BYTES);
         let letter =
             |it: &u8| char::from(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[usize::from(it % 32)]);
-        let id: String = "ASIA".chars().chain(rest.iter().map(letter)).collect();
+        let letters: String = rest[1..].iter().map(letter).collect();
+        let id = format!("ASIA{letters}{HAS_TIME}");
         let mut sealed = crate::error::to_json(&(&id, self));
         if sealed.len() > MAX_SESSION_BYTES {
             let message = format!(
@@ -115,6 +140,21 @@ impl Session {
             Origin::Web(identity) => identity.claims(),
         };
         let mut session = Principal::session(&self.role, &self.name, &tags, &claims, keys.scope());
+        if !mutant!(TokenHasNoIssueTime) {
+            session
+                .context
+                .set("aws:TokenIssueTime", crate::time::utc(self.issued_millis));
+        }
+        let (issuer, subject) = match &self.origin {
+            Origin::Key(id) => (None, id),
+            Origin::Web(it) => (Some(it.issuer.clone()), &it.subject),
+        };
+        session.requester = Some(Requester {
+            role: self.role.clone(),
+            issuer,
+            subject: subject.clone(),
+            tags: self.tags.clone(),
+        });
         // SDKs make up a new name when they renew a key, and a repeated write must still be known.
         // So the name counts only if rights can depend on it.
         let policies = role.and_then(|it| it.key.policies());
@@ -127,15 +167,18 @@ impl Session {
         &self.role
     }
 
-    /// When the session ends. `None` if the file no longer has its role, key or issuer.
+    /// When the session ends. `None` if the file no longer has its role, key or issuer, or the
+    /// role no longer trusts it.
     fn end_under(&self, keys: &AccessKeys) -> Option<u64> {
         let role = keys.role(&self.role)?;
         let (secret, expires) = match &self.origin {
             Origin::Key(id) => keys.get(id).map(|it| (it.secret(), it.expires()))?,
             Origin::Web(identity) => identity.is_listed(keys).then_some(("", None))?,
         };
-        let is_same = self.fingerprint == fingerprint(role, secret) || mutant!(TokenRevived);
-        is_same.then(|| self.ends.min(expires.unwrap_or(u64::MAX)))
+        let holds = self.fingerprint == fingerprint(&role.trust_text, secret)
+            || !role.revoke_on_trust_change && super::trust::still_trusts(keys, self)
+            || mutant!(TokenRevived);
+        holds.then(|| self.ends.min(expires.unwrap_or(u64::MAX)))
     }
 }
 
@@ -183,7 +226,14 @@ fn unseal(token: &str, token_secrets: &[String]) -> Option<(String, Session, Str
         let json = cipher
             .open_in_place(nonce, Aad::empty(), &mut sealed)
             .ok()?;
-        let (id, session) = serde_json::from_slice(json).ok()?;
+        let (id, mut session): (String, Session) = serde_json::from_slice(json).ok()?;
+        session.issued_millis = if id.ends_with(HAS_TIME) {
+            let bytes = salt[..TIME_BYTES].iter().rev();
+            bytes.fold(0, |time, byte| time << 8 | u64::from(*byte))
+        } else {
+            // The earliest possible time, so that no revocation by time misses it.
+            session.ends.saturating_sub(*super::form::SECONDS.end()) * 1000
+        };
         Some((id, session, secret(token_secret, salt)))
     })
 }

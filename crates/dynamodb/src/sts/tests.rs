@@ -387,7 +387,9 @@ fn a_web_token_needs_its_issuers_signature_the_audience_and_the_time() {
         (token(json!({"exp": null})), Some(Invalid)),
         (token(json!({"exp": "4000000000"})), Some(Invalid)),
         (token(json!({"nbf": NOW + 301})), Some(Invalid)),
-        (token(json!({"exp": NOW})), Some(ExpiredIdentityToken)),
+        (token(json!({"exp": NOW - 299})), None),
+        (token(json!({"exp": NOW - 300})), Some(ExpiredIdentityToken)),
+        (token(json!({"azp": "other"})), None),
         (token(json!({"sub": "other"})), Some(AccessDenied)),
         (token(json!({tag: "b"})), Some(AccessDenied)),
         (token(json!({tag: ["b", "c"]})), Some(Invalid)),
@@ -399,6 +401,94 @@ fn a_web_token_needs_its_issuers_signature_the_audience_and_the_time() {
         let fault = assume_by(&token, &keys, &signing.public()).err();
         assert_eq!(fault.map(|it| it.code), expected, "{token}");
     }
+}
+
+#[test]
+fn each_algorithm_of_aws_is_verified() {
+    for line in include_str!("signed_by_openssl.jsonl").lines() {
+        let public = KeySet::parse(line.as_bytes()).unwrap();
+        let sample: Value = serde_json::from_str(line).unwrap();
+        let token = sample["token"].as_str().unwrap();
+        assert!(assume_by(token, &keys(FILE), &public).is_ok(), "{line}");
+        let forged = token.replace(token.split('.').nth(1).unwrap(), "e30");
+        assert_eq!(
+            WebToken::parse(&forged).unwrap().is_signed_by(&public),
+            Some(false)
+        );
+    }
+}
+
+#[test]
+fn an_issuer_limits_the_client_the_role_and_the_time() {
+    let (keys, signing) = (
+        keys(&FILE.replace("audiences", "use_azp = true\naudiences")),
+        Signing::new(),
+    );
+    let [roles, duration] =
+        &["roles", "session_duration"].map(|it| format!("https://aws.amazon.com/{it}"));
+    let arn = |name| format!("arn:aws:iam::000000000000:role/{name}");
+    for (claims, seconds) in [
+        (json!({"azp": "other"}), None),
+        (json!({"azp": "db", "aud": "account"}), Some(3600)),
+        (json!({roles: arn("other")}), None),
+        (json!({roles: [arn("other"), arn("tenant")]}), Some(3600)),
+        (json!({duration: "900"}), Some(900)),
+        (json!({duration: 7200}), Some(3600)),
+        (json!({duration: 899}), None),
+        (json!({duration: 900.5}), None),
+    ] {
+        let session = assume_by(&signing.token("ES256", &claims), &keys, &signing.public());
+        let found = session.map(|it| it.ends - NOW).map_err(|it| it.code);
+        assert_eq!(found, seconds.ok_or(Code::InvalidIdentityToken), "{claims}");
+    }
+}
+
+#[test]
+fn a_role_can_keep_the_keys_that_it_still_trusts() {
+    let file = FILE.replace("trust =", "revoke_on_trust_change = false\ntrust =");
+    let (first, signing) = (keys(&file), Signing::new());
+    let token = signing.token("ES256", &json!({"repository_id": "7"}));
+    let pod = assume_by(&token, &first, &signing.public()).unwrap();
+    let running = [temporary(&first, TAG), pod.seal(&first, [1; 32]).unwrap()];
+    for (from, to, expected) in [
+        (r#""pod""#, r#"["pod","jobs"]"#, [true, true]),
+        (r#""pod""#, r#""jobs""#, [true, false]),
+        (
+            r#""pod""#,
+            r#""pod","issuer.example:repository_id":7"#,
+            [true, true],
+        ),
+        (
+            r#""pod""#,
+            r#""pod","issuer.example:repository_id":8"#,
+            [true, false],
+        ),
+        ("user/shop", "user/other", [false, true]),
+        ("sts:*", "sts:AssumeRole", [false, true]),
+        ("shop-secret", "new-secret", [false, true]),
+    ] {
+        let trust = trust().to_string().replace(from, to).parse().unwrap();
+        let keys = load(&file.replace(from, to), &trust, NO_STS);
+        let work = running
+            .each_ref()
+            .map(|it| refusal(it, &keys, NOW).is_none());
+        assert_eq!(work, expected, "{to}");
+    }
+}
+
+#[test]
+fn a_temporary_key_has_its_time_of_issue_and_no_new_field() {
+    let keys = keys(FILE);
+    let opened = Opened::of(&temporary(&keys, "").token, &keys).unwrap();
+    let time = opened.principal.context.get("aws:TokenIssueTime");
+    assert_eq!(time.unwrap(), [crate::time::utc(NOW * 1000)]);
+    let sealed = json!(assume(&keys, "").unwrap());
+    let mut fields: Vec<_> = sealed.as_object().unwrap().keys().collect();
+    fields.sort();
+    assert_eq!(
+        fields,
+        ["ends", "fingerprint", "name", "origin", "role", "tags"]
+    );
 }
 
 #[test]
@@ -514,7 +604,27 @@ proptest! {
 fn the_mutants_of_temporary_keys_are_noticed() {
     use mutants::Mutant;
     let web_token = a_web_token_needs_its_issuers_signature_the_audience_and_the_time;
-    let all: [(Mutant, fn()); 7] = [
+    let all: [(Mutant, fn()); 12] = [
+        (
+            Mutant("WebTokenAnyParty"),
+            an_issuer_limits_the_client_the_role_and_the_time,
+        ),
+        (
+            Mutant("WebTokenAnyRole"),
+            an_issuer_limits_the_client_the_role_and_the_time,
+        ),
+        (
+            Mutant("WebTokenAnyDuration"),
+            an_issuer_limits_the_client_the_role_and_the_time,
+        ),
+        (
+            Mutant("TokenOutlivesItsTrust"),
+            a_role_can_keep_the_keys_that_it_still_trusts,
+        ),
+        (
+            Mutant("TokenHasNoIssueTime"),
+            a_temporary_key_has_its_time_of_issue_and_no_new_field,
+        ),
         (
             Mutant("TokenOfOtherKey"),
             a_changed_cut_or_foreign_token_is_refused,

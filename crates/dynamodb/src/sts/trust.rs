@@ -3,8 +3,8 @@
 use policy::{Context, Decision, Request, Who};
 
 use super::form::Assume;
-use super::session::{Origin, Session, fingerprint};
-use super::web_token::WebIdentity;
+use super::session::{Evidence, Origin, Session, fingerprint};
+use super::web_token::{WebIdentity, invalid};
 use super::{Code, Fault};
 use crate::access::{AccessKey, AccessKeys, Principal, Role};
 use crate::permission::Circumstances;
@@ -23,11 +23,8 @@ pub fn assume_role(
     circumstances: &Circumstances,
 ) -> Result<Session, Fault> {
     let refusal = |action: &str, reason: &str| {
-        let (user, account, role) = (&principal.arn, &assume.account, &assume.role);
-        format!(
-            "User: {user} is not authorized to perform: {action} on resource: \
-             arn:aws:iam::{account}:role/{role}{reason}"
-        )
+        let (user, arn) = (&principal.arn, assume.arn());
+        format!("User: {user} is not authorized to perform: {action} on resource: {arn}{reason}")
     };
     let denied = |reason| Fault::new(Code::AccessDenied, refusal("sts:AssumeRole", reason));
     if principal.is_session {
@@ -59,15 +56,10 @@ pub fn assume_role(
             ..Fault::new(Code::AccessDenied, refusal(action, ""))
         });
     }
-    let ends = circumstances.now_millis / 1000 + assume.seconds;
-    Ok(Session {
-        role: assume.role,
-        name: assume.name,
-        tags: assume.tags,
-        origin: Origin::Key(key.id().to_owned()),
-        ends: ends.min(key.expires().unwrap_or(u64::MAX)),
-        fingerprint: fingerprint(role, key.secret()),
-    })
+    let origin = (Origin::Key(key.id().to_owned()), key.secret());
+    let mut session = session(role, assume, origin, circumstances);
+    session.ends = session.ends.min(key.expires().unwrap_or(u64::MAX));
+    Ok(session)
 }
 
 /// The session of a web identity, if the role trusts it.
@@ -83,11 +75,26 @@ pub fn assume_role_with_web_identity(
         message: format!("Not authorized to perform {action}"),
         statement,
     };
-    assume.tags = std::mem::take(&mut identity.tags);
+    assume.tags = std::mem::take(&mut identity.terms.tags);
+    let terms = &identity.terms;
+    if terms
+        .roles
+        .as_ref()
+        .is_some_and(|it| !it.contains(&assume.arn()))
+        && !mutant!(WebTokenAnyRole)
+    {
+        return Err(invalid("does not list this role in its claim `roles`"));
+    }
+    if let Some(most) = terms.most_seconds.filter(|_| !mutant!(WebTokenAnyDuration)) {
+        assume.seconds = assume.seconds.min(most);
+    }
     let role = find(keys, &assume).ok_or_else(|| denied(ACTION, None))?;
     let mut facts = facts(keys, role, &assume, circumstances);
     for (key, values) in identity.claims() {
         facts.set_all(&key, values);
+    }
+    for (name, values) in &terms.claims {
+        facts.set_all(&format!("{}:{name}", identity.provider()), values.clone());
     }
     for action in actions(ACTION, &assume) {
         let who = Who::Issuer(identity.provider());
@@ -97,20 +104,82 @@ pub fn assume_role_with_web_identity(
             Decision::Nothing => return Err(denied(action, None)),
         }
     }
-    Ok(Session {
+    Ok(session(
+        role,
+        assume,
+        (Origin::Web(identity), ""),
+        circumstances,
+    ))
+}
+
+fn session(
+    role: &Role,
+    assume: Assume,
+    (origin, secret): (Origin, &str),
+    at: &Circumstances,
+) -> Session {
+    let evidence = || Evidence {
+        secret: fingerprint("", secret),
+        source: at.source,
+        is_secure: at.is_secure,
+        external_id: assume.external_id,
+        claims: match &origin {
+            Origin::Key(_) => std::collections::BTreeMap::new(),
+            Origin::Web(identity) => identity.terms.claims.clone(),
+        },
+    };
+    Session {
+        evidence: (!role.revoke_on_trust_change).then(evidence),
         role: assume.role,
         name: assume.name,
         tags: assume.tags,
-        origin: Origin::Web(identity),
-        ends: circumstances.now_millis / 1000 + assume.seconds,
-        fingerprint: fingerprint(role, ""),
-    })
+        origin,
+        ends: at.now_millis / 1000 + assume.seconds,
+        fingerprint: fingerprint(&role.trust_text, secret),
+        issued_millis: at.now_millis,
+    }
 }
 
-/// If the file names no account, any account in an ARN stands for ours.
+/// Whether today's files allow the call that has made this session.
+pub(super) fn still_trusts(keys: &AccessKeys, session: &Session) -> bool {
+    // An earlier change of the trust may have revoked a session without evidence.
+    let Some(evidence) = &session.evidence else {
+        return false;
+    };
+    let assume = Assume {
+        partition: "aws".to_owned(),
+        account: keys.scope().account().to_owned(),
+        role: session.role.clone(),
+        name: session.name.clone(),
+        seconds: 0,
+        tags: session.tags.clone(),
+        external_id: evidence.external_id.clone(),
+    };
+    let at = &Circumstances {
+        source: evidence.source,
+        is_secure: evidence.is_secure,
+        now_millis: session.issued_millis,
+    };
+    match session.origin.clone() {
+        _ if mutant!(TokenOutlivesItsTrust) => true,
+        Origin::Key(id) => keys.get(&id).is_some_and(|key| {
+            let user = Principal::user(key, keys.scope());
+            evidence.secret == fingerprint("", key.secret())
+                && assume_role(keys, (key, &user), assume, at).is_ok()
+        }),
+        Origin::Web(mut identity) => {
+            identity.terms.tags.clone_from(&session.tags);
+            identity.terms.claims.clone_from(&evidence.claims);
+            assume_role_with_web_identity(keys, identity, assume, at).is_ok()
+        }
+    }
+}
+
+/// If the file names no account, any account in an ARN stands for ours. Likewise for a partition.
 fn find<'k>(keys: &'k AccessKeys, assume: &Assume) -> Option<&'k Role> {
     let account = keys.scope().account.as_ref();
-    let is_ours = account.is_none_or(|it| *it == assume.account);
+    let is_ours = account.is_none_or(|it| *it == assume.account)
+        && (keys.scope().region.is_none() || keys.scope().has_partition(&assume.partition));
     keys.role(&assume.role).filter(|_| is_ours)
 }
 

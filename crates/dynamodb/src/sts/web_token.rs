@@ -1,4 +1,4 @@
-//! Tokens of OpenID Connect (RFC 7519), and the public keys of their issuers (RFC 7517).
+//! Tokens of OpenID Connect (RFC 7519).
 //!
 //! A token only selects one of the issuers in the file. Its own keys and addresses (`jwk`, `jku`,
 //! `x5u`) are never read.
@@ -7,146 +7,25 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
-};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::form::checked_tags;
+use super::form::{SECONDS, checked_tags};
+use super::key_set::{ALGORITHMS, KeySet};
 use super::{Code, Fault};
-use crate::access::{AccessKeys, Issuer, IssuerKeys, is_safe_url};
+use crate::access::{AccessKeys, Issuer};
 
-/// The names under which a pod reaches the API server of its own Kubernetes cluster.
-pub const KUBERNETES_HOSTS: [&str; 2] = [
-    "kubernetes.default.svc",
-    "kubernetes.default.svc.cluster.local",
-];
-/// Where that server has its keys.
-pub const KUBERNETES_KEYS_PATH: &str = "/openid/v1/jwks";
-
-/// How many seconds an issuer's clock may be ahead.
+/// How many seconds an issuer's clock may be ahead or behind.
 const TOLERANCE: u64 = 300;
-/// A token without a key id is tried with each key, so their number has a limit.
-const MAX_KEYS: usize = 100;
 /// The claim in which AWS expects the tags of a session.
 const TAGS: &str = "https://aws.amazon.com/tags";
-
-/// Where an issuer's keys are.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Location<'a> {
-    /// In this text.
-    Text(&'a str),
-    /// At this URL.
-    Keys(String),
-    /// At the URL that the document at this URL names: see [`discovered`].
-    Discovery(String),
-}
-
-impl<'a> Location<'a> {
-    /// Where this issuer's keys are.
-    pub fn of(issuer: &'a Issuer) -> Self {
-        let url = issuer.url.trim_end_matches('/');
-        let host = url.strip_prefix("https://").unwrap_or_default();
-        match &issuer.keys {
-            IssuerKeys::Text(text) => Self::Text(text),
-            IssuerKeys::Url(url) => Self::Keys(url.clone()),
-            // Its discovery names an outside address, to which the router sends no credentials.
-            IssuerKeys::Discovery if KUBERNETES_HOSTS.contains(&host) => {
-                Self::Keys(format!("{url}{KUBERNETES_KEYS_PATH}"))
-            }
-            IssuerKeys::Discovery => {
-                Self::Discovery(format!("{url}/.well-known/openid-configuration"))
-            }
-        }
-    }
-}
-
-/// The URL of the keys in an issuer's discovery document.
-pub fn discovered(issuer: &Issuer, document: &[u8]) -> Result<String, String> {
-    let document: Value = serde_json::from_slice(document).unwrap_or_default();
-    if document["issuer"] != *issuer.url {
-        return Err("its discovery document does not name it as `issuer`".to_owned());
-    }
-    let is_safe = |url: &&str| {
-        is_safe_url(url) && (url.starts_with("https://") || issuer.url.starts_with("http://"))
-    };
-    let url = document["jwks_uri"].as_str().filter(is_safe);
-    url.map(str::to_owned)
-        .ok_or_else(|| "its discovery document has no `jwks_uri` with https://".to_owned())
-}
-
-/// An issuer's public keys, each with its id.
-#[derive(Debug, Clone)]
-pub struct KeySet(Vec<(Option<String>, PublicKey)>);
-
-#[derive(Debug, Clone)]
-enum PublicKey {
-    Rsa {
-        n: Vec<u8>,
-        e: Vec<u8>,
-    },
-    /// A point of the curve P-256, not compressed.
-    Curve(Vec<u8>),
-}
-
-impl KeySet {
-    /// Parses a JWK set. It skips keys for other algorithms and purposes.
-    pub fn parse(text: &[u8]) -> Result<Self, String> {
-        let set: Value = serde_json::from_slice(text).unwrap_or_default();
-        let keys = set["keys"].as_array();
-        let keys = keys.ok_or("its keys are not a JSON object with a list `keys`")?;
-        let with_id = |key: &Value| {
-            let id = key["kid"].as_str().map(str::to_owned);
-            Some((id, PublicKey::parse(key)?))
-        };
-        let keys: Vec<_> = keys.iter().filter_map(with_id).collect();
-        if keys.len() > MAX_KEYS {
-            return Err(format!("it has more than {MAX_KEYS} keys"));
-        }
-        Ok(Self(keys))
-    }
-
-    /// Whether this is a JWK set in which no key lacks a part. [`Self::parse`] skips such a key.
-    pub(crate) fn is_whole(text: &str) -> bool {
-        let set: Value = serde_json::from_str(text).unwrap_or_default();
-        let has_its_parts = |key: &Value| match key["kty"].as_str() {
-            Some("RSA") => key["n"].is_string() && key["e"].is_string(),
-            Some("EC") => key["x"].is_string() && key["y"].is_string(),
-            _ => true,
-        };
-        (set["keys"].as_array()).is_some_and(|keys| keys.iter().all(has_its_parts))
-    }
-}
-
-impl PublicKey {
-    fn parse(key: &Value) -> Option<Self> {
-        let bytes = |name: &str| {
-            BASE64
-                .decode(key[name].as_str()?.trim_end_matches('='))
-                .ok()
-        };
-        // Some issuers write a leading zero, which `ring` refuses.
-        let number = |name: &str| -> Option<Vec<u8>> {
-            Some(bytes(name)?.into_iter().skip_while(|it| *it == 0).collect())
-        };
-        let permits = |name: &str, value: &str| key[name].is_null() || key[name] == value;
-        match key["kty"].as_str().filter(|_| permits("use", "sig"))? {
-            "RSA" if permits("alg", "RS256") => Some(Self::Rsa {
-                n: number("n")?,
-                e: number("e")?,
-            }),
-            "EC" if permits("alg", "ES256") && key["crv"] == "P-256" => {
-                Some(Self::Curve([vec![4], bytes("x")?, bytes("y")?].concat()))
-            }
-            _ => None,
-        }
-    }
-}
+/// The claims with which an issuer limits the roles, and the seconds of a session.
+const ROLES: &str = "https://aws.amazon.com/roles";
+const DURATION: &str = "https://aws.amazon.com/session_duration";
 
 /// A web token that has the right form. Nothing in it is verified, and it has no `Debug`.
 pub struct WebToken<'a> {
-    is_rsa: bool,
+    algorithm: &'static str,
     key_id: Option<String>,
     claims: Map<String, Value>,
     signed: &'a str,
@@ -162,9 +41,20 @@ pub struct WebIdentity {
     pub(super) audience: String,
     /// How the subject has proved who it is.
     methods: Vec<String>,
-    /// They move into the session.
+    /// A temporary key does not hold them here, because older routers refuse unknown fields.
     #[serde(skip)]
+    pub(super) terms: Terms,
+}
+
+/// What a token says about the session that it can get.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Terms {
     pub(super) tags: BTreeMap<String, String>,
+    /// The ARNs of the only roles that it may assume.
+    pub(super) roles: Option<Vec<String>>,
+    pub(super) most_seconds: Option<u64>,
+    /// Those that only a trust policy can use, by their names.
+    pub(super) claims: BTreeMap<String, Vec<String>>,
 }
 
 impl<'a> WebToken<'a> {
@@ -181,16 +71,20 @@ impl<'a> WebToken<'a> {
         };
         let (header, claims, signed, signature) =
             split().ok_or_else(|| invalid("is not a JSON Web Token"))?;
-        let is_rsa = match header.get("alg").and_then(Value::as_str) {
-            Some("RS256") => true,
-            Some("ES256") => false,
-            _ => return Err(invalid("must be signed with RS256 or ES256")),
+        let named = header.get("alg").and_then(Value::as_str);
+        let algorithm = ALGORITHMS.into_iter().find(|it| Some(*it) == named);
+        let unknown = || {
+            invalid(&format!(
+                "must be signed with one of {}",
+                ALGORITHMS.join(", ")
+            ))
         };
+        let algorithm = algorithm.ok_or_else(unknown)?;
         if header.contains_key("crit") {
             return Err(invalid("needs extensions that this server lacks"));
         }
         Ok(Self {
-            is_rsa,
+            algorithm,
             key_id: header.get("kid").and_then(Value::as_str).map(str::to_owned),
             claims,
             signed,
@@ -205,22 +99,15 @@ impl<'a> WebToken<'a> {
         found.ok_or_else(|| invalid("is from an unknown issuer. Add its `iss` to keys.toml"))
     }
 
-    /// Whether one of these keys has signed it.
-    pub fn is_signed_by(&self, keys: &KeySet) -> bool {
-        let (signed, signature) = (self.signed.as_bytes(), &self.signature[..]);
-        let fits =
-            |id: &Option<String>| id.is_none() || self.key_id.is_none() || *id == self.key_id;
-        let mut keys = keys.0.iter().filter(|(id, _)| fits(id));
-        keys.any(|(_, key)| match key {
-            PublicKey::Rsa { n, e } if self.is_rsa => RsaPublicKeyComponents { n, e }
-                .verify(&RSA_PKCS1_2048_8192_SHA256, signed, signature)
-                .is_ok(),
-            PublicKey::Curve(point) if !self.is_rsa => {
-                let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point);
-                key.verify(signed, signature).is_ok()
-            }
-            _ => false,
-        })
+    /// Whether one of these keys has signed it. `None` if it names another key.
+    pub fn is_signed_by(&self, keys: &KeySet) -> Option<bool> {
+        let (id, signed) = (self.key_id.as_deref(), self.signed.as_bytes());
+        keys.has_signed(id, self.algorithm, signed, &self.signature)
+    }
+
+    /// Whether it was issued to another client than its audience. AWS would go by that client.
+    pub fn has_other_party(&self, identity: &WebIdentity) -> bool {
+        (self.claims.get("azp")).is_some_and(|it| *it != identity.audience)
     }
 
     /// Checks the signature, the audience and the time. `keys` are those of its [`Self::issuer`].
@@ -230,16 +117,19 @@ impl<'a> WebToken<'a> {
         keys: &KeySet,
         now_seconds: u64,
     ) -> Result<WebIdentity, Fault> {
-        if !self.is_signed_by(keys) && !mutant!(WebTokenUnsigned) {
+        if self.is_signed_by(keys) != Some(true) && !mutant!(WebTokenUnsigned) {
             return Err(invalid("is not signed by a key of its issuer"));
         }
         let is_ours = |it: &String| issuer.audiences.contains(it) || mutant!(WebTokenAnyAudience);
-        let audience = self.texts("aud")?.into_iter().find(is_ours);
+        let by_party =
+            issuer.use_azp && self.claims.contains_key("azp") && !mutant!(WebTokenAnyParty);
+        let claim = if by_party { "azp" } else { "aud" };
+        let audience = self.texts(claim)?.into_iter().find(is_ours);
         let audience = audience.ok_or_else(|| {
             invalid("is for another audience. Ask its issuer for one of `audiences` in keys.toml")
         })?;
         let ends = self.time("exp")?.ok_or_else(|| invalid("has no `exp`"))?;
-        if now_seconds >= ends && !mutant!(WebTokenEnded) {
+        if now_seconds >= ends.saturating_add(TOLERANCE) && !mutant!(WebTokenEnded) {
             let message = "The web identity token has expired. Get a new one from its issuer";
             return Err(Fault::new(Code::ExpiredIdentityToken, message));
         }
@@ -255,7 +145,38 @@ impl<'a> WebToken<'a> {
             subject: subject.to_owned(),
             audience,
             methods: self.texts("amr")?,
+            terms: self.terms()?,
+        })
+    }
+
+    fn terms(&self) -> Result<Terms, Fault> {
+        let seconds = |it: &Value| {
+            let seconds = it.as_f64().or_else(|| it.as_str()?.parse().ok());
+            let whole = seconds.filter(|it| it.fract() == 0.0).map(|it| it as u64);
+            let rule = "needs a `session_duration` of 900 to 43200 whole seconds";
+            whole
+                .filter(|it| SECONDS.contains(it))
+                .ok_or_else(|| invalid(rule))
+        };
+        let mut claims = BTreeMap::new();
+        for &name in policy::TRUST_CLAIMS {
+            let found = self.claims.get(if name == "oaud" { "aud" } else { name });
+            if let Some(value) = found.filter(|it| !it.is_null()) {
+                claims.insert(
+                    name.to_owned(),
+                    texts(value).unwrap_or_else(|| vec![value.to_string()]),
+                );
+            }
+        }
+        Ok(Terms {
             tags: self.tags().ok_or_else(|| invalid("has invalid tags"))?,
+            roles: self
+                .claims
+                .get(ROLES)
+                .map(|_| self.texts(ROLES))
+                .transpose()?,
+            most_seconds: self.claims.get(DURATION).map(seconds).transpose()?,
+            claims,
         })
     }
 
@@ -328,7 +249,7 @@ fn texts(value: &Value) -> Option<Vec<String>> {
         .collect()
 }
 
-fn invalid(reason: &str) -> Fault {
+pub(super) fn invalid(reason: &str) -> Fault {
     let message = format!("The web identity token {reason}");
     Fault::new(Code::InvalidIdentityToken, message)
 }

@@ -65,7 +65,12 @@ pub(super) fn run(args: &Args, keys: &AccessKeys, is_json: bool) -> Result<(), F
 }
 
 fn judge(args: &Args, keys: &AccessKeys, now_millis: u64) -> Result<Verdict, Failure> {
-    let (key, principal) = caller(args, keys)?;
+    let (key, mut principal) = caller(args, keys)?;
+    if principal.is_session {
+        principal
+            .context
+            .set("aws:TokenIssueTime", dynamodb::time::utc(now_millis));
+    }
     let need = permission::sample(&args.action, &args.table, args.key.as_deref());
     let need = need.map_err(Failure::usage)?;
     let circumstances = Circumstances {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use ::dynamodb::access::Requester;
 use parking_lot::{Condvar, Mutex};
 use serde_json::{Value, json};
 
@@ -48,6 +49,8 @@ pub(crate) struct Entry<'a> {
     pub(crate) key: Option<&'a str>,
     /// The ARN of a temporary key.
     pub(crate) session: Option<&'a str>,
+    /// Who has assumed its role, or has asked for one.
+    pub(crate) requester: Option<&'a Requester>,
     /// The statement of a policy that has decided.
     pub(crate) statement: Option<&'a str>,
     pub(crate) peer: Option<SocketAddr>,
@@ -71,6 +74,17 @@ impl Entry<'_> {
                 line[name] = text.into();
             }
         }
+        if let Some(it) = self.requester {
+            line["role"] = cut(&it.role).into();
+            match &it.issuer {
+                Some(issuer) => (line["issuer"], line["sub"]) = (json!(issuer), json!(it.subject)),
+                None => line["assumed_by"] = json!(it.subject),
+            }
+            // The tags of a refused call can be large, and have no effect.
+            if !it.tags.is_empty() && self.session.is_some() {
+                line["tags"] = json!(it.tags);
+            }
+        }
         line
     }
 }
@@ -80,9 +94,9 @@ pub(crate) fn cut(name: &str) -> &str {
     &name[..name.floor_char_boundary(MOST_NAME_CHARS)]
 }
 
-/// What makes two refusals the same: key and statement, machine, operation, table and outcome.
+/// What makes two refusals the same: key, statement and requester, machine, operation, table and outcome.
 type Kind = (
-    [Option<String>; 2],
+    [Option<String>; 5],
     Option<IpAddr>,
     String,
     Option<String>,
@@ -164,8 +178,11 @@ impl AuditLog {
 
     /// Records a refusal, or counts it if it is a repetition.
     pub(crate) fn refuse(&self, entry: &Entry<'_>) {
+        let (who, key) = (entry.requester, entry.session.or(entry.key));
+        let (role, subject) = who.map(|it| (cut(&it.role), &*it.subject)).unzip();
+        let issuer = who.and_then(|it| it.issuer.as_deref());
         let kind = Some((
-            [entry.session.or(entry.key), entry.statement].map(|it| it.map(str::to_owned)),
+            [key, entry.statement, role, issuer, subject].map(|it| it.map(str::to_owned)),
             entry.peer.map(|peer| peer.ip()),
             cut(entry.operation).to_owned(),
             entry.table.map(|table| cut(table).to_owned()),
@@ -289,6 +306,7 @@ mod tests {
     fn entry(table: &str, outcome: Outcome) -> Entry<'_> {
         Entry {
             session: None,
+            requester: None,
             statement: None,
             millis: 1000,
             key: Some("shop"),

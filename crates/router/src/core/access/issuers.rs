@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use ::dynamodb::access::Issuer;
@@ -45,6 +45,7 @@ struct Known {
     /// When the last fetch has ended. A fetch holds this lock.
     fetched: Arc<tokio::sync::Mutex<Option<Instant>>>,
     waiting: Semaphore,
+    warned_of_party: Once,
 }
 
 impl Issuers {
@@ -58,6 +59,7 @@ impl Issuers {
                 keys: Mutex::default(),
                 fetched: Arc::default(),
                 waiting: Semaphore::new(MAX_WAITING),
+                warned_of_party: Once::new(),
             };
             let known = kept.cloned().unwrap_or_else(|| Arc::new(new()));
             (issuer.url.clone(), known)
@@ -65,12 +67,24 @@ impl Issuers {
         Self(issuers.iter().map(known).collect())
     }
 
-    /// The best keys that the router can get for a token. `fits` says whether they have signed it.
+    /// Logs once that an issuer gives tokens whose `azp` is not their audience.
+    pub(crate) fn warn_of_party(&self, issuer: &str) {
+        let warning = "a web token was issued to another client (`azp`) than its audience, and is \
+                       accepted: set `use_azp = true` for its issuer to decide as AWS does";
+        if let Some(known) = self.0.get(issuer) {
+            known
+                .warned_of_party
+                .call_once(|| tracing::warn!(issuer, "{warning}"));
+        }
+    }
+
+    /// The best keys that the router can get for a token. `fits` says whether they have signed it,
+    /// or `None` if it names another key. That one may be new, so only fresh keys can refuse it.
     pub(crate) async fn keys(
         &self,
         url: &str,
         fetcher: Option<Arc<dyn Fetcher>>,
-        fits: impl Fn(&KeySet) -> bool,
+        fits: impl Fn(&KeySet) -> Option<bool>,
     ) -> Result<Arc<KeySet>, Fault> {
         let missing = || {
             let message = "The router could not get the keys of the token's issuer. Its log says \
@@ -78,9 +92,10 @@ impl Issuers {
             Fault::new(Code::IdpCommunication, message)
         };
         let known = self.0.get(url).ok_or_else(missing)?;
+        let asked = Instant::now();
         let newest = || known.keys.lock().clone();
         if let Some((keys, arrived)) = newest()
-            && fits(&keys)
+            && fits(&keys) == Some(true)
         {
             if arrived.elapsed() < FRESH_FOR {
                 return Ok(keys);
@@ -93,7 +108,10 @@ impl Issuers {
             let last = Arc::clone(&known.fetched).lock_owned().await;
             Arc::clone(known).refresh(last, fetcher).await;
         }
-        newest().map(|(keys, _)| keys).ok_or_else(missing)
+        let (keys, arrived) = newest().ok_or_else(missing)?;
+        let is_fixed = matches!(Location::of(&known.issuer), Location::Text(_));
+        let can_tell = is_fixed || arrived >= asked || fits(&keys).is_some();
+        can_tell.then_some(keys).ok_or_else(missing)
     }
 }
 
@@ -183,6 +201,7 @@ mod tests {
             url: url.to_owned(),
             keys: IssuerKeys::Discovery,
             audiences: Vec::new(),
+            use_azp: false,
         };
         Issuers::new(&[UP, SLOW].map(issuer), old)
     }
@@ -203,16 +222,32 @@ mod tests {
             advance(wait).await;
             mock.is_down.store(is_down, Ordering::Relaxed);
             let fetcher: Arc<dyn Fetcher> = Arc::<Mock>::clone(&mock);
-            known.keys(UP, Some(fetcher), |_| fits).await.unwrap();
+            known.keys(UP, Some(fetcher), |_| Some(fits)).await.unwrap();
             assert_eq!(mock.fetches.load(Ordering::Relaxed), fetches);
             known = issuers(Some(&known));
         }
     }
 
     #[tokio::test(start_paused = true)]
+    async fn only_fresh_keys_refuse_an_unknown_key() {
+        let (mock, known) = (Arc::new(Mock::default()), issuers(None));
+        for (seconds, is_down, refuses) in [
+            (0, false, true),
+            (1, false, false),
+            (10, true, false),
+            (10, false, true),
+        ] {
+            advance(Duration::from_secs(seconds)).await;
+            mock.is_down.store(is_down, Ordering::Relaxed);
+            let keys = known.keys(UP, Some(Arc::<Mock>::clone(&mock)), |_| None);
+            assert_eq!(keys.await.is_ok(), refuses);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_client_that_hangs_up_does_not_stop_a_fetch() {
         let known = issuers(None);
-        let ask = || known.keys(UP, Some(Arc::new(Mock::default())), |_| true);
+        let ask = || known.keys(UP, Some(Arc::new(Mock::default())), |_| Some(true));
         assert!(ask().now_or_never().is_none());
         ask().await.unwrap();
     }
@@ -222,7 +257,7 @@ mod tests {
         let (known, begun) = (issuers(None), Instant::now());
         let ask = async |url: &str| {
             let fetcher: Arc<dyn Fetcher> = Arc::new(Mock::default());
-            let keys = known.keys(url, Some(fetcher), |_| true).await;
+            let keys = known.keys(url, Some(fetcher), |_| Some(true)).await;
             (keys.err().map(|it| it.code), begun.elapsed().as_secs())
         };
         let failed = (Some(Code::IdpCommunication), FETCH_TIMEOUT.as_secs());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::OperationName;
-use ::dynamodb::access::{Principal, Right};
+use ::dynamodb::access::{Principal, Requester, Right};
 use ::dynamodb::permission::{Allowed, Circumstances, Denial, Judge, Need};
 use api::{Error, Reason};
 use environment::Clock;
@@ -95,6 +95,8 @@ struct Audit {
     log: Arc<AuditLog>,
     clock: Arc<dyn Clock>,
     peer: Option<SocketAddr>,
+    /// Only for a call that assumes a role.
+    requester: Option<Box<Requester>>,
     noted: Mutex<Noted>,
 }
 
@@ -118,6 +120,7 @@ impl Visit {
             log: Arc::clone(log),
             clock: Arc::clone(&options.environment.clock),
             peer,
+            requester: None,
             noted: Mutex::default(),
         });
         let has_policies = grant.as_ref().is_some_and(|it| it.key.policies().is_some());
@@ -152,6 +155,14 @@ impl Visit {
     pub(crate) fn since(mut self, arrived: Instant) -> Self {
         if let Some(trace) = &mut self.trace {
             trace.arrived = arrived;
+        }
+        self
+    }
+
+    /// For a call that assumes a role.
+    pub(crate) fn asked_by(mut self, requester: &Requester) -> Self {
+        if let Some(audit) = &mut self.audit {
+            audit.requester = Some(Box::new(requester.clone()));
         }
         self
     }
@@ -323,7 +334,12 @@ impl Visit {
         }
     }
 
-    fn entry<'a>(&'a self, audit: &Audit, table: Option<&'a str>, outcome: Outcome) -> Entry<'a> {
+    fn entry<'a>(
+        &'a self,
+        audit: &'a Audit,
+        table: Option<&'a str>,
+        outcome: Outcome,
+    ) -> Entry<'a> {
         Entry {
             millis: audit.clock.now().wall_millis,
             key: self.key_id(),
@@ -331,6 +347,8 @@ impl Visit {
                 .principal()
                 .filter(|it| it.is_session)
                 .map(|it| it.arn.as_str()),
+            requester: (audit.requester.as_deref())
+                .or_else(|| self.principal()?.requester.as_ref()),
             statement: None,
             peer: audit.peer,
             operation: self.operation.name(),

@@ -37,6 +37,7 @@ impl Database {
                 millis: self.now_millis(),
                 key: id.filter(is_known),
                 session: None,
+                requester: None,
                 statement: None,
                 peer,
                 operation,

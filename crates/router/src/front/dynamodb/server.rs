@@ -184,10 +184,12 @@ async fn respond(
     }
     let origin = request.headers().get(ORIGIN).cloned();
     let is_probe = matches!(request.uri().path(), "/health/ready" | "/health/live");
+    let has_form = request.method() == Method::POST
+        || request.method() == Method::GET && !is_probe && request.uri().query().is_some();
     let mut response = match *request.method() {
         Method::OPTIONS => preflight(is_lambda),
         _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
-        Method::POST if sts::is_addressed(request.uri(), request.headers()) => {
+        _ if has_form && sts::is_addressed(request.uri(), request.headers()) => {
             Box::pin(call_sts(service, peer, request)).await
         }
         _ if !is_probe
@@ -470,11 +472,14 @@ async fn call_sts(
         Err(Unread::NoMemory) => return xml(Err(overloaded(service, NO_MEMORY).into())),
         Err(_) => return xml(Err(overloaded(service, INCOMPLETE).into())),
     };
-    let Some(action) = Action::of(&body) else {
+    let form = sts::parameters(&parts.uri, &body);
+    let Some(action) = Action::of(&form) else {
         let answer = other_services::answer(&parts.method, &parts.headers);
         return answer.map_or_else(unknown_protocol, for_other_service);
     };
-    xml(service.sts(peer, (&parts, &body[..]), action, &id).await)
+    xml(service
+        .sts(peer, (&parts, &body[..]), (action, &form), &id)
+        .await)
 }
 
 /// Executes a control for tests.

@@ -18,16 +18,26 @@ use crate::core::access::visit::{Operation, Visit};
 const NO_KEYS: &str = "This server has no access keys, and so no roles. Use any access key in \
                        place of the role, or start the server with --access-keys FILE";
 
-/// Whether a request may be for STS: a form that is signed for STS, or not at all.
+/// Whether a request may be for STS: a form or a query that is signed for STS, or not at all.
 pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
     let is_form =
         |kind: &http::HeaderValue| kind.as_bytes().starts_with(other_services::FORM.as_bytes());
-    headers.get(CONTENT_TYPE).is_some_and(is_form)
+    let has_action = |query: &str| Action::of(query.as_bytes()).is_some();
+    (headers.get(CONTENT_TYPE).is_some_and(is_form) || uri.query().is_some_and(has_action))
         && !headers.contains_key("x-amz-target")
         && (!headers.contains_key(AUTHORIZATION)
             || other_services::signed_for(headers) == Some("sts"))
         && !interface::is_addressed(uri, headers)
         && !lambda::is_addressed(uri, headers)
+}
+
+/// The parameters in the address and in the body, as one form. Those of a signature are left out.
+pub(super) fn parameters(uri: &Uri, body: &[u8]) -> Vec<u8> {
+    let query = uri.query().unwrap_or_default().split('&');
+    let own = query
+        .filter(|it| !it.starts_with("X-Amz-"))
+        .map(str::as_bytes);
+    own.chain([body]).collect::<Vec<_>>().join(&b'&')
 }
 
 impl Service {
@@ -36,38 +46,39 @@ impl Service {
         &self,
         peer: &Connection,
         (head, body): (&Parts, &[u8]),
-        action: Action,
+        (action, form): (Action, &[u8]),
         request_id: &str,
     ) -> Result<String, Fault> {
-        let (keys, caller, session) = match action {
+        let (keys, caller, requester, session) = match action {
             Action::GetCallerIdentity => {
                 let grant = self.signer(peer, head, body)?;
-                Form::parse(body)?.end()?;
+                Form::parse(form)?.end()?;
                 let principal = grant.as_ref().map(|it| &it.principal);
                 return Ok(sts::caller_identity(principal, request_id));
             }
             Action::AssumeRole => {
                 let keys = self.keys()?;
                 let grant = self.signer(peer, head, body)?.ok_or_else(no_keys)?;
-                let assume = Form::parse(body)?.assume_role()?;
+                let assume = Form::parse(form)?.assume_role()?;
                 let (who, at) = ((&grant.key, &grant.principal), self.sts_circumstances(peer));
+                let requester = assume.by_key(grant.key.id());
                 let session = sts::assume_role(&keys.file, who, assume, &at);
-                (keys, Some(grant), session)
+                (keys, Some(grant), requester, session)
             }
             Action::AssumeRoleWithWebIdentity => {
                 let keys = self.keys()?;
-                let (assume, token) = Form::parse(body)?.assume_role_with_web_identity()?;
+                let (assume, token) = Form::parse(form)?.assume_role_with_web_identity()?;
                 let identity = self.sts_caller(&keys, &token).await.inspect_err(|_| {
                     self.database.turn_away(peer.peer(), action.name(), None);
                 })?;
-                let at = self.sts_circumstances(peer);
+                let (at, requester) = (self.sts_circumstances(peer), assume.by_token(&identity));
                 let session = sts::assume_role_with_web_identity(&keys.file, identity, assume, &at);
-                (keys, None, session)
+                (keys, None, requester, session)
             }
         };
         let visit = |grant| {
             let operation = Operation::Sts(action.name());
-            Visit::new(&self.database.options, grant, peer.peer(), operation)
+            Visit::new(&self.database.options, grant, peer.peer(), operation).asked_by(&requester)
         };
         let session: Session = session.inspect_err(|fault| {
             visit(caller.clone()).refuse_with(&Denial {
@@ -96,7 +107,11 @@ impl Service {
             .issuers
             .keys(&issuer.url, fetcher, |it| token.is_signed_by(it));
         let public = public.await?;
-        token.verify(issuer, &public, self.database.now_millis() / 1000)
+        let identity = token.verify(issuer, &public, self.database.now_millis() / 1000)?;
+        if !issuer.use_azp && token.has_other_party(&identity) {
+            keys.issuers.warn_of_party(&issuer.url);
+        }
+        Ok(identity)
     }
 
     fn keys(&self) -> Result<Arc<Keys>, Fault> {
