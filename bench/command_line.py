@@ -1,7 +1,8 @@
-"""The options that bench/compare and bench/faults share."""
+"""The options that the benchmarks share."""
 
 import argparse
 import os
+import shutil
 import signal
 import sys
 import tempfile
@@ -12,6 +13,7 @@ from pathlib import Path
 from processes import progress
 
 ROOT = Path(__file__).resolve().parent.parent
+BUILT = str(ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo")
 
 
 def new_parser(name: str, description: str | None) -> argparse.ArgumentParser:
@@ -30,13 +32,24 @@ def between(kind: Callable[[str], float], least: float, most: float) -> Callable
     return number
 
 
+def program(path: str) -> str:
+    if not shutil.which(path):
+        raise argparse.ArgumentTypeError(f"{path} is no program: run `cargo build --profile dist`, or give a binary")
+    return path
+
+
+def parser_with_binary(description: str | None) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("binary", nargs="?", type=program, default=BUILT, help="(default: that of profile dist)")
+    return parser
+
+
 def add_server_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--directory", type=Path, default=tempfile.gettempdir(), metavar="DIR",
         help="the parent of the servers' temporary data; use a disk, so that syncs have their real cost",
     )
-    built = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo"
-    parser.add_argument("--minidynamo", default=str(built), metavar="FILE", help="the binary (default: builds one)")
+    parser.add_argument("--minidynamo", default=BUILT, metavar="FILE", help="the binary (default: builds one)")
 
 
 def apply_server_options(options: argparse.Namespace) -> None:

@@ -69,9 +69,10 @@ def fashion(most: int) -> Data:
 
 @cache
 def texts(most: int) -> Data:
-    file = CACHE / "glosses.npy"
+    count, whole = min(most, TEXTS), CACHE / "glosses.npy"
+    file = whole if count == TEXTS or whole.exists() else CACHE / f"glosses-{count}.npy"
     if not file.exists():
-        np.save(CACHE / "unfinished.npy", embed_glosses())
+        np.save(CACHE / "unfinished.npy", embed_glosses(QUERIES + count))
         (CACHE / "unfinished.npy").rename(file)
     vectors = np.load(file)
     return Data("texts", "COSINE", vectors[QUERIES:][:most], vectors[:QUERIES])
@@ -86,16 +87,16 @@ def tenfold(data: Data) -> Data:
     return Data("million", data.distance, vectors, data.queries[:200])
 
 
-def embed_glosses() -> NDArray[np.float32]:
+def embed_glosses(count: int) -> NDArray[np.float32]:
     """Definitions of words from WordNet, in random order."""
-    report("embedding the texts, which takes some minutes once")
+    report(f"embedding {count:,} texts once, which can take some minutes")
     files = (Path(f"/usr/share/wordnet/data.{it}").read_text() for it in ("noun", "verb", "adj", "adv"))
     lines = "".join(files).splitlines()
     glosses = sorted({line.split(" | ")[1].split(";")[0].strip() for line in lines if " | " in line})
     tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
     tokenizer.padding = None
     compiled = tokenizer.compile()
-    tokens = [compiled.encode(it).ids for it in random.Random(1).sample(glosses, QUERIES + TEXTS)]
+    tokens = [compiled.encode(it).ids for it in random.Random(1).sample(glosses, QUERIES + TEXTS)[:count]]
     onnxruntime.disable_telemetry_events()
     options = onnxruntime.SessionOptions()
     options.add_session_config_entry("session.intra_op.allow_spinning", "0")
