@@ -35,11 +35,30 @@ impl Database {
         if !call.caller.has_policies() {
             return Ok(());
         }
-        let denials = Box::pin(self.denials(call, needs()?)).await?;
+        let needs = needs()?;
+        if let [need] = &needs[..]
+            && let Some(cleared) = self.allow_at_once(call, need)
+        {
+            return cleared;
+        }
+        let denials = Box::pin(self.denials(call, needs)).await?;
         match denials.into_iter().flatten().next() {
             Some(denial) => Err(Error::new(Reason::PermissionDenied, denial.message)),
             None => Ok(()),
         }
+    }
+
+    /// The usual case: the router's copy has the table, so the first question would save no work.
+    /// `None` unless the need is allowed.
+    fn allow_at_once(&self, call: Call<'_>, need: &Need) -> Option<Result<(), Error>> {
+        let (visit, name) = (call.caller.visit()?, need.table.as_ref()?.as_str());
+        let table = &self.directory.available(name)?.value;
+        if need.right >= Right::Admin || table.is_hidden() {
+            return None;
+        }
+        let judge = visit.judge(self.now_millis())?;
+        let how = judge.decide(need, Some(table)).ok()?;
+        Some(visit.clear(need, Some((name, Judged::Table(table.id))), &how))
     }
 
     /// The refusal of each need, if any. Only without any does it clear their tables.
