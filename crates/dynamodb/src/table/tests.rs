@@ -715,6 +715,20 @@ fn with_indexes(member: &str, indexes: &[Value]) -> Result<CreateTable, String> 
 }
 
 #[test]
+fn a_local_index_can_not_be_deleted() {
+    let local = index("local", &[("id", "HASH"), ("x", "RANGE")], 0);
+    let new = with_indexes("LocalSecondaryIndexes", &[local]).unwrap();
+    let mut table = Table {
+        features: new.features,
+        ..table(new.settings)
+    };
+    let delete = json!([{"Delete": {"IndexName": "local"}}]);
+    let request = json!({"TableName": "people", "GlobalSecondaryIndexUpdates": delete});
+    let error = update(&request).unwrap().apply(&mut table, 1).unwrap_err();
+    assert_eq!(error.exception, Exception::Validation, "{error}");
+}
+
+#[test]
 fn each_limit_of_indexes_is_exact() {
     let (local, global) = ("LocalSecondaryIndexes", "GlobalSecondaryIndexes");
     let many = |member, listed: &[usize]| {

@@ -7,6 +7,7 @@
 mod backup_commands;
 mod backups;
 mod balance;
+mod batches;
 mod churn;
 mod console;
 mod controls;

@@ -147,6 +147,20 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
     reload_until("still uses the old certificates", true).await;
     ok("minidynamo certs create certs --hosts db.example", &[]).await;
     reload_until("Security", false).await;
+    fs::write(path("other.json"), r#"{"Statement": []}"#).unwrap();
+    ok("minidynamo status --check-keys", &operator).await;
+    ok(
+        "minidynamo key create other --policy other.json --certs certs/cluster",
+        &[],
+    )
+    .await;
+    fs::write(path("certs/cluster/other.json"), "{").unwrap();
+    reload_until("other.json: the policy is not JSON", true).await;
+    assert_eq!(
+        run("minidynamo status --check-keys", &operator).await.code,
+        1
+    );
+    assert!(metrics_of(&dev).await.contains("access_keys_stale 1"));
     ok("minidynamo key revoke shop --certs certs/cluster", &[]).await;
     fs::set_permissions(
         path("certs/cluster/keys.toml"),

@@ -35,6 +35,7 @@ key = [
     { id = "b", policies = ["tenant"], tags = { tenant = "Yg==" }, secret = "secret" },
     { id = "careless", policies = ["without-null"], secret = "secret" },
     { id = "not-b", policies = ["all", "hide-b"], secret = "secret" },
+    { id = "not-red", rights = "operator", policies = ["hide-red"], secret = "secret" },
     { id = "blue", policies = ["by-tag"], secret = "secret" },
 ]
 "#;
@@ -62,6 +63,14 @@ fn key_files() -> KeyFiles {
         "hide-b": {"Effect": "Deny", "Action": reads, "Resource": "*", "Condition": {
             "ForAnyValue:StringEquals": {"dynamodb:LeadingKeys": B},
         }},
+        "hide-red": [
+            {"Effect": "Deny", "Action": all, "Resource": "*", "Condition": {
+                "StringEquals": {"aws:ResourceTag/team": "red"},
+            }},
+            {"Effect": "Deny", "Action": all, "Resource": "*", "Condition": {
+                "ArnLike": {"lambda:FunctionArn": "arn:aws:lambda:*:*:function:theirs"},
+            }},
+        ],
         "by-tag": [
             {"Effect": "Allow", "Action": ["dynamodb:TagResource", "dynamodb:UntagResource"], "Resource": "*"},
             {"Effect": "Allow", "Action": "dynamodb:Scan", "Resource": "*", "Condition": {
@@ -490,10 +499,92 @@ async fn a_tables_tags_change_what_a_policy_allows() {
     eventually("the right ends", async || scan("existing").await == refusal).await;
 }
 
+#[tokio::test]
+async fn an_archive_has_the_tags_of_its_own_table() {
+    let keyring = Arc::new(Keyring::load(&key_files()).unwrap());
+    let (_cluster, router) = &start_with(|options| {
+        options.access.keyring = Some(keyring);
+        options.backup_store = Some(Arc::new(backup::MemoryStore::new(now_millis)));
+    })
+    .await;
+    let mut request = json!({
+        "TableName": "existing", "SourceTableName": "existing", "TargetTableName": "copy",
+        "ResourceArn": "arn:aws:dynamodb:local:000000000000:table/existing",
+        "Tags": [{"Key": "team", "Value": "red"}], "BackupName": "nightly", "UseLatestRestorableTime": true,
+        "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": true},
+    });
+    let until = async |key: &str, operation: &str, request: &Value, text: &str| {
+        eventually(text, async || {
+            send(router, key, operation, request)
+                .await
+                .to_string()
+                .contains(text)
+        })
+        .await;
+    };
+    until(
+        "admin",
+        "UpdateContinuousBackups",
+        &request,
+        "EarliestRestorable",
+    )
+    .await;
+    send(router, "admin", "TagResource", &request).await;
+    let created = send(router, "admin", "CreateBackup", &request).await;
+    request["BackupArn"] = created["BackupDetails"]["BackupArn"].clone();
+    until("admin", "DescribeBackup", &request, "AVAILABLE").await;
+    until("admin", "DeleteTable", &request, "ResourceNotFound").await;
+    for operation in ["RestoreTableFromBackup", "RestoreTableToPointInTime"] {
+        let response = send(router, "not-red", operation, &request).await;
+        assert!(is_denied(&response), "an earlier table is open: {response}");
+    }
+    until(
+        "all",
+        "RestoreTableToPointInTime",
+        &request,
+        "TableDescription",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_trigger_is_judged_with_its_tags_and_its_next_function() {
+    let (_cluster, router) = &start().await;
+    let stream = lambda::create_stream(router).await;
+    let call = async |line: &str, body: Value, status| {
+        lambda::call(router, "not-red", line, &body, status).await
+    };
+    let new = json!({"EventSourceArn": stream, "FunctionName": "ours", "StartingPosition": "TRIM_HORIZON"});
+    let created = call(&format!("POST {MAPPINGS}/"), new, 202).await;
+    let one = format!("{MAPPINGS}/{}", created["UUID"].as_str().unwrap());
+    call(
+        &format!("PUT {one}"),
+        json!({"FunctionName": "theirs"}),
+        403,
+    )
+    .await;
+    let arn = created["EventSourceMappingArn"].as_str().unwrap();
+    let tag = format!("POST /2017-03-31/tags/{}", arn.replace(':', "%3A"));
+    call(&tag, json!({"Tags": {"team": "red"}}), 204).await;
+    call(&format!("DELETE {one}"), json!({}), 403).await;
+    let listed = call(&format!("GET {MAPPINGS}"), json!({}), 200).await;
+    assert_eq!(listed["EventSourceMappings"], json!([]));
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn ways_around_a_policy_are_noticed() {
     use mutants::{Mutant, assert_noticed};
+    assert_noticed(
+        Mutant("ArchiveJudgedByName"),
+        an_archive_has_the_tags_of_its_own_table,
+        "an earlier table is open",
+    );
+    assert_noticed(
+        Mutant("TriggerTakesAnyFunction"),
+        a_trigger_is_judged_with_its_tags_and_its_next_function,
+        "theirs",
+    );
     assert_noticed(
         Mutant("RetriesSharedByCallers"),
         a_repeated_write_is_applied_once_for_each_caller,

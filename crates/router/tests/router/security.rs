@@ -513,10 +513,55 @@ async fn limits_hold() {
     );
 }
 
+#[tokio::test]
+async fn a_key_pays_for_all_that_it_makes_the_shards_read() {
+    let slow = "key = [{ id = 'slow', secret = 'secret', rights = 'write', read_units = 1, write_units = 3 },";
+    let (_cluster, router, _) = &start(&KEYS.replace("key = [", slow), |_| {}).await;
+    let mut gets = Vec::new();
+    for letter in 'a'..='l' {
+        let key = json!({"B": format!("{letter}A==")});
+        let put =
+            json!({"TableName": "existing", "Item": {"key": key, "v": {"S": "x".repeat(390_000)}}});
+        send(router, "writer", "PutItem", &put).await;
+        gets.push(json!({"Get": {"TableName": "existing", "Key": {"key": key}}}));
+    }
+    let reads = || {
+        let mut kinds = router.metrics()().requests.into_iter();
+        kinds.find(|it| it.operation == "get").map(|it| it.outcomes)
+    };
+    for (operation, items, first) in [
+        ("TransactGetItems", json!(gets), "ValidationException"),
+        (
+            "TransactWriteItems",
+            json!([{"Delete": gets[0]["Get"]}]),
+            "762.0",
+        ),
+    ] {
+        let request = json!({"TransactItems": items, "ReturnConsumedCapacity": "TOTAL"});
+        let answer = send(router, "slow", operation, &request).await.to_string();
+        assert!(answer.contains(first), "{answer}");
+        let before = reads();
+        let answer = send(router, "slow", operation, &request).await.to_string();
+        assert!(answer.contains("Throttling"), "unpaid: {answer}");
+        assert_eq!(reads(), before, "unpaid reads");
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn mistakes_with_keys_are_noticed() {
     use mutants::{Mutant, assert_noticed};
+    for mutant in [
+        Mutant("FailedReadIsFree"),
+        Mutant("StoredSizeIsFree"),
+        Mutant("ThrottledWriteReads"),
+    ] {
+        assert_noticed(
+            mutant,
+            a_key_pays_for_all_that_it_makes_the_shards_read,
+            "unpaid",
+        );
+    }
     assert_noticed(
         Mutant("MissingKeysOpen"),
         rights_hold_for_every_route,

@@ -104,6 +104,11 @@ async fn a_temporary_key_has_its_roles_rights_until_the_role_is_removed() {
         let response = call(&router, key, form).await;
         assert!(response.contains(expected), "{response}");
     }
+    for method in ["GET", "POST"] {
+        let query = "Action=AssumeRoleWithWebIdentity&RoleArn=short";
+        let response = exchange(&router, &format!("{method} /?{query} HTTP/1.1\r\n\r\n")).await;
+        assert!(response.contains("a length from 20 to 2048"), "{response}");
+    }
     let head = format!("POST / HTTP/1.1\r\ncontent-type: {FORM}\r\ncontent-length: 65537\r\n\r\n");
     let response = exchange(&router, &head).await;
     assert!(response.contains("longer than 65536 bytes"), "{response}");

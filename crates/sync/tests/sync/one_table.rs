@@ -150,6 +150,23 @@ fn a_start_and_a_refusal_name_the_index_that_only_the_target_has() {
     }
 }
 
+#[test]
+fn a_start_names_the_tags_that_the_target_lacks() {
+    between(&[Kind::Ours], async |sites| {
+        for side in [&sites.source, &sites.target] {
+            let arn = side.table().arn.clone();
+            let request =
+                json!({"ResourceArn": arn, "Tags": [{"Key": "class", "Value": "secret"}]});
+            side.server()
+                .call("TagResource", request.to_string().into())
+                .await
+                .unwrap();
+            sites.catch_up(&[]).await;
+            assert_eq!(sites.lines_with(r#"differs in ["class"]"#), 1);
+        }
+    });
+}
+
 async fn assert_directory_refuses(sites: &Sites) {
     let line = sites
         .promote_with_state(false)

@@ -1,5 +1,6 @@
 """The list of calls, and the variables of a function."""
 
+import pytest
 from servers import error_of, order, orders_with
 
 
@@ -29,6 +30,19 @@ def test_a_call_shows_its_request_its_result_and_its_units(server):
     assert (sorted(batch["tables"]), batch["readUnits"]) == (["orders", "users"], 1)
     assert server.control("calls", clear=True) == recorded
     assert server.calls() == []
+
+
+def test_a_failed_write_costs_the_stored_item_and_a_repeated_transaction_a_read(server):
+    put = {"Put": {"TableName": "users", "Item": {"id": "bob", "text": "x" * 2500}}}
+    for _ in range(2):
+        server.db.transact_write_items(TransactItems=[put], ClientRequestToken="once")
+    delete = {"TableName": "users", "Key": {"id": "bob"}, "ConditionExpression": "attribute_exists(absent)"}
+    with pytest.raises(server.db.exceptions.ConditionalCheckFailedException) as failed:
+        server.db.delete_item(**delete)
+    assert "Item" not in failed.value.response
+    error_of(server.db.transact_write_items, TransactItems=[{"Delete": delete}])
+    units = [(call["readUnits"], call["writeUnits"]) for call in server.calls()]
+    assert units == [(None, 6), (2, None), (None, 3), (None, 6)]
 
 
 def test_recording_adds_nothing_to_an_answer(server):

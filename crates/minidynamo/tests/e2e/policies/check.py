@@ -19,6 +19,7 @@ import tempfile
 import threading
 import time
 import tomllib
+from datetime import UTC, datetime
 from pathlib import Path
 
 import boto3
@@ -229,8 +230,24 @@ def pods_without_secrets(server, endpoint, signer):
         _, error = pod(token, endpoint)
         assert error and error[0] == code, error
 
+    audited(issuer=KUBERNETES, sub="system:serviceaccount:prod:shop", role="shop", operation="PutItem")
+    audited(issuer=KUBERNETES, sub="system:serviceaccount:test:shop", role="shop", outcome="denied")
+
+    # A wider trust keeps the running pod, and the page's Deny then stops it.
+    trust, get = FOLDER / "shop-trust.json", {"TableName": "catalog", "Key": {"id": "1"}}
+    trust.write_text(re.sub('("system:.*")', r'[\1, "jobs"]', trust.read_text()))
+    server.send_signal(signal.SIGHUP)
+    until(lambda: pod(signer.token(sub="jobs"), endpoint)[1] is None, "the wider trust holds")
+    db.get_item(**get)
+    policy, deny = json.loads((FOLDER / "writer.json").read_text()), json.loads(blocks("Taking rights away", "json")[0])
+    deny["Condition"]["DateLessThan"]["aws:TokenIssueTime"] = datetime.now(UTC).isoformat()
+    (FOLDER / "writer.json").write_text(json.dumps({**policy, "Statement": [*policy["Statement"], deny]}))
+    server.send_signal(signal.SIGHUP)
+    until(lambda: error_of(db.get_item, **get), "older temporary keys stop")
+    assert pod(signer.token(), endpoint)[1] is None
+
     # Another issuer, whose keys the router fetches. The temporary keys of the first one end with it.
-    issuer, trust = Issuer(stranger), FOLDER / "shop-trust.json"
+    issuer = Issuer(stranger)
     trust.write_text(trust.read_text().replace(KUBERNETES.removeprefix("https://"), issuer.url.removeprefix("http://")))
     KEYS.write_text(re.sub(r"(?m)^keys = .*\n", "", KEYS.read_text()).replace(KUBERNETES, issuer.url))
     server.send_signal(signal.SIGHUP)

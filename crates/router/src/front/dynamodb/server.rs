@@ -472,7 +472,7 @@ async fn call_sts(
         Err(Unread::NoMemory) => return xml(Err(overloaded(service, NO_MEMORY).into())),
         Err(_) => return xml(Err(overloaded(service, INCOMPLETE).into())),
     };
-    let form = sts::parameters(&parts.uri, &body);
+    let form = sts::parameters(&parts, &body);
     let Some(action) = Action::of(&form) else {
         let answer = other_services::answer(&parts.method, &parts.headers);
         return answer.map_or_else(unknown_protocol, for_other_service);

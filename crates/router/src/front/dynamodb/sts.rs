@@ -32,8 +32,13 @@ pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
 }
 
 /// The parameters in the address and in the body, as one form. Those of a signature are left out.
-pub(super) fn parameters(uri: &Uri, body: &[u8]) -> Vec<u8> {
-    let query = uri.query().unwrap_or_default().split('&');
+pub(super) fn parameters(Parts { uri, headers, .. }: &Parts, body: &[u8]) -> Vec<u8> {
+    let Some(query) = uri.query().filter(|it| Action::of(it.as_bytes()).is_some()) else {
+        return body.to_vec();
+    };
+    // A signature in the address need not cover the body, which could add tags.
+    let is_presigned = !headers.contains_key(AUTHORIZATION) && query.contains("X-Amz-");
+    let (query, body) = (query.split('&'), if is_presigned { &[] } else { body });
     let own = query
         .filter(|it| !it.starts_with("X-Amz-"))
         .map(str::as_bytes);

@@ -28,7 +28,7 @@ pub struct Table {
     pub triggers: Vec<&'static str>,
     pub active_at: u64,
     kind: Kind,
-    arn: String,
+    pub arn: String,
     id: String,
     created: u64,
     /// Every state of the tags, with its time.
