@@ -18,10 +18,10 @@ access:
   # Policies, trust policies and public keys of issuers, like `shop.json: {Version: "2012-10-17", Statement: […]}`.
   # Each is YAML, or a text of JSON. Keys in keys.toml can name these files too.
   files: {}
-  # By name, like `shop: {policies: [shop.json], trust: shop-trust.json}`.
+  # By name, like `shop: {policies: [shop.json], revoke_on_trust_change: false, trust: shop-trust.json}`.
   # A role also takes rights, tables, tags, read_units and write_units.
   roles: {}
-  # Like `{url: "https://kubernetes.default.svc.cluster.local", audiences: [minidynamo]}`.
+  # Like `{url: "https://kubernetes.default.svc.cluster.local", audiences: [minidynamo]}`. It also takes use_azp.
   # `keys` may name a file or an address. Servers get a token of Kubernetes only if they need it to fetch its keys.
   issuers: []
 

@@ -13,7 +13,7 @@ data:
 
     [[role]]
     name = {{ toJson $name }}
-    {{- range $field, $value := pick $role "rights" "tables" "policies" }}
+    {{- range $field, $value := pick $role "rights" "tables" "policies" "revoke_on_trust_change" }}
     {{ $field }} = {{ toJson $value }}
     {{- end }}
     {{- range $field, $units := pick $role "read_units" "write_units" }}
@@ -30,6 +30,9 @@ data:
     url = {{ toJson .url }}
     {{- with get . "keys" }}
     keys = {{ toJson . }}
+    {{- end }}
+    {{- if .use_azp }}
+    use_azp = true
     {{- end }}
     audiences = {{ toJson .audiences }}
     {{- end }}

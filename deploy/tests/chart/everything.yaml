@@ -13,9 +13,9 @@ access:
     jwks.json: {keys: []}
   roles:
     "7": {policies: [1.json], tags: {a.b: "ü \"1\" \\ <&> #"}, read_units: 10000000, trust: trust.json}
-    plain: {rights: write, tables: ["shop-*"], trust: trust.json}
+    plain: {revoke_on_trust_change: false, rights: write, tables: ["shop-*"], trust: trust.json}
   issuers:
-    - {url: "https://login.example", keys: jwks.json, audiences: ["1"]}
+    - {url: "https://login.example", keys: jwks.json, use_azp: true, audiences: ["1"]}
     - {url: "https://kubernetes.default.svc", audiences: [minidynamo]}
 ipv6: true
 podSecurityContext: {runAsUser: 1000680000}

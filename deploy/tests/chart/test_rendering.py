@@ -100,10 +100,11 @@ def test_policies_roles_and_issuers_become_files_beside_the_keys():
     assert entries == {
         "role": [
             {"name": "7", "policies": ["1.json"], "tags": tags, "read_units": 10_000_000, "trust": "trust.json"},
-            {"name": "plain", "rights": "write", "tables": ["shop-*"], "trust": "trust.json"},
+            {"name": "plain", "revoke_on_trust_change": False,
+             "rights": "write", "tables": ["shop-*"], "trust": "trust.json"},
         ],
         "issuer": [
-            {"url": "https://login.example", "keys": "jwks.json", "audiences": ["1"]},
+            {"url": "https://login.example", "keys": "jwks.json", "use_azp": True, "audiences": ["1"]},
             {"url": "https://kubernetes.default.svc", "audiences": ["minidynamo"]},
         ],
     }
