@@ -217,10 +217,13 @@ impl Condition {
             condition.values.push(value);
             let has_wildcards = matches!(operator.comparison, Comparison::Like | Comparison::Arn);
             if condition.key.name == FUNCTION_ARN
-                && text.contains(":function:")
+                && let Some((start, name)) = text.split_once(":function:")
                 && (has_wildcards || !text.contains(['*', '?']))
             {
-                let pattern = ArnPattern::parse(text, has_variables)?;
+                // Only the name selects a function, so a version or an alias does not count.
+                let parts = name.rsplit_once(':').filter(|it| !it.1.contains('}'));
+                let arn = format!("{start}:function:{}", parts.map_or(name, |it| it.0));
+                let pattern = ArnPattern::parse(&arn, has_variables)?;
                 condition.values.push(Value::Resource(pattern));
             }
         }

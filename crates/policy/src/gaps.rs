@@ -2,7 +2,7 @@
 
 use crate::decide::Policies;
 use crate::json::shown;
-use crate::key::{FULL_TABLE_SCAN, LEADING_KEYS};
+use crate::key::{FULL_TABLE_SCAN, Key, LEADING_KEYS};
 use crate::scope::Scope;
 use crate::statement::Statement;
 
@@ -72,20 +72,36 @@ fn names_any(statement: &Statement, actions: &str) -> bool {
     actions.split_whitespace().any(is_named)
 }
 
+/// Whether two statements may be about the same table, by how their resources begin.
+fn overlap(one: &Statement, other: &Statement) -> bool {
+    let is_wide =
+        |it: &Statement| it.resources.is_negated || it.arns().count() < it.resources.patterns.len();
+    let mut outlines = one.arns().map(|it| it.resource.outline());
+    is_wide(one)
+        || is_wide(other)
+        || outlines.any(|outline| {
+            let start = outline.split('*').next().unwrap_or_default();
+            other.arns().any(|it| it.resource.may_begin_with(start))
+        })
+}
+
 impl Policies {
     /// A warning if a Deny hides partition keys from a caller who may scan. `has_rights` says whether
     /// something besides these policies allows reads.
     pub fn scans_past_a_deny(&self, has_rights: bool) -> Option<String> {
         let reads = "GetItem BatchGetItem Query Scan PartiQLSelect";
         let hides = |it: &&Statement| it.is_deny && it.needs_a_key() && names_any(it, reads);
-        let label = &self.statements().find(hides)?.label;
+        let deny = self.statements().find(hides)?;
+        let label = &deny.label;
         let is_open = |action: &&str| {
             let all = || {
                 self.statements()
-                    .filter(|it| names_any(it, action) && !it.needs_a_key())
+                    .filter(|it| names_any(it, action) && !it.needs_a_key() && overlap(it, deny))
             };
             let refuses = |it: &Statement| {
-                it.is_deny && (*action != "Scan" || it.on(FULL_TABLE_SCAN).next().is_none())
+                it.is_deny
+                    && it.keys().all(Key::is_on_items)
+                    && (*action != "Scan" || it.on(FULL_TABLE_SCAN).next().is_none())
             };
             (has_rights || all().any(|it| !it.is_deny)) && !all().any(refuses)
         };

@@ -193,24 +193,30 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str, is_new: bool) -> Result<T, 
 }
 
 /// The `old` text without the keys, roles and issuers that a `new` one with a mistake no longer lists.
-/// `None` if that is no TOML, has no entry, or ends within one.
+/// `None` if that is no TOML, or has no entry. If it ends within an entry, those that may follow stay.
 pub(super) fn without_unlisted(old: &str, new: &str) -> Option<String> {
     let (mut old, new): (toml::Table, toml::Table) = (old.parse().ok()?, new.parse().ok()?);
-    new.values().find(|it| it.is_array())?;
-    for ((kind, last), name) in order::LAST_FIELDS.into_iter().zip(["id", "name", "url"]) {
-        let listed = new
-            .get(kind)
-            .map_or(Some(&[][..]), |it| Some(it.as_array()?))?;
-        if listed.last().is_some_and(|it| it.get(last).is_none()) {
-            return None;
-        }
+    let kinds = order::LAST_FIELDS.map(|(kind, last)| {
+        let listed = new.get(kind).and_then(toml::Value::as_array);
+        let listed = listed.map_or(&[][..], Vec::as_slice);
+        let is_cut = listed.last().map(|it| it.get(last).is_none());
+        (kind, listed, is_cut)
+    });
+    let is_any_cut = kinds.iter().filter_map(|it| it.2).max()?;
+    for ((kind, listed, is_cut), name) in kinds.into_iter().zip(["id", "name", "url"]) {
         // A key with a new secret is another key.
         let identity = |it: &toml::Value| {
             [name, "secret"].map(|field| Some(it.get(field)?.as_str()?.to_owned()))
         };
         let listed: HashSet<_> = listed.iter().map(identity).collect();
         if let Some(entries) = old.get_mut(kind).and_then(toml::Value::as_array_mut) {
-            entries.retain(|it| listed.contains(&identity(it)));
+            let is_listed = |it: &toml::Value| listed.contains(&identity(it));
+            let last = entries.iter().rposition(is_listed);
+            let rest = entries.split_off(last.map_or(0, |it| it + 1));
+            entries.retain(is_listed);
+            if is_cut.unwrap_or(is_any_cut) {
+                entries.extend(rest);
+            }
         }
     }
     toml::to_string(&old).ok()

@@ -288,6 +288,8 @@ fn check_damage(steps: &[(Index, u8, Index)]) {
                 0 => Err("missing".to_owned()),
                 1 => Ok(text[..place.index(text.len())].to_owned()),
                 2 => Ok(text + "]"),
+                3 if path.is_empty() => Ok(text.replace("audiences", "audience")),
+                4 if path.is_empty() => Ok(text.replace("trust =", "trusts =")),
                 _ => Ok(format!("misspelt = 1\n{text}")),
             }
         };
@@ -301,7 +303,7 @@ fn check_damage(steps: &[(Index, u8, Index)]) {
             next.roles()
                 .all(|role| versions.iter().any(|it| it.role(&role.name) == Some(role)))
         );
-        if !damaged.is_empty() || *damage == 3 {
+        if !damaged.is_empty() || *damage >= 3 {
             assert!(next.get("plain").is_none());
         }
         if let Some(role) = next.role("tenant").filter(|_| damaged != "allow.json") {
@@ -327,7 +329,7 @@ proptest! {
 
     #[test]
     fn no_damaged_file_gives_a_right_or_keeps_one(
-        steps in prop::collection::vec((any::<Index>(), 0..4_u8, any::<Index>()), 1..4),
+        steps in prop::collection::vec((any::<Index>(), 0..6_u8, any::<Index>()), 1..4),
     ) {
         check_damage(&steps);
     }

@@ -60,7 +60,7 @@ pub(super) fn load(open: Open<'_>, old: Option<&AccessKeys>) -> AccessKeys {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        let refusal = format!("it refuses {first}{others}, whose files have never loaded");
+        let refusal = format!("it refuses {first}{others}, whose policies it can't load");
         loader.keys.mistakes.push(refusal);
     }
     loader.keys

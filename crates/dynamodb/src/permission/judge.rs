@@ -227,7 +227,7 @@ impl<'a> Judge<'a> {
             let may_scan = self.may_scan(policies, case);
             self.refuse_if_deniable(policies, case, &READS, may_scan)?;
         } else if matches!(subject, Subject::Search) {
-            self.refuse_if_deniable(policies, case, &[&case.need.action], true)?;
+            self.refuse_if_deniable(policies, case, &READS, true)?;
         }
         Ok(allowed)
     }

@@ -378,7 +378,7 @@ fn a_search_obeys_limits_on_items() {
     for (caller, verdict) in [
         (Caller::new("", &limited), "no"),
         (
-            all_but("dynamodb:*", &limit("ForAnyValue:StringEquals")),
+            all_but("dynamodb:Query", &limit("ForAnyValue:StringEquals")),
             "deny",
         ),
         (

@@ -304,13 +304,29 @@ pub(super) fn a_deny_matches_or_warns() {
 
 #[test]
 fn a_deny_on_partition_keys_warns_while_scans_are_open() {
-    let keys = json!({"Condition": {"ForAnyValue:StringEquals": {"dynamodb:LeadingKeys": "a"}}});
+    let keys = json!({"Resource": TABLE, "Condition": {"ForAnyValue:StringEquals": {"dynamodb:LeadingKeys": "a"}}});
     let scans = json!({"Action": ["dynamodb:Scan", "dynamodb:PartiQLSelect"]});
     for (other, has_rights, warns) in [
         (statement("Allow", &scans), false, true),
         (statement("Allow", &json!({"Action": GET})), false, false),
         (statement("Allow", &json!({"Action": GET})), true, true),
         (statement("Deny", &scans), true, false),
+        (
+            statement(
+                "Deny",
+                &json!({"Condition": {"Bool": {"aws:SecureTransport": false}}}),
+            ),
+            true,
+            true,
+        ),
+        (
+            statement(
+                "Allow",
+                &json!({"Resource": TABLE.replace("orders", "other")}),
+            ),
+            false,
+            false,
+        ),
     ] {
         let policies = policies(&json!([statement("Deny", &keys), other]));
         assert_eq!(

@@ -68,7 +68,7 @@ fn key_files() -> KeyFiles {
                 "StringEquals": {"aws:ResourceTag/team": "red"},
             }},
             {"Effect": "Deny", "Action": all, "Resource": "*", "Condition": {
-                "ArnLike": {"lambda:FunctionArn": "arn:aws:lambda:*:*:function:theirs"},
+                "ArnLike": {"lambda:FunctionArn": "arn:aws:lambda:*:*:function:theirs:*"},
             }},
         ],
         "by-tag": [

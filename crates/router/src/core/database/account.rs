@@ -128,13 +128,8 @@ impl Database {
         bill.close()
     }
 
-    /// How many of these writes the caller's key may begin now. Fails while it is in debt.
-    pub(crate) fn affordable<'w>(
-        &self,
-        call: Call<'_>,
-        writes: impl Iterator<Item = &'w Write>,
-    ) -> Result<usize, Error> {
-        self.check_rate(call, Use::Write)?;
+    /// How many of these writes the caller's key may begin together, unless it is in debt.
+    pub(crate) fn affordable<'w>(call: Call<'_>, writes: impl Iterator<Item = &'w Write>) -> usize {
         let bucket = call.caller.visit().and_then(|it| it.bucket(Use::Write));
         let mut left = bucket.map_or(f64::INFINITY, |it| it.charge(0.0).max(0.0));
         let begins = |write: &&Write| {
@@ -142,7 +137,7 @@ impl Database {
             left -= write_units(write);
             before >= 0.0
         };
-        Ok(writes.take_while(begins).count())
+        writes.take_while(begins).count()
     }
 
     /// Charges the rest of a write whose shard has not told the item's size. `units` are all of it.

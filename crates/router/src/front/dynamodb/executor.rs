@@ -101,7 +101,7 @@ impl<'a> Executor<'a> {
     async fn write_part(
         self,
         (table, write): (&OpenTable, &Write),
-        wanted: Wanted,
+        mut wanted: Wanted,
         mut identity: Option<RequestId>,
     ) -> Result<Wrote, Failure> {
         let (retries, call) = (&self.service.retries, self.context.call);
@@ -115,6 +115,10 @@ impl<'a> Executor<'a> {
             with_old = Some(Box::new(Attempt::with_old(write)));
         }
         let (target, sent) = (table.reference(), with_old.as_deref().unwrap_or(write));
+        // The database refuses such a write without a charge, so nothing is read for it.
+        if wanted != Wanted::default() && index::check(write, &table.value.features).is_err() {
+            wanted = Wanted::default();
+        }
         let (mut result, cost) = match self.costs(&[(table, write)], wanted, false).await {
             Ok(mut costs) => (
                 self.database().write(call, target, sent, identity).await,

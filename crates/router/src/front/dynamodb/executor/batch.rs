@@ -18,7 +18,7 @@ use model::{Write, Written};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Access, Attempt, Executor, Failure, OpenTable, Part, part_of, written};
+use super::{Access, Attempt, Database, Executor, Failure, OpenTable, Part, part_of, written};
 use crate::core::database::{ItemRead, ItemWrite, Room};
 use crate::front::dynamodb::steps::Tables;
 
@@ -97,7 +97,7 @@ impl Executor<'_> {
         if batch.wanted != Wanted::default() {
             // Nothing is read for the writes that the key's limit would refuse.
             let sent = positions.iter().map(|&it| writes[it].1);
-            positions.truncate(self.database().affordable(self.context.call, sent)?);
+            positions.truncate(Database::affordable(self.context.call, sent));
             let sent: Vec<_> = positions.iter().map(|&it| writes[it]).collect();
             costs.resize_with(writes.len(), Default::default);
             for (&at, cost) in positions
@@ -197,7 +197,25 @@ impl Executor<'_> {
             let failed = |it: Failure| Outcome::Failed(statement, it.error);
             outcome.await.unwrap_or_else(failed)
         };
-        Ok(join_all((0..plans.len()).map(run)).await)
+        // The writes beyond the key's limit come last, so that they are refused before they read.
+        let writes = plans.iter().flatten().filter_map(|it| match &it.2 {
+            ItemPlan::Write(write) if wanted.capacity() => Some(write),
+            _ => None,
+        });
+        let (count, affordable) = (
+            writes.clone().count(),
+            Database::affordable(self.context.call, writes),
+        );
+        let at_once = if affordable < count {
+            affordable
+        } else {
+            plans.len()
+        };
+        let mut outcomes = join_all((0..at_once).map(run)).await;
+        for position in at_once..plans.len() {
+            outcomes.push(run(position).await);
+        }
+        Ok(outcomes)
     }
 }
 

@@ -68,8 +68,12 @@ impl Executor<'_> {
             olds = Box::pin(attempt.admit_transaction((self.database(), call), writes)).await?;
         }
         let costs = self.costs(writes, transaction.wanted, true).await?;
-        let charge = |end, versions: &[u64]| {
-            for ((_, write), cost) in writes.iter().zip(&costs) {
+        // The key has paid for the items that the shards have returned.
+        let charge = |end, versions: &[u64], returned: &[(u8, _)]| {
+            for (at, ((_, write), cost)) in (0..).zip(writes.iter().zip(&costs)) {
+                if returned.iter().any(|it| it.0 == at) {
+                    continue;
+                }
                 Database::charge_rest(call, write, units::of_write(cost, end), units::TRANSACTION);
             }
             if let Some(attempt) = self.context.attempt {
@@ -84,11 +88,11 @@ impl Executor<'_> {
         loop {
             let failure = match self.database().transact_write(call, &writes, token).await {
                 Ok(versions) if versions.is_empty() => {
-                    charge(WriteEnd::Repeated, &[]);
+                    charge(WriteEnd::Repeated, &[], &[]);
                     return Ok((costs, true));
                 }
                 Ok(versions) => {
-                    charge(WriteEnd::Applied, &versions);
+                    charge(WriteEnd::Applied, &versions, &[]);
                     return Ok((costs, false));
                 }
                 Err(failure) => failure,
@@ -101,9 +105,11 @@ impl Executor<'_> {
                 sleep(PAUSE.mul_f64(rand::random_range(0.2..=1.0))).await;
                 continue;
             }
+            if failure.error.reason != Reason::Overloaded {
+                charge(WriteEnd::Refused, &[], &rejected.items);
+            }
             // Without a reason, a shard was not reached, and nothing was applied.
             return Err(if rejected.reasons.iter().any(Option::is_some) {
-                charge(WriteEnd::Refused, &[]);
                 let features: Vec<_> = tables.iter().map(|(it, _)| &it.value.features).collect();
                 canceled_in(rejected, &features).into()
             } else {
