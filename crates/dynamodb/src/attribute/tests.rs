@@ -143,7 +143,7 @@ fn wrong_json_types_are_serialization_errors() {
         r#"{"B":"AB=="}"#,
         r#"{"B":"A A="}"#,
         r#"{"B":"_w=="}"#,
-        r#"{"BOOL":"true"}"#,
+        r#"{"BOOL":"perhaps"}"#,
         r#"{"NULL":1}"#,
         r#"{"SS":"a"}"#,
         r#"{"SS":[1]}"#,

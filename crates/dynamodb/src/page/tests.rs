@@ -130,13 +130,12 @@ fn limits_and_select() {
         ),
         (
             r#""Select":"COUNT","ProjectionExpression":"b""#,
-            "Cannot specify the ProjectionExpression when choosing to get only the Count",
+            "1 validation error detected: Cannot specify the ProjectionExpression when choosing to get only the Count",
         ),
     ] {
         let [of_query, of_scan] = both(members).map(Result::unwrap_err);
         assert!(of_scan.message.starts_with(message), "{members}: {of_scan}");
-        let counted = format!("1 validation error detected: {}", of_scan.message);
-        assert_eq!(of_query.message, counted);
+        assert_eq!(of_query, of_scan.counted());
     }
     for page in both(r#""Select":"SOME""#) {
         let message = "1 validation error detected: Value 'SOME' at 'select' failed";

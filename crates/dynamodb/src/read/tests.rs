@@ -85,7 +85,7 @@ fn wrong_members() {
     }
     for wrong in [
         r#""Key":1"#,
-        r#""ConsistentRead":"true""#,
+        r#""ConsistentRead":"perhaps""#,
         r#""ProjectionExpression":1"#,
         r#""AttributesToGet":"a""#,
         r#""ReturnConsumedCapacity":1"#,

@@ -571,7 +571,7 @@ fn members_of_a_wrong_type_are_refused_before_anything_else() {
         json!({"KeySchema": {"AttributeName": "id"}}),
         json!({"Tags": [{"Key": 1, "Value": "a"}], "TableName": "!"}),
         json!({"ProvisionedThroughput": {"ReadCapacityUnits": "1", "WriteCapacityUnits": 1}}),
-        json!({"SSESpecification": {"Enabled": "true"}}),
+        json!({"SSESpecification": {"Enabled": "perhaps"}}),
     ] {
         let error = create(&minimal(&request)).unwrap_err();
         assert_eq!(

@@ -238,7 +238,7 @@ fn a_deny_that_can_hide_items_is_found() {
             statement("Allow", &json!({})),
             statement("Deny", &elements)
         ]));
-        let resources = [TABLE.to_owned(), format!("{TABLE}/index/by-secret")];
+        let resources = ["", "/index/by-day", "/index/by-secret"].map(|it| format!("{TABLE}{it}"));
         let found = policies.may_deny(&[GET, "dynamodb:Query"], &resources, &[&context], false);
         assert_eq!(found.is_some(), expected, "{elements}");
     }

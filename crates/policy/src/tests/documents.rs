@@ -128,7 +128,7 @@ pub(super) fn an_unknown_key_never_allows() {
             "dynamo:LeadingKeys",
             &json!("a"),
         ),
-        condition("Null", "lambda:FunctionArn", &json!(true)),
+        condition("Null", "issuer.example:email", &json!(true)),
         condition(
             "StringNotEquals",
             "aws:username",
@@ -208,11 +208,7 @@ fn leading_keys_without_null_warn_where_a_read_needs_no_key() {
     let all = json!({"ForAllValues:StringEquals": own});
     let guarded = |operator: &str, key: &str| json!({"ForAllValues:StringEquals": own, operator: {key: false}});
     for (action, condition, expected) in [
-        (
-            "dynamodb:*",
-            all.clone(),
-            "Scan and SearchVectors and PartiQLSelect",
-        ),
+        ("dynamodb:*", all.clone(), "Scan and PartiQLSelect"),
         (
             "dynamodb:Scan",
             json!({"StringEqualsIfExists": own}),
