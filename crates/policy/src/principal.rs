@@ -35,7 +35,8 @@ impl Principal {
         let object = Object::parse("`Principal`", json)?;
         object.only(&["AWS", "Federated", "Service", "CanonicalUser"])?;
         let mut all = Vec::new();
-        for (kind, names) in &object.0 {
+        // A list is empty once its last caller was removed, and that removal must hold.
+        for (kind, names) in object.0.iter().filter(|it| !json::list(it.1).is_empty()) {
             for name in json::strings(kind, names)? {
                 match kind.as_str() {
                     "AWS" if name == "*" => all.push(Self::Anyone),

@@ -143,7 +143,7 @@ fn limits_and_select() {
     }
     let error = scan(r#","Select":"ALL_ATTRIBUTES","AttributesToGet":["b"]"#).unwrap_err();
     let message = "Cannot specify the AttributesToGet when choosing to get ALL_ATTRIBUTES";
-    assert_eq!(error, Error::validation(message));
+    assert_eq!(error, Error::validation(message).counted());
 }
 
 #[test]

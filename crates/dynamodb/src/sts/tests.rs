@@ -463,6 +463,11 @@ fn a_role_can_keep_the_keys_that_it_still_trusts() {
             r#""pod","issuer.example:repository_id":8"#,
             [true, false],
         ),
+        (
+            r#""arn:aws:iam::000000000000:user/shop""#,
+            "[]",
+            [false, true],
+        ),
         ("user/shop", "user/other", [false, true]),
         ("sts:*", "sts:AssumeRole", [false, true]),
         ("shop-secret", "new-secret", [false, true]),

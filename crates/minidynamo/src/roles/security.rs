@@ -181,7 +181,8 @@ impl Security {
                 .flat_map(|(_, it)| it.warnings(now())),
         );
         if let Some((path, keyring)) = &self.keys {
-            let stale = |why| format!("{} of {}: {why}", api::STALE_KEYS, path.display());
+            let (words, path) = (api::STALE_KEYS, path.display());
+            let stale = |why| format!("{words} of {path}: {why} (changes in other files do hold)");
             warnings.extend(keyring.mistakes().iter().take(MAX_KEY_WARNINGS).map(stale));
             warnings.extend(first_few(keyring.warnings()));
         }

@@ -154,13 +154,9 @@ fn a_start_and_a_refusal_name_the_index_that_only_the_target_has() {
 fn a_start_names_the_tags_that_the_target_lacks() {
     between(&[Kind::Ours], async |sites| {
         for side in [&sites.source, &sites.target] {
-            let arn = side.table().arn.clone();
-            let request =
-                json!({"ResourceArn": arn, "Tags": [{"Key": "class", "Value": "secret"}]});
-            side.server()
-                .call("TagResource", request.to_string().into())
-                .await
-                .unwrap();
+            for (_, tags) in &mut side.table().tags {
+                tags.insert("class".to_owned(), "secret".to_owned());
+            }
             sites.catch_up(&[]).await;
             assert_eq!(sites.lines_with(r#"differs in ["class"]"#), 1);
         }

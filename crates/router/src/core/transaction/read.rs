@@ -59,7 +59,12 @@ pub(crate) async fn read(
             Ok(()) => return Ok(known.into_iter().map(Known::item).collect()),
             Err(error) => {
                 let values = known.iter().filter_map(|it| it.value.as_ref());
-                return Err(match values.map(Bytes::len).sum::<usize>() {
+                let mut bytes: usize = values.map(Bytes::len).sum();
+                // A shard that has read too much on its own sends none of it.
+                if error.reason == Reason::InvalidRequest {
+                    bytes = bytes.max(MAX_BATCH_BYTES);
+                }
+                return Err(match bytes {
                     0 => error,
                     bytes => error.with(BYTES_READ, bytes),
                 });
@@ -68,7 +73,7 @@ pub(crate) async fn read(
     }
 }
 
-/// How much a read had received when it failed with this error.
+/// How much was read at least, for a read that has failed with this error.
 pub(crate) fn bytes_read(error: &Error) -> Option<usize> {
     error.metadata.get(BYTES_READ)?.parse().ok()
 }

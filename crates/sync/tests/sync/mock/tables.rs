@@ -28,11 +28,11 @@ pub struct Table {
     pub triggers: Vec<&'static str>,
     pub active_at: u64,
     kind: Kind,
-    pub arn: String,
+    arn: String,
     id: String,
     created: u64,
     /// Every state of the tags, with its time.
-    tags: Vec<(u64, Tags)>,
+    pub tags: Vec<(u64, Tags)>,
 }
 
 /// A request for a table with a sort key and both kinds of indexes.
