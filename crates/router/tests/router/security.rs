@@ -215,9 +215,10 @@ async fn rights_hold_for_every_route() {
     let (_cluster, router, keyring) = start(KEYS, |_| {}).await;
     // Neither a missing nor a damaged file changes anything.
     let missing = keyring.read(Err("missing".to_owned()), |_| unreachable!());
-    for damaged in [files(&KEYS[..99]), missing] {
+    let reported = [files(&KEYS[..99]), missing].map(|damaged| {
         keyring.reload_files(damaged);
-    }
+        !keyring.mistakes().is_empty()
+    });
     let others = [
         "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
         "/a/b",
@@ -248,6 +249,7 @@ async fn rights_hold_for_every_route() {
             assert_eq!(is_denied, *id != enough, "{route} {id}: {text}");
         }
     }
+    assert_eq!(reported, [true, true], "a bad file is not reported");
 }
 
 #[tokio::test]
