@@ -35,7 +35,7 @@ pub(crate) fn unmatched(deny: &Statement, scope: &Scope) -> Option<String> {
         }
     }
     let below = arns.iter().filter(|it| it.0.matches('/').count() > 1);
-    let misses = below.count() == deny.resources.patterns.len() && !names_any(deny, ACTIONS_BELOW);
+    let misses = below.count() == deny.resources.patterns.len() && !deny.names_any(ACTIONS_BELOW);
     (misses && !arns.is_empty()).then(|| {
         format!(
             "{label}: its actions are on tables, so this Deny refuses nothing; add `table/NAME`"
@@ -67,11 +67,6 @@ fn is_possible(resource: &str) -> bool {
     parts.len().is_multiple_of(2)
 }
 
-fn names_any(statement: &Statement, actions: &str) -> bool {
-    let is_named = |it| (statement.actions).contain(&format!("dynamodb:{it}").to_lowercase());
-    actions.split_whitespace().any(is_named)
-}
-
 /// Whether two statements may be about the same table, by how their resources begin.
 fn overlap(one: &Statement, other: &Statement) -> bool {
     let is_wide =
@@ -90,13 +85,13 @@ impl Policies {
     /// something besides these policies allows reads.
     pub fn scans_past_a_deny(&self, has_rights: bool) -> Option<String> {
         let reads = "GetItem BatchGetItem Query Scan PartiQLSelect";
-        let hides = |it: &&Statement| it.is_deny && it.needs_a_key() && names_any(it, reads);
+        let hides = |it: &&Statement| it.is_deny && it.needs_a_key() && it.names_any(reads);
         let deny = self.statements().find(hides)?;
         let label = &deny.label;
         let is_open = |action: &&str| {
             let all = || {
                 self.statements()
-                    .filter(|it| names_any(it, action) && !it.needs_a_key() && overlap(it, deny))
+                    .filter(|it| it.names_any(action) && !it.needs_a_key() && overlap(it, deny))
             };
             let refuses = |it: &Statement| {
                 it.is_deny

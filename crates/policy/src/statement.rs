@@ -227,8 +227,14 @@ impl Statement {
         if self.on(FULL_TABLE_SCAN).next().is_none() {
             actions.push("PartiQLSelect");
         }
-        actions.retain(|it| (self.actions).contain(&format!("dynamodb:{it}").to_lowercase()));
+        actions.retain(|it| self.names_any(it));
         actions
+    }
+
+    /// Whether it covers one of these actions of DynamoDB, which spaces separate.
+    pub(crate) fn names_any(&self, actions: &str) -> bool {
+        let is_named = |it| (self.actions).contain(&format!("dynamodb:{it}").to_lowercase());
+        actions.split_whitespace().any(is_named)
     }
 
     /// The conditions on this key.
