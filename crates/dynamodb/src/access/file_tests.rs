@@ -309,7 +309,7 @@ fn check_damage(steps: &[(Index, u8, Index)]) {
         if let Some(role) = next.role("tenant").filter(|_| damaged != "allow.json") {
             assert_eq!(Some(role), wanted.role("tenant"));
         }
-        // Only a part of a list of entries can be valid. Other damage locks nobody out.
+        // Only a part of a list of entries can be valid. Other damage locks no caller out.
         if *damage != 1 {
             assert!(!next.mistakes().is_empty());
             assert!(keys.get("shop").is_none() || next.get("shop").is_some());

@@ -43,7 +43,7 @@ pub struct Session {
     pub(super) fingerprint: String,
     #[serde(skip)]
     pub(super) issued_millis: u64,
-    /// Only for a role without `revoke_on_trust_change`.
+    /// Only for a role with `revoke_on_trust_change = false`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) evidence: Option<Evidence>,
 }

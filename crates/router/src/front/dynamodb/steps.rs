@@ -1,6 +1,6 @@
 //! The way of each request, from either port.
 //!
-//! 1. *Parse* it into a [`Request`]. No later step sees its JSON.
+//! 1. *Parse* it into a [`Request`].
 //! 2. *Judge* it by the caller's policies.
 //! 3. *Open* its tables, which checks the caller's rights. Administration opens them later, because
 //!    it may have to read them again.
