@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::multiplexer::Multiplexer;
-use api::internal::Operation;
+use api::internal::{Operation, ResultBatch};
 use arc_swap::ArcSwapOption;
 use environment::{Memory, Network};
 use futures::StreamExt as _;
@@ -14,9 +14,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tonic::Streaming;
 use tracing::{debug, info, warn};
 
 use crate::connect::{Client, client_for, connected_client_for};
+use crate::distance::RoundTrip;
 use crate::local::{LocalNode, LocalNodes, Operations};
 use crate::operate::{BOUNDS, Operate, count_responses};
 use crate::{Few, NotSent, Timing, Waiting};
@@ -26,6 +28,7 @@ use crate::{Few, NotSent, Timing, Waiting};
 pub(crate) struct Connection {
     node: NodeId,
     pub(crate) multiplexer: Arc<Multiplexer<Operate>>,
+    pub(crate) round_trip: RoundTrip,
     network: Arc<dyn Network>,
     local: LocalNodes,
     /// Set while the node is called directly.
@@ -62,6 +65,7 @@ impl Connection {
         let connection = Arc::new(Self {
             node,
             multiplexer,
+            round_trip: RoundTrip::default(),
             network,
             local,
             direct: ArcSwapOption::empty(),
@@ -147,6 +151,7 @@ impl Connection {
                 failure = carry => failure,
             };
             drop(local);
+            self.round_trip.set(None);
             self.is_in_doubt.store(true, Ordering::Relaxed);
             self.direct.store(None);
             *self.client.lock() = None;
@@ -205,6 +210,7 @@ impl Connection {
             multiplexer.complete(results);
         }));
         let mut outgoing = self.multiplexer.outgoing();
+        self.round_trip.set(Some(Duration::ZERO));
         self.is_in_doubt.store(false, Ordering::Relaxed);
         self.direct
             .store(Some(Arc::new(Direct(Arc::clone(&operations)))));
@@ -226,7 +232,19 @@ impl Connection {
             Err(status) => return Some(status.message().to_owned()),
         };
         self.is_in_doubt.store(false, Ordering::Relaxed);
-        let mut answers = answers.into_inner();
+        // A node of any version ends an empty stream at once.
+        let probe = || {
+            let mut client = client.clone();
+            async move { client.raft(futures::stream::empty()).await.is_ok() }
+        };
+        tokio::select! {
+            biased;
+            failure = self.receive(answers.into_inner()) => failure,
+            never = self.round_trip.measure(probe) => never,
+        }
+    }
+
+    async fn receive(&self, mut answers: Streaming<ResultBatch>) -> Option<String> {
         loop {
             match answers.message().await {
                 Ok(Some(mut batch)) => {

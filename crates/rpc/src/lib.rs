@@ -24,6 +24,7 @@ mod answer;
 pub mod bench_support;
 mod connect;
 mod connection;
+mod distance;
 pub mod hooks;
 pub mod local;
 pub mod multiplexer;
@@ -34,6 +35,7 @@ mod timing;
 
 pub use answer::{Answer, Outcome};
 pub use connect::{Client, channel, client_for, client_of, connect};
+pub use distance::DISTANT;
 pub use multiplexer::NotSent;
 pub use pool::{ConnectionPool, Standing};
 pub use timing::Timing;

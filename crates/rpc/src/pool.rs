@@ -14,7 +14,7 @@ use tonic::Status;
 
 use crate::connection::Connection;
 use crate::local::LocalNodes;
-use crate::{Client, Few, NotSent, Timing, Waiting};
+use crate::{Client, DISTANT, Few, NotSent, Timing, Waiting};
 
 /// A node as the pool sees it.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +24,15 @@ pub struct Standing {
     pub is_suspect: bool,
     /// It is called directly.
     pub is_local: bool,
+    /// See [`ConnectionPool::round_trip`].
+    pub round_trip: Option<Duration>,
+}
+
+impl Standing {
+    /// Whether the node is known to be [`DISTANT`].
+    pub fn is_distant(&self) -> bool {
+        self.round_trip >= Some(DISTANT)
+    }
 }
 
 /// The connections to all members, by node.
@@ -148,6 +157,11 @@ impl ConnectionPool {
             .all(|it| it.is_suspect)
     }
 
+    /// The least recent round trip to a node. `None` without a connection, and in its first moments.
+    pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        self.connections.load().get(&node)?.round_trip.get()
+    }
+
     /// What is known of each of these nodes.
     pub fn standings(
         &self,
@@ -162,6 +176,7 @@ impl ConnectionPool {
                 node,
                 is_suspect: connection.is_none_or(|it| it.is_suspect(now, patience)),
                 is_local: connection.is_some_and(|it| it.is_direct()),
+                round_trip: connection.and_then(|it| it.round_trip.get()),
             }
         })
     }
