@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordination::simulated::{Ensemble, EnsembleOptions};
+use coordination::simulated::Ensemble;
 use coordination::{Connect, tree};
 use datanode::Tuning;
 use environment::Environment;
@@ -86,6 +86,7 @@ pub struct Cluster {
     /// The fewest replicas that a table of the workload has.
     fewest_replicas: Option<u32>,
     is_large: bool,
+    has_regions: bool,
     split_bytes: u64,
     journal: Option<SharedJournal>,
     /// Faults of the messages between replicas.
@@ -143,6 +144,9 @@ impl Cluster {
         }
         let functions = (scenario.workload.counter_writers > 0)
             .then(|| SimulatedFunctions::new(seed, now.clone(), trace.clone(), invariants.clone()));
+        let regions = scenario.regions.map(|it| it.drawn(seed));
+        let network = SimulatedNetwork::new(seed, trace.clone());
+        network.set_regions(regions);
         Self {
             seed,
             functions: functions.map(Arc::new),
@@ -150,13 +154,14 @@ impl Cluster {
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
             is_large: scenario.is_large(),
+            has_regions: regions.is_some(),
             split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
             journal,
             tuning: tuning(seed, scenario),
             timing: timing(scenario),
             now,
-            network: SimulatedNetwork::new(seed, trace.clone()),
-            ensemble: Ensemble::new(seed, EnsembleOptions::default()),
+            network,
+            ensemble: Ensemble::new(seed, settings::ensemble(regions)),
             tamper: Tamper::new(Rng::new(seed, "messages")),
             leaders: Leaders::default(),
             invariants,
@@ -280,6 +285,7 @@ impl Cluster {
             self.leaders.clone(),
         );
         let (storage, is_large) = (Arc::new(disks.clone()), self.is_large);
+        let region = id.region().filter(|_| self.has_regions);
         let (tuning, in_flight) = (self.tuning.clone(), self.in_flight.clone());
         host.start(&self.network, move |environment, exit| {
             let mut options = datanode::Options::new(coordination, "/data".into(), id.at(PORT));
@@ -290,6 +296,7 @@ impl Cluster {
             options.min_free_bytes = Some(0);
             options.environment = environment;
             options.storage = storage;
+            options.zone = region.map(|it| format!("region-{it}"));
             if is_large {
                 settings::join_large_cluster(&mut options, zone_of(id));
             } else {

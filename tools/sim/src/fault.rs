@@ -226,4 +226,10 @@ kinds! {
     /// Two nodes go down, and an operator recovers an upper child from the third. Then the recovered
     /// shard splits. At most once per run.
     RecoverChild = "child recovered and split",
+    /// The servers of a region reach neither the other regions nor ZooKeeper.
+    CutRegion = "region cut off",
+    /// The machines of a region lose power.
+    PowerRegion = "power of a region",
+    /// Some connections of a data node deliver nothing, and the others go on.
+    StallConnections = "connections stalled",
 }

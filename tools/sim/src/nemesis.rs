@@ -11,6 +11,7 @@ mod end;
 mod holes;
 mod hunt;
 mod ledger;
+mod regions;
 mod splits;
 
 use std::collections::BTreeMap;

@@ -7,6 +7,8 @@
 //! |---|---|
 //! | delay | each packet has its own delay; different connections overtake each other |
 //! | lost packet | this packet and all later ones wait for its retransmission |
+//! | distance | between [`Regions`], packets take longer, and each connection has a limited rate |
+//! | stall | one connection delivers nothing new for a while, and the others go on |
 //! | cut, one way or both | packets wait until the cut ends; often keep-alive closes the connection first |
 //! | reset | one or both ends learn that the connection broke; data in flight is lost |
 //! | killed process | its peers are notified; data that it had sent still arrives |
@@ -20,6 +22,7 @@
 
 mod connect;
 mod pipe;
+mod regions;
 mod socket;
 
 use std::cmp::Reverse;
@@ -33,6 +36,7 @@ use parking_lot::Mutex;
 
 use self::connect::Connecting;
 use self::pipe::Pipe;
+pub use self::regions::Regions;
 pub use self::socket::HostNetwork;
 use crate::rng::Rng;
 use crate::trace::Trace;
@@ -102,6 +106,9 @@ struct State {
     quality: Quality,
     /// A host whose connections have a different quality.
     far: Option<(HostId, Quality)>,
+    regions: Option<Regions>,
+    /// The bytes that were sent between regions.
+    crossed: u64,
     events: BinaryHeap<Reverse<(u64, u64, Event)>>,
     scheduled: u64,
     hosts: BTreeMap<HostId, Host>,
@@ -154,6 +161,8 @@ impl SimulatedNetwork {
             rng: Rng::new(seed, "network"),
             quality: Quality::default(),
             far: None,
+            regions: None,
+            crossed: 0,
             events: BinaryHeap::new(),
             scheduled: 0,
             hosts: BTreeMap::new(),
@@ -230,6 +239,30 @@ impl SimulatedNetwork {
         self.state.lock().far = None;
     }
 
+    pub fn set_regions(&self, regions: Option<Regions>) {
+        self.state.lock().regions = regions;
+    }
+
+    /// How many bytes were sent between regions so far.
+    pub fn crossed_bytes(&self) -> u64 {
+        self.state.lock().crossed
+    }
+
+    /// Stalls what a host sends on about half of its connections. Returns their number.
+    pub fn stall(&self, host: HostId, micros: u64) -> usize {
+        let State {
+            now, rng, pipes, ..
+        } = &mut *self.state.lock();
+        let mut stalled = 0;
+        for pipe in pipes.values_mut() {
+            if pipe.from.0 == host && rng.chance(0.5) {
+                pipe.free_at = pipe.free_at.max(*now + micros);
+                stalled += 1;
+            }
+        }
+        stalled
+    }
+
     /// Breaks connections between two hosts, each with this probability. Returns their number.
     pub fn reset(&self, a: HostId, b: HostId, probability: f64) -> usize {
         self.state.lock().reset(a, b, probability)
@@ -290,7 +323,12 @@ impl State {
     /// Like `arrival`, for a packet between two hosts.
     fn arrival_between(&mut self, from: HostId, to: HostId) -> u64 {
         let far = self.far.filter(|(host, _)| [from, to].contains(host));
-        self.arrival_by(far.map_or(self.quality, |(_, quality)| quality))
+        self.arrival_by(far.map_or(self.quality, |(_, quality)| quality)) + self.distance(from, to)
+    }
+
+    /// The time that a packet needs between the regions of two hosts.
+    fn distance(&self, from: HostId, to: HostId) -> u64 {
+        self.regions.and_then(|it| it.delay(from, to)).unwrap_or(0)
     }
 
     fn arrival_by(&mut self, quality: Quality) -> u64 {

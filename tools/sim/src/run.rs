@@ -300,6 +300,7 @@ impl<'a> Run<'a> {
         let mut auditor = self.cluster.auditor();
         let bucket = self.cluster.backup_store.clone().filter(|_| workload.jobs);
         let functions = self.cluster.functions.clone();
+        let leaders = self.cluster.leaders.clone();
         self.cluster.start_clients(move |environment| async move {
             let mut worker =
                 |number| Worker::new(number, &routers, &environment, record.clone(), rng.split());
@@ -358,6 +359,9 @@ impl<'a> Run<'a> {
                 // They come first, because no other client may write the light client's keys.
                 if let Some((flood, light)) = neighbours.flatten() {
                     Box::pin(flood.crowd(light, &workload)).await;
+                }
+                if let Some(course) = workload.course {
+                    Box::pin(first.take_course(course, leaders)).await;
                 }
                 until(&phase, HEALED).await;
                 first.is_served(&workload, seed % 2 == 1).await;

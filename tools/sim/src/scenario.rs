@@ -6,6 +6,7 @@ mod features;
 mod jobs;
 mod large;
 mod neighbours;
+mod regions;
 mod replication;
 mod splits;
 mod tables;
@@ -16,6 +17,7 @@ use datanode::ReadMode;
 use model::limits;
 
 use crate::fault::Kind;
+use crate::network::Regions;
 use crate::workload::{Churn, Transactions, WorkTable, Workload};
 
 #[derive(Debug, Clone)]
@@ -28,6 +30,8 @@ pub struct Scenario {
     pub nodes: u8,
     /// The number of routers.
     pub routers: u8,
+    /// `None`: all servers are near each other.
+    pub regions: Option<Regions>,
     pub workload: Workload,
     /// The work of the clients that create and delete tables.
     pub churn: Churn,
@@ -154,6 +158,12 @@ pub fn all() -> Vec<Scenario> {
         splits::split_streams(),
         neighbours::neighbours(),
         triggers::triggers(),
+        regions::regions(),
+        regions::region_reads(),
+        regions::region_pulses(),
+        regions::round_trips(),
+        regions::full_link(),
+        regions::far_home(),
         large::hundred_nodes(),
     ]
 }
@@ -177,6 +187,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         about,
         nodes: 3,
         routers: 2,
+        regions: None,
         workload: Workload {
             tables: vec![table("work", 8)],
             clients: 8,
@@ -202,6 +213,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             backups: None,
             jobs: false,
             neighbours: false,
+            course: None,
             counter_writers: 0,
             churners: 0,
             transactions: Transactions::default(),
@@ -274,6 +286,10 @@ fn everything() -> Scenario {
         | Kind::RecoverInSplit
         | Kind::FullDiskInSplit
         | Kind::RecoverChild
+        // Only for regions.
+        | Kind::CutRegion
+        | Kind::PowerRegion
+        | Kind::StallConnections
         // Only for nodes with leases.
         | Kind::SlightDrift
         | Kind::PauseBehindCut

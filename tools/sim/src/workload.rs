@@ -10,6 +10,7 @@ mod batches;
 mod churn;
 mod conflicts;
 mod diary;
+mod distance;
 mod doors;
 mod features;
 mod items;
@@ -42,6 +43,7 @@ pub use self::batches::SHARDS as BATCH_SHARDS;
 pub use self::churn::{Churn, churn};
 use self::conflicts::Conflict;
 pub use self::diary::{SHARDS as DIARY_SHARDS, TABLE as DIARY};
+pub use self::distance::Course;
 pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
 pub use self::jobs::{BUCKET, Jobs};
@@ -122,6 +124,8 @@ pub struct Workload {
     pub jobs: bool,
     /// A flood, a light client and background work share the cluster (see `workload::neighbours`).
     pub neighbours: bool,
+    /// What a client tries in a healthy cluster over regions.
+    pub course: Option<Course>,
     /// The number of clients that write to a table with triggers (see `workload::triggers`).
     pub counter_writers: u64,
     /// The number of clients that create and delete their own tables.

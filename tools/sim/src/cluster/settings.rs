@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
+use coordination::simulated::EnsembleOptions;
 use datanode::Tuning;
 use environment::Limits;
 use storage::log::LogOptions;
 
 use crate::invariants::Bounds;
+use crate::network::Regions;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::workload::{
-    BACKUP_SHARDS, BATCH_SHARDS, BUCKET, DIARY_SHARDS, FEATURE_SHARDS, ITEM_SHARDS, PURGE_SHARDS,
+    BACKUP_SHARDS, BATCH_SHARDS, BUCKET, Course, DIARY_SHARDS, FEATURE_SHARDS, ITEM_SHARDS,
+    PURGE_SHARDS,
 };
 
 /// Maximum number of bytes that may wait for a node's disks.
@@ -52,6 +55,7 @@ pub(super) fn limits(seed: u64, scenario: &Scenario) -> Limits {
         || work.longest_write.is_some()
         || work.index_lookups > 0.0
         || work.purged_items > 0
+        || work.course.is_some()
         || scenario.is_large();
     if work.neighbours || !is_timed && Rng::new(seed, "limits").chance(0.125) {
         limits.wave = 200;
@@ -73,6 +77,15 @@ pub(super) fn join_large_cluster(options: &mut datanode::Options, zone: u8) {
         preferred_leader_ticks: 24,
         ..Tuning::default()
     };
+}
+
+/// With regions, each call to ZooKeeper takes a round trip, as a write does in its leader's region.
+pub(super) fn ensemble(regions: Option<Regions>) -> EnsembleOptions {
+    let mut options = EnsembleOptions::default();
+    let one_way = regions.map_or(0, |it| 500 * it.round_trips[0]);
+    let (least, most) = options.latency_micros.into_inner();
+    options.latency_micros = least + one_way..=most + one_way;
+    options
 }
 
 /// The timing of production, except for what a scenario makes happen sooner.
@@ -158,6 +171,7 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
     };
     let things = work.thing_writers.min(1) * FEATURE_SHARDS + u64::from(work.diary) * DIARY_SHARDS;
     let things = things + u64::from(work.audits_batches) * BATCH_SHARDS;
+    let things = things + work.course.map_or(0, |_| u64::from(Course::SHARDS));
     let purged = work.purged_items.min(1) * PURGE_SHARDS;
     let backed_up = work.backups.map_or(0, |_| BACKUP_SHARDS);
     // Shards that split by size have a key each, at least.

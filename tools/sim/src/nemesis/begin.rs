@@ -91,6 +91,11 @@ impl Nemesis {
             Kind::LossyNetwork | Kind::StallingNetwork | Kind::SlowNetwork => {
                 self.network(cluster, kind)
             }
+            Kind::CutRegion | Kind::PowerRegion => self.lose_region(cluster, kind, at.node),
+            Kind::StallConnections => {
+                let micros = self.rng.between(200_000, 8_000_000);
+                cluster.network.stall(at.node, micros) > 0
+            }
             Kind::FarRouter => self.far(cluster, at.router),
             Kind::ResetConnections => {
                 let reset = |&host| cluster.network.reset(at.server, host, 0.7);
@@ -355,7 +360,7 @@ impl Nemesis {
         self.cut_coordination(cluster, node, millis, millis) || new > 0
     }
 
-    fn cut_coordination(
+    pub(super) fn cut_coordination(
         &mut self,
         cluster: &Cluster,
         host: HostId,

@@ -57,7 +57,7 @@ impl SimulatedNetwork {
             tell,
         };
         state.connecting.insert(number, connecting);
-        let due = state.arrival();
+        let due = state.arrival() + state.distance(from.0, to);
         state.schedule(due, Event::Connect(number));
         answer
     }
@@ -86,7 +86,7 @@ impl SimulatedNetwork {
             return state.try_later(number, connecting);
         }
         connecting.answered = Some(self.accept(state, &connecting, wakers));
-        let due = state.arrival();
+        let due = state.arrival() + state.distance(far, near);
         state.connecting.insert(number, connecting);
         state.schedule(due, Event::Connect(number));
     }
@@ -106,8 +106,12 @@ impl SimulatedNetwork {
         let (near, far) = (connecting.from, (connecting.to, host.process));
         let (out, back) = (state.next + 1, state.next + 2);
         state.next += 2;
-        state.pipes.insert(out, Pipe::new(near, far, back));
-        state.pipes.insert(back, Pipe::new(far, near, out));
+        state
+            .pipes
+            .insert(out, Pipe::new(near, far, back, state.regions));
+        state
+            .pipes
+            .insert(back, Pipe::new(far, near, out, state.regions));
         let end = |end: End, peer: End, reads, writes| {
             Socket::new(Connection {
                 network: self.clone(),

@@ -5,10 +5,15 @@ use std::task::Waker;
 
 use bytes::{Buf as _, Bytes};
 
-use super::{Event, HostId, RETRANSMISSION, State};
+use super::{Event, HostId, RETRANSMISSION, Regions, State};
 
 /// The maximum number of bytes in flight or waiting to be read. Beyond it, the writer waits.
 pub(super) const WINDOW: usize = 1024 * 1024;
+
+/// Between regions, a socket takes this much more than is on the wire.
+const UNSENT: u64 = 128 * 1024;
+/// Between regions, bytes arrive in parts of at most this size.
+const PACKET: usize = 16 * 1024;
 
 /// A host and the number of a process on it.
 pub(super) type End = (HostId, u64);
@@ -24,6 +29,12 @@ pub(super) struct Pipe {
     arrived: VecDeque<Bytes>,
     /// The number of bytes in `under_way` and `arrived`.
     bytes: usize,
+    /// The most that `bytes` may be.
+    window: usize,
+    /// Bytes per second, if that is limited.
+    rate: Option<u64>,
+    /// When the next packet can leave.
+    pub(super) free_at: u64,
     /// The stream ends after the bytes in `arrived`.
     pub(super) ended: bool,
     /// The reader knows that the connection is broken. It gets an error after the bytes in
@@ -43,8 +54,13 @@ enum Packet {
 }
 
 impl Pipe {
-    pub(super) fn new(from: End, to: End, back: u64) -> Self {
+    pub(super) fn new(from: End, to: End, back: u64, regions: Option<Regions>) -> Self {
+        let link = regions.and_then(|it| Some((it.delay(from.0, to.0)?, it.bytes_per_second)));
+        let window = |(delay, rate): (u64, u64)| (UNSENT + delay * rate / 1_000_000) as usize;
         Self {
+            window: link.map_or(WINDOW, window),
+            rate: link.map(|(_, rate)| rate),
+            free_at: 0,
             from,
             to,
             back,
@@ -61,7 +77,8 @@ impl Pipe {
     }
 
     pub(super) fn room(&self) -> usize {
-        WINDOW.saturating_sub(self.bytes)
+        let room = self.window.saturating_sub(self.bytes);
+        self.rate.map_or(room, |_| room.min(PACKET))
     }
 
     pub(super) fn has_arrived(&self) -> bool {
@@ -105,11 +122,16 @@ impl State {
         let Some(pipe) = self.pipes.get_mut(&number) else {
             return;
         };
+        pipe.free_at = pipe.free_at.max(self.now);
         if let Packet::Bytes(bytes) = &packet {
             pipe.bytes += bytes.len();
+            if let Some(rate) = pipe.rate {
+                pipe.free_at += bytes.len() as u64 * 1_000_000 / rate;
+                self.crossed += bytes.len() as u64;
+            }
         }
         let behind = pipe.under_way.back().map_or(0, |(due, _)| *due);
-        let due = arrival.max(behind);
+        let due = (arrival + pipe.free_at - self.now).max(behind);
         pipe.under_way.push_back((due, packet));
         self.schedule(due, Event::Deliver(number));
     }

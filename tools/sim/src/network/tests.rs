@@ -20,7 +20,12 @@ struct Wire {
 }
 
 fn wire() -> Wire {
+    wire_between(None)
+}
+
+fn wire_between(regions: Option<Regions>) -> Wire {
     let network = SimulatedNetwork::new(1, Trace::default());
+    network.set_regions(regions);
     let (writer, reader) = (network.start(WRITER), network.start(READER));
     let mut incoming = reader.listen(READER.at(1)).now_or_never().unwrap().unwrap();
     let mut connecting = writer.connect(&READER.at(1).to_string());
@@ -95,6 +100,23 @@ fn one_host_at_a_time_is_far_away() {
     assert!(matches!(wire.write(b"near"), Poll::Ready(Ok(4))));
     wire.pass(500_000);
     assert!(matches!(wire.read(), Poll::Ready(Ok(bytes)) if bytes == b"near"));
+}
+
+#[test]
+fn between_regions_bytes_wait_for_the_rate_the_distance_and_the_end_of_a_stall() {
+    let mut wire = wire_between(Some(Regions {
+        round_trips: [150, 1, 1],
+        bytes_per_second: 20,
+    }));
+    for stall in [0, 3_000_000] {
+        while wire.network.stall(WRITER, stall) == 0 {}
+        assert!(matches!(wire.write(b"three"), Poll::Ready(Ok(5))));
+        wire.pass(stall + 300_000);
+        assert!(wire.read().is_pending());
+        wire.pass(100_000);
+        assert!(matches!(wire.read(), Poll::Ready(Ok(bytes)) if bytes == b"three"));
+    }
+    assert_eq!(wire.network.crossed_bytes(), 10);
 }
 
 #[test]

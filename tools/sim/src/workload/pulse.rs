@@ -32,13 +32,13 @@ impl Workload {
         let tables = self.tables.iter().filter(|_| self.pulses);
         tables.flat_map(|table| {
             let ranges = HashRange::divide(table.shards).into_iter();
-            ranges.map(|range| (table.name.clone(), key_in(range)))
+            ranges.map(|range| (table.name.clone(), key_in(range, "pulse")))
         })
     }
 }
 
-fn key_in(range: HashRange) -> Bytes {
-    let keys = (0..).map(|number: u32| Bytes::from(format!("pulse-{number}")));
+pub(super) fn key_in(range: HashRange, prefix: &str) -> Bytes {
+    let keys = (0..).map(|number: u32| Bytes::from(format!("{prefix}-{number}")));
     let mut inside = keys.filter(|key| range.contains(KeyHash::of(key)));
     inside.next().unwrap_or_default()
 }
