@@ -1,17 +1,19 @@
-//! Sends Raft messages to the other data nodes, with one stream of frames to each.
+//! Sends Raft messages to the other data nodes, in a stream of frames to each. A second stream on
+//! its own connection lets heartbeats overtake large entries (`overtaking`).
 //!
 //! Frames may be lost, because Raft sends again. So the queue (`outbox`) to each peer is bounded
 //! and drops what does not fit. Nothing is kept for an unreachable peer, because the messages would
 //! be outdated when it returns.
 
 mod outbox;
+mod overtaking;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::internal::PeerFrame;
-use environment::{Network, Scheduler};
+use environment::{Arrived, Network, Scheduler};
 use model::{NodeId, ShardId};
 use parking_lot::Mutex;
 use rpc::local::LocalNodes;
@@ -22,7 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::transport::Error;
 
-use self::outbox::Outbox;
+use self::outbox::{Lane, Outbox};
 use crate::wire::{self, PeerMessage};
 
 /// Pause between two attempts to reach a peer.
@@ -102,11 +104,14 @@ impl Peers {
     }
 
     fn link(&self, node: NodeId, address: String) -> Result<Link, Error> {
-        let outbox = Arc::new(Outbox::new(self.scheduler.clone(), self.empty_frame(node)));
         let _context = self.runtime.enter();
+        let outbox = Arc::new(Outbox::new(self.scheduler.clone(), self.empty_frame(node)));
         let connection = || client_for(node, &self.network, &address, &timing());
-        let (stream, bulk) = (connection()?, connection()?);
-        let task = self.runtime.spawn(carry(node, stream, outbox.clone()));
+        let stream = |lane| connection().map(|it| carry(node, it, outbox.clone(), lane));
+        let (main, express, bulk) = (stream(Lane::Main)?, stream(Lane::Express)?, connection()?);
+        let task = self.runtime.spawn(async {
+            futures::join!(main, express);
+        });
         Ok(Link {
             address,
             bulk,
@@ -120,8 +125,8 @@ impl Peers {
             from: self.node.0,
             to: to.0,
             incarnation: self.incarnation,
-            messages: Vec::new(),
             demand: self.scheduler.demand_for_nodes().0,
+            ..PeerFrame::default()
         }
     }
 
@@ -146,6 +151,13 @@ impl Peers {
         }
     }
 
+    /// Takes note of a frame from another process. `arrived` counts the bytes of its stream.
+    pub(crate) fn received(&self, frame: &PeerFrame, arrived: &Arrived) {
+        if let Some(link) = self.links.lock().get(&NodeId(frame.from)) {
+            link.outbox.received(frame, arrived);
+        }
+    }
+
     /// Returns a connection to a node for snapshots.
     pub fn client(&self, node: NodeId) -> Option<Client> {
         self.links.lock().get(&node).map(|link| link.bulk.clone())
@@ -165,15 +177,15 @@ fn timing() -> Timing {
 }
 
 /// Sends one peer's frames, and opens a new stream whenever the last one ends.
-async fn carry(node: NodeId, mut client: Client, outbox: Arc<Outbox>) {
+async fn carry(node: NodeId, mut client: Client, outbox: Arc<Outbox>, lane: Lane) {
     loop {
         let begun = Instant::now();
-        let ended = client.raft(outbox.frames()).await;
+        let ended = client.raft(outbox.frames(lane)).await;
         let pause = match &ended {
             Err(status) if is_misdirected(status) => RETRY_MISDIRECTED,
             _ => RETRY,
         };
-        if begun.elapsed() >= NOTEWORTHY {
+        if lane == Lane::Main && begun.elapsed() >= NOTEWORTHY {
             let reason = ended.err().map(|status| status.message().to_owned());
             tracing::info!(
                 %node,

@@ -21,7 +21,7 @@ use api::internal::{
     PeerFrame, ResultBatch, SnapshotAnswer, SnapshotFrame, SplitRequest, SplitResponse,
     StoredRequest, StoredResponse, VerifyRequest, VerifyResponse, WatchChangesRequest,
 };
-use environment::{Clock, Demand, Network, Offload, Scheduler};
+use environment::{Arrived, Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
 use model::{NodeId, TableId};
 use rpc::local::{Answers, LocalNode, Operations};
@@ -32,6 +32,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::admission::Admission;
 use crate::device::Place;
 use crate::disk_use::DiskUse;
+use crate::peers::Peers;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::senders::{Senders, Sending};
@@ -47,6 +48,7 @@ pub struct Service {
     /// Where this process keeps its data.
     pub(crate) place: Place,
     pub(crate) senders: Senders,
+    pub(crate) peers: Arc<Peers>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) offload: Offload,
@@ -83,6 +85,7 @@ impl DataNode for Service {
         &self,
         request: Request<Streaming<PeerFrame>>,
     ) -> Result<Response<PeerEnd>, Status> {
+        let arrived: Arrived = request.extensions().get().cloned().unwrap_or_default();
         let mut frames = pin!(request.into_inner().take_until(self.stopped()));
         let mut sending = None;
         while let Some(frame) = frames.next().await.transpose()? {
@@ -99,6 +102,7 @@ impl DataNode for Service {
                     ));
                 }
             }
+            self.peers.received(&frame, &arrived);
             self.take_frame(frame)?;
         }
         Ok(Response::new(PeerEnd {}))

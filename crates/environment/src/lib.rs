@@ -36,7 +36,9 @@ pub use clock::{Clock, Now, SystemClock};
 pub use duties::Duties;
 pub use http1::{AnswerHttp1, Http2Only};
 pub use join::join_all;
-pub use memory::{CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
+pub use memory::{
+    Arrived, CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW,
+};
 pub use network::{
     Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped, look_up,
 };

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use crate::Connection;
 
-pub use messages::{CALL_BYTES, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
+pub use messages::{Arrived, CALL_BYTES, MessageLimits, Messages, Refusal, SLOWEST, WINDOW};
 
 /// Requests up to this size may use the reserved part of the memory.
 const SMALL_BYTES: usize = 64 * 1024;

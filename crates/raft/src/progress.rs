@@ -49,12 +49,22 @@ pub(crate) enum Flow {
     Probe {
         /// An append was sent. Send no other until it is answered or a heartbeat has passed.
         waiting: bool,
+        /// The entries were sent once, and may still be under way on a slow link. So further
+        /// appends only ask whether the logs agree.
+        is_repeat: bool,
     },
     Replicate {
         /// The last index of each unanswered append, in ascending order.
         inflight: VecDeque<Index>,
     },
     Snapshot,
+}
+
+impl Flow {
+    fn probe(waiting: bool) -> Self {
+        let is_repeat = false;
+        Self::Probe { waiting, is_repeat }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -100,7 +110,7 @@ impl Progress {
         Self {
             matched: Index(0),
             next: last.next(),
-            flow: Flow::Probe { waiting: false },
+            flow: Flow::probe(false),
             applied: Index(0),
             fitness: Fitness::Following,
             denied: None,
@@ -121,7 +131,7 @@ impl Progress {
         self.fitness > Fitness::Full
             && self.fetching.is_none()
             && match &self.flow {
-                Flow::Probe { waiting } => !waiting,
+                Flow::Probe { waiting, .. } => !waiting,
                 Flow::Replicate { inflight } => self.next <= last && inflight.len() < max_inflight,
                 Flow::Snapshot => false,
             }
@@ -130,7 +140,7 @@ impl Progress {
     /// Records that an append was sent whose last entry is at `last`.
     pub(crate) fn sent(&mut self, last: Index) {
         match &mut self.flow {
-            Flow::Probe { waiting } => *waiting = true,
+            Flow::Probe { waiting, is_repeat } => (*waiting, *is_repeat) = (true, true),
             Flow::Replicate { inflight } => {
                 inflight.push_back(last);
                 self.next = last.next();
@@ -199,7 +209,7 @@ impl Progress {
 
     /// Continues with a probe after `index`, or after the known match if that is higher.
     pub(crate) fn probe_after(&mut self, index: Index) {
-        self.flow = Flow::Probe { waiting: false };
+        self.flow = Flow::probe(false);
         self.next = index.max(self.matched).next();
         self.fetching = None;
     }
@@ -209,7 +219,7 @@ impl Progress {
     /// although the answer was lost.
     pub(crate) fn probe_later(&mut self) {
         self.probe_after(self.applied);
-        self.flow = Flow::Probe { waiting: true };
+        self.flow = Flow::probe(true);
     }
 
     /// Called with each heartbeat. Returns whether the follower answers and has unanswered appends,
@@ -220,7 +230,7 @@ impl Progress {
         let moved = self.matched > self.matched_at_heartbeat;
         (self.heartbeat_at, self.matched_at_heartbeat) = (now, self.matched);
         match &mut self.flow {
-            Flow::Probe { waiting } => {
+            Flow::Probe { waiting, .. } => {
                 *waiting &= !heard;
                 false
             }

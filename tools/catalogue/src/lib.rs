@@ -181,6 +181,30 @@ catalogue! {
         needs: "an idle group that loses its majority",
         caught_by: Test("datanode"),
     }
+    HeartbeatsBehindEntries "heartbeats-behind-entries" {
+        mistake: "Heartbeats and their answers wait behind all entries for the same node.",
+        violates: "a full link causes no election",
+        needs: "large writes over a slow link",
+        caught_by: Ci("full-link", "no-election"),
+    }
+    QuiesceBehindEntries "quiesce-behind-entries" {
+        mistake: "A leader ends its heartbeats, and the message that says so waits behind the entries of other groups.",
+        violates: "a full link causes no election",
+        needs: "idle groups beside large writes over a slow link",
+        caught_by: Test("datanode"),
+    }
+    StuckEntriesOvertaken "stuck-entries-overtaken" {
+        mistake: "Heartbeats go on although no entry gets through.",
+        violates: "a put succeeds within five seconds while a majority is healthy",
+        needs: "a leader whose connections for entries stall",
+        caught_by: Test("datanode"),
+    }
+    SignsOvertakeStuckEntries "signs-overtake-stuck-entries" {
+        mistake: "Empty frames go on although no entry and no heartbeat gets through.",
+        violates: "eventual reads are at most five seconds old",
+        needs: "a quiesced follower whose connection for entries stalls",
+        caught_by: Test("datanode"),
+    }
     LostAppendNotResent "lost-append-not-resent" {
         mistake: "A leader trusts the network with what it has sent once.",
         violates: "at rest, replicas are equal",

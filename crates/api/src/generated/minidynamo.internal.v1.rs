@@ -104,6 +104,14 @@ pub struct PeerFrame {
     /// Which clients the sender has: an `environment::Demand`.
     #[prost(fixed64, tag = "5")]
     pub demand: u64,
+    /// Names this stream if it is the one with the appends. Otherwise 0.
+    #[prost(fixed32, tag = "6")]
+    pub stream: u32,
+    /// That stream in the other direction, and how many of its bytes have arrived. Older nodes send 0.
+    #[prost(fixed32, tag = "7")]
+    pub received_stream: u32,
+    #[prost(uint64, tag = "8")]
+    pub received_bytes: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerEnd {}
@@ -924,7 +932,7 @@ pub mod data_node_client {
             self.inner.streaming(req, path, codec).await
         }
         /// Raft messages of all groups from one node to another. The stream lasts until one of the two
-        /// nodes stops.
+        /// nodes stops. A stream without frames measures the round trip.
         pub async fn raft(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::PeerFrame>,
@@ -1190,7 +1198,7 @@ pub mod data_node_server {
             request: tonic::Request<tonic::Streaming<super::OperationBatch>>,
         ) -> std::result::Result<tonic::Response<Self::OperateStream>, tonic::Status>;
         /// Raft messages of all groups from one node to another. The stream lasts until one of the two
-        /// nodes stops.
+        /// nodes stops. A stream without frames measures the round trip.
         async fn raft(
             &self,
             request: tonic::Request<tonic::Streaming<super::PeerFrame>>,

@@ -257,6 +257,7 @@ impl Common {
             incarnation: self.incarnation,
             place: self.options.storage.place(&self.dir),
             senders: Senders::default(),
+            peers: self.peers.clone(),
             disk: watcher.disk.subscribe(),
             disk_use: self.disk_use.subscribe(),
             unknown_messages: metrics.unknown_messages.clone(),

@@ -1,4 +1,4 @@
-//! The queue of messages to one peer.
+//! The queues of messages to one peer.
 //!
 //! There is no timer. When the transport can send a frame, it asks for the next one. It gets all
 //! messages that were queued since the last one, from all groups and all turns of the worker. So an
@@ -10,10 +10,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use api::internal::{GroupMessage, PeerFrame, group_message::Body};
-use environment::Scheduler;
+use environment::{Arrived, Scheduler};
 use futures::Stream;
 use model::limits;
 use parking_lot::Mutex;
+use prost::Message as _;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+use super::overtaking::Overtaking;
 
 /// Maximum number of queued messages. Further ones are dropped, because the peer does not keep up
 /// and Raft sends again.
@@ -27,16 +32,33 @@ const MESSAGE_BYTES: usize = 64;
 /// The size of an entry without its payload, in bytes.
 const ENTRY_BYTES: usize = 32;
 
-/// Shared by the senders and the stream.
+/// One of the two connections to a peer. [`Overtaking`] chooses between them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    Main,
+    Express,
+}
+
+/// Shared by the senders and the streams.
 pub(super) struct Outbox {
     /// An empty frame with the sender and the receiver.
     envelope: PeerFrame,
     scheduler: Scheduler,
+    runtime: Handle,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
+    main: Queue,
+    express: Queue,
+    overtaking: Overtaking,
+    /// The name of the peer's main stream to this node, and its bytes.
+    incoming: (u32, Arrived),
+}
+
+#[derive(Default)]
+struct Queue {
     /// Counts streams, so that an old one takes no messages from a new one.
     generation: u64,
     queued: VecDeque<(GroupMessage, usize)>,
@@ -47,23 +69,29 @@ struct State {
 }
 
 impl Outbox {
+    /// Must be called within a runtime.
     pub(super) fn new(scheduler: Scheduler, envelope: PeerFrame) -> Self {
         Self {
             envelope,
             scheduler,
+            runtime: Handle::current(),
             state: Mutex::default(),
         }
     }
 
     /// Queues messages, and drops those that don't fit.
     pub(super) fn push(&self, messages: impl Iterator<Item = GroupMessage>) {
-        let mut state = self.state.lock();
+        let (mut state, mut lane) = (self.state.lock(), Lane::Main);
         for message in messages {
-            let bytes = message_bytes(&message);
-            let full = state.queued.len() >= QUEUED_MESSAGES || state.bytes + bytes > QUEUED_BYTES;
-            if !full {
-                state.bytes += bytes;
-                state.queued.push_back((message, bytes));
+            match message.body {
+                Some(Body::Append(_)) => state.main.push(message),
+                Some(Body::Quiesce(_)) if mutant!(QuiesceBehindEntries) => state.main.push(message),
+                _ => {
+                    if lane == Lane::Main {
+                        lane = self.quickest(&mut state);
+                    }
+                    state.queue(lane).push(message);
+                }
             }
         }
         wake(state);
@@ -72,22 +100,57 @@ impl Outbox {
     /// Queues an empty frame, which shows that this node is alive.
     pub(super) fn push_sign(&self) {
         let mut state = self.state.lock();
-        state.sign = true;
+        let lane = self.quickest(&mut state);
+        state.queue(lane).sign = true;
+        state.express.sign |= mutant!(SignsOvertakeStuckEntries) && state.main.bytes > 0;
         wake(state);
     }
 
-    /// Starts a new stream of frames. Drops the queued messages, because they are outdated.
-    pub(super) fn frames(self: &Arc<Self>) -> Frames {
-        let mut state = self.state.lock();
-        let generation = state.generation + 1;
-        *state = State {
-            generation,
-            waker: state.waker.take(),
-            ..State::default()
+    fn quickest(&self, state: &mut State) -> Lane {
+        // Workers have their own threads, and the runtime's time can differ from the machine's.
+        let now = || {
+            let _context = self.runtime.enter();
+            Instant::now()
         };
-        wake(state);
+        if state.overtaking.is_due(state.main.bytes, now) {
+            Lane::Express
+        } else {
+            Lane::Main
+        }
+    }
+
+    /// Takes note of a frame from the peer. `arrived` counts the bytes of that frame's stream.
+    pub(super) fn received(&self, frame: &PeerFrame, arrived: &Arrived) {
+        let mut state = self.state.lock();
+        if frame.stream != 0 && frame.stream != state.incoming.0 {
+            state.incoming = (frame.stream, arrived.clone());
+        }
+        if frame.received_stream == self.stream_name(state.main.generation) {
+            state.overtaking.set_arrived(frame.received_bytes);
+        }
+    }
+
+    /// It differs from those of the last process, and is never 0.
+    fn stream_name(&self, generation: u64) -> u32 {
+        self.envelope.incarnation.wrapping_add(2 * generation) as u32 | 1
+    }
+
+    /// Starts a new stream of frames. Drops the queued messages, because they are outdated.
+    pub(super) fn frames(self: &Arc<Self>, lane: Lane) -> Frames {
+        let mut state = self.state.lock();
+        if lane == Lane::Main {
+            state.overtaking.restart();
+        }
+        let old = std::mem::take(state.queue(lane));
+        let generation = old.generation + 1;
+        state.queue(lane).generation = generation;
+        drop(state);
+        if let Some(waker) = old.waker {
+            waker.wake();
+        }
         Frames {
             outbox: self.clone(),
+            lane,
             generation,
         }
     }
@@ -95,16 +158,37 @@ impl Outbox {
 
 fn wake(mut state: parking_lot::MutexGuard<'_, State>) {
     // Without a waker, either the transport is busy and will ask by itself, or there is no stream.
-    let waker = state.waker.take();
+    let wakers = [Lane::Express, Lane::Main].map(|lane| {
+        let queue = state.queue(lane);
+        queue.waker.take_if(|_| queue.sign || queue.bytes > 0)
+    });
     drop(state);
-    if let Some(waker) = waker {
-        waker.wake();
-    }
+    wakers.into_iter().flatten().for_each(Waker::wake);
 }
 
 impl State {
-    /// Takes the messages for the next frame.
-    fn next(&mut self) -> Vec<GroupMessage> {
+    fn queue(&mut self, lane: Lane) -> &mut Queue {
+        match lane {
+            Lane::Main => &mut self.main,
+            Lane::Express => &mut self.express,
+        }
+    }
+}
+
+impl Queue {
+    fn push(&mut self, message: GroupMessage) {
+        let bytes = message_bytes(&message);
+        if self.queued.len() < QUEUED_MESSAGES && self.bytes + bytes <= QUEUED_BYTES {
+            self.bytes += bytes;
+            self.queued.push_back((message, bytes));
+        }
+    }
+
+    /// Takes the messages for the next frame, if one is due.
+    fn next(&mut self) -> Option<Vec<GroupMessage>> {
+        if std::mem::take(&mut self.sign) {
+            return Some(Vec::new());
+        }
         let mut messages = Vec::with_capacity(self.queued.len());
         let mut frame_bytes = 0;
         while frame_bytes < FRAME_BYTES
@@ -114,13 +198,14 @@ impl State {
             frame_bytes += bytes;
             messages.push(message);
         }
-        messages
+        (!messages.is_empty()).then_some(messages)
     }
 }
 
 /// The frames of one stream. Each is created when the transport asks for it.
 pub(super) struct Frames {
     outbox: Arc<Outbox>,
+    lane: Lane,
     generation: u64,
 }
 
@@ -129,23 +214,28 @@ impl Stream for Frames {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<PeerFrame>> {
         let mut state = self.outbox.state.lock();
-        if state.generation != self.generation {
+        let queue = state.queue(self.lane);
+        if queue.generation != self.generation {
             return Poll::Ready(None);
         }
-        if std::mem::take(&mut state.sign) {
-            return Poll::Ready(Some(self.outbox.envelope.clone()));
-        }
-        let messages = state.next();
-        if messages.is_empty() {
-            state.waker = Some(context.waker().clone());
+        let Some(messages) = queue.next() else {
+            queue.waker = Some(context.waker().clone());
             return Poll::Pending;
-        }
-        drop(state);
-        Poll::Ready(Some(PeerFrame {
+        };
+        let mut frame = PeerFrame {
             messages,
             demand: self.outbox.scheduler.demand_for_nodes().0,
+            received_stream: state.incoming.0,
+            received_bytes: state.incoming.1.bytes(),
             ..self.outbox.envelope
-        }))
+        };
+        if self.lane == Lane::Main {
+            frame.stream = self.outbox.stream_name(self.generation);
+            state
+                .overtaking
+                .add_sent(Arrived::bytes_of(frame.encoded_len()));
+        }
+        Poll::Ready(Some(frame))
     }
 }
 
@@ -161,108 +251,4 @@ fn message_bytes(message: &GroupMessage) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use api::internal::{Append, Entry};
-    use futures::{FutureExt, StreamExt};
-
-    use super::*;
-
-    fn outbox() -> Arc<Outbox> {
-        Arc::new(Outbox::new(
-            Scheduler::default(),
-            PeerFrame {
-                demand: 0,
-                from: 1,
-                to: 2,
-                incarnation: 3,
-                messages: Vec::new(),
-            },
-        ))
-    }
-
-    fn message(shard: u32, payload: usize) -> GroupMessage {
-        GroupMessage {
-            shard,
-            body: Some(Body::Append(Append {
-                entries: vec![Entry {
-                    payload: vec![0; payload].into(),
-                    ..Entry::default()
-                }],
-                ..Append::default()
-            })),
-            ..GroupMessage::default()
-        }
-    }
-
-    fn shards(frame: &PeerFrame) -> Vec<u32> {
-        frame.messages.iter().map(|message| message.shard).collect()
-    }
-
-    #[tokio::test]
-    async fn what_gathers_while_the_transport_is_busy_goes_in_one_frame() {
-        let outbox = outbox();
-        let mut frames = outbox.frames();
-        assert!(frames.next().now_or_never().is_none());
-        outbox.push((1..3).map(|shard| message(shard, 10)));
-        outbox.push([message(3, 10)].into_iter());
-        let frame = frames.next().await.unwrap();
-        assert_eq!((frame.from, frame.to, frame.incarnation), (1, 2, 3));
-        assert_eq!(shards(&frame), [1, 2, 3]);
-        assert!(frames.next().now_or_never().is_none());
-    }
-
-    #[tokio::test]
-    async fn whoever_waits_for_a_frame_is_woken() {
-        let outbox = outbox();
-        let mut frames = outbox.frames();
-        let waiting = tokio::spawn(async move { frames.next().await });
-        tokio::task::yield_now().await;
-        outbox.push_sign();
-        assert_eq!(waiting.await.unwrap().unwrap().messages, []);
-    }
-
-    #[tokio::test]
-    async fn a_sign_is_a_frame_of_its_own_before_the_messages() {
-        let outbox = outbox();
-        let mut frames = outbox.frames();
-        outbox.push([message(1, 10)].into_iter());
-        outbox.push_sign();
-        outbox.push_sign();
-        assert_eq!(frames.next().await.unwrap().messages, []);
-        assert_eq!(shards(&frames.next().await.unwrap()), [1]);
-        assert!(frames.next().now_or_never().is_none());
-    }
-
-    #[tokio::test]
-    async fn frames_are_not_too_large_and_what_there_is_no_room_for_is_dropped() {
-        let outbox = outbox();
-        let mut frames = outbox.frames();
-        let large = FRAME_BYTES / 2;
-        let fit = QUEUED_BYTES / (large + MESSAGE_BYTES + ENTRY_BYTES);
-        for shard in 0..1_000 {
-            outbox.push([message(shard, large)].into_iter());
-        }
-        let mut came = Vec::new();
-        while let Some(Some(frame)) = frames.next().now_or_never() {
-            assert!(frame.messages.len() <= 2);
-            came.extend(shards(&frame));
-        }
-        let expected: Vec<_> = (0..1_000).take(fit).collect();
-        assert_eq!(came, expected);
-        outbox.push((0..20_000).map(|shard| message(shard, 0)));
-        let frame = frames.next().await.unwrap();
-        assert_eq!(frame.messages.len(), QUEUED_MESSAGES);
-    }
-
-    #[tokio::test]
-    async fn a_new_stream_begins_with_what_comes_from_now_on_and_ends_the_old_one() {
-        let outbox = outbox();
-        let mut old = outbox.frames();
-        outbox.push([message(1, 10)].into_iter());
-        outbox.push_sign();
-        let mut new = outbox.frames();
-        assert_eq!(old.next().await, None);
-        outbox.push([message(2, 10)].into_iter());
-        assert_eq!(shards(&new.next().await.unwrap()), [2]);
-    }
-}
+mod tests;

@@ -208,11 +208,11 @@ async fn unknown_messages_are_skipped_and_counted_and_their_stream_goes_on() {
     // Protobuf decodes a body of a newer version as none.
     let messages = vec![api::internal::GroupMessage::default(); 2];
     let frame = api::internal::PeerFrame {
-        demand: 0,
         from: 99,
         to: cluster.nodes()[0].0,
         messages,
         incarnation: 10,
+        ..Default::default()
     };
     stream.frames.send(frame).await.unwrap();
     drop(stream.frames);

@@ -143,11 +143,11 @@ impl Cluster {
         let mut client = client(node.address()).await;
         let (frames, queue) = tokio::sync::mpsc::channel(1);
         let frame = PeerFrame {
-            demand: 0,
             from: 99,
             to: node.node_id().0,
             messages: Vec::new(),
             incarnation,
+            ..Default::default()
         };
         frames.send(frame).await.unwrap();
         let mut behind = client.clone();

@@ -7,6 +7,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -62,6 +63,22 @@ pub struct MessageLimits {
     pub refuse: fn(Refusal) -> Status,
 }
 
+/// Counts the bytes of a stream, also those of an incomplete message. A request for one of the
+/// [streams](MessageLimits::streams) has it in its extensions.
+#[derive(Debug, Clone, Default)]
+pub struct Arrived(Arc<AtomicU64>);
+
+impl Arrived {
+    pub fn bytes(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// What a message of this length adds to the count.
+    pub fn bytes_of(message_bytes: usize) -> u64 {
+        (PREFIX_BYTES + message_bytes) as u64
+    }
+}
+
 /// A layer that counts messages. Each request has its [`Held`] in its extensions, as an `Arc`.
 #[derive(Debug, Clone)]
 pub struct Messages {
@@ -114,8 +131,15 @@ where
         let held = Arc::new(held);
         let is_stream = limits.streams.contains(&request.uri().path());
         request.extensions_mut().insert(Arc::clone(&held));
+        let arrived = is_stream.then(|| {
+            request
+                .extensions_mut()
+                .get_or_insert_default::<Arrived>()
+                .clone()
+        });
         let arriving = |body| Arriving {
             body,
+            arrived,
             held: Arc::clone(&held),
             limits: *limits,
             is_stream,
@@ -192,6 +216,7 @@ struct Arriving {
     held: Arc<Held>,
     limits: MessageLimits,
     is_stream: bool,
+    arrived: Option<Arrived>,
     position: Position,
     /// Memory reserved for the message that is arriving.
     message_bytes: usize,
@@ -215,6 +240,9 @@ impl Arriving {
     /// Processes received data. Returns the length of a message that needs memory.
     fn take_note(&mut self, data: &Bytes) -> Option<usize> {
         let brought = self.position.advance(data);
+        if let Some(Arrived(bytes)) = &self.arrived {
+            bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
+        }
         if let Some((_, arrived)) = &mut self.window {
             *arrived += data.len();
         }

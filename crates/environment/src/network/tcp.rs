@@ -36,9 +36,7 @@ impl Network for Tcp {
         Box::pin(async move {
             let addresses = look_up(&address).await?;
             let stream = first_of(addresses, TcpStream::connect).await?;
-            // Disables Nagle's algorithm: small requests must not wait for the acknowledgement of
-            // earlier ones.
-            stream.set_nodelay(true)?;
+            shorten_queues(&stream)?;
             Ok(Socket::new(stream))
         })
     }
@@ -56,6 +54,16 @@ impl Network for Tcp {
             )))
         })
     }
+}
+
+/// Keeps small messages from waiting in the kernel.
+fn shorten_queues(stream: &TcpStream) -> io::Result<()> {
+    // On a slow link, a ping behind megabytes would time out, and end a connection that works. Some
+    // sandboxes lack the option.
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(128 * 1024);
+    // Nagle's algorithm would wait for the acknowledgement of earlier messages.
+    stream.set_nodelay(true)
 }
 
 /// Connects to the first of a name's addresses that answers. Addresses are tried in parallel, each
@@ -140,9 +148,8 @@ impl Listen for Listener {
                 continue;
             }
             match ready!(self.socket.poll_accept(cx)) {
-                // Small answers must not wait either. This fails if the peer has already
-                // disconnected.
-                Ok((stream, _)) if stream.set_nodelay(true).is_err() => {}
+                // This fails if the peer has already disconnected.
+                Ok((stream, _)) if shorten_queues(&stream).is_err() => {}
                 Ok((stream, peer)) => {
                     let socket = Socket::accepted(stream, self.connections.take(peer));
                     return Poll::Ready(Ok(socket));

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::following::is_well_formed;
 use super::{Replica, State};
 use crate::log::Log;
-use crate::progress::Progress;
+use crate::progress::{Flow, Progress};
 use crate::{
     AppendResult, Body, Broken, Entry, EntryKind, Fetch, Fetched, Fitness, Index, Message, Refusal,
     ReplicaId, Term,
@@ -318,9 +318,12 @@ fn append(
     follower: &mut Progress,
     log: &Log,
     previous_term: Term,
-    entries: Vec<Entry>,
+    mut entries: Vec<Entry>,
     read_sequence: u64,
 ) -> Body {
+    if matches!(follower.flow, Flow::Probe { is_repeat, .. } if is_repeat) {
+        entries.clear();
+    }
     let previous_index = follower.next.previous();
     let end = entries.last().map_or(previous_index, |entry| entry.index);
     let committed = log.committed();

@@ -171,3 +171,14 @@ fn a_state_that_leaves_the_term_as_it_was_is_noticed() {
         the_state_of_a_deposed_leader_brings_the_term_of_its_last_entry
     ));
 }
+
+#[test]
+fn a_repeated_probe_has_no_entries_which_follow_its_answer() {
+    let mut node = super::node(1);
+    assert_eq!(super::appends(&node.win(&[2]), 2), [(0, vec![1])]);
+    node.answer(message(2, 1, 1, crate::common::ack(0)));
+    let sent = super::ticks(&mut node, crate::common::HEARTBEAT_TICKS);
+    assert_eq!(super::appends(&sent, 2), [(0, vec![])]);
+    let sent = node.answer(message(2, 1, 1, matched(0)));
+    assert_eq!(super::appends(&sent, 2), [(0, vec![1])]);
+}
